@@ -90,6 +90,12 @@ import TunnelSession
         #expect(bound.isFast)
     }
 
+    @Test func aPacedLinkThatRunsDryIsNoFasterThanItsLimit() {
+        var bound = UnsentBound()
+        _ = self.run(&bound, rate: 1_000, isFull: true)
+        #expect((0..<5).map { _ in bound.ranDry(pacedAt: 12_000_000) } == [16_384, 32_768, 60_000, nil, nil])
+    }
+
     /// A link takes several writes before it is full again.
     @Test func allThatFillsALinkCounts() {
         var bound = UnsentBound()

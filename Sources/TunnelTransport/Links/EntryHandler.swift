@@ -128,9 +128,7 @@ private final class MovingHandler: ChannelInboundHandler {
         guard !self.isMoved else { return }
         self.isMoved = true
         let greeting = self.unwrapInboundIn(data)
-        let duplicate = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
-            fcntl($0, F_DUPFD_CLOEXEC, 0)
-        }
+        let duplicate = context.channel.descriptor.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }
         guard let duplicate else {
             // The channel is closed already, and has no descriptor any more.
             self.fail(context, HandshakeError(.disconnected, "the connection ended at its TLS greeting"))

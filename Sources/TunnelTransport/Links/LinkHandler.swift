@@ -45,6 +45,7 @@ final class LinkHandler: ChannelInboundHandler {
     private var isJoinedWritten = false
     private var lossCause: LinkLoss?
     private var unsent = UnsentBound()
+    private var pacer = Pacer()
     /// The kernel holds more than it should, and has not said so.
     private var isHeldBack = false
     /// What the kernel holds unsent at most: what it held when it was asked last, and all that was written since.
@@ -66,7 +67,7 @@ final class LinkHandler: ChannelInboundHandler {
     var isWritable: Bool { !self.isHeldBack && self.context?.channel.isWritable ?? false }
 
     /// How long ago the kernel has received bytes last, read or not.
-    var quietTime: Duration? { self.context.flatMap { ReceiveTime.quiet(of: $0.channel) } }
+    var quietTime: Duration? { self.context.flatMap { TCPInfo.of($0.channel)?.quietTime } }
 
     /// Whether 64 KiB pass so quickly that nobody minds waiting for them.
     var isFast: Bool { self.unsent.isFast }
@@ -108,7 +109,16 @@ final class LinkHandler: ChannelInboundHandler {
         // TLS adds up to 29 bytes to each record of 16 KiB or less.
         self.heldAtMost += bytes + bytes / 256 + 64
         self.holdBack()
-        self.apply(self.unsent.wrote(bytes, isFull: !self.isWritable, now: now))
+        let isFull = !self.isWritable
+        self.apply(self.unsent.wrote(bytes, isFull: isFull, now: now))
+        self.pace(isFull: isFull, now: now)
+    }
+
+    private func pace(isFull: Bool, now: Moment) {
+        let before = self.pacer.limit
+        self.pacer.wrote(isFull: isFull, now: now) { self.context.flatMap { TCPInfo.of($0.channel)?.path } }
+        guard self.pacer.limit != before else { return }
+        self.setOption(LinkOptions.pacingRateOption, self.pacer.limit ?? LinkOptions.unlimitedRate)
     }
 
     /// Tells the channel what has changed.
@@ -144,7 +154,7 @@ final class LinkHandler: ChannelInboundHandler {
                 return self.askAgain(last: held, since: held < last ? .now() : since)
             }
             if let held { self.heldAtMost = held }
-            if held == 0 { self.apply(self.unsent.ranDry()) }
+            if held == 0 { self.apply(self.unsent.ranDry(pacedAt: self.pacer.limit)) }
             self.isHeldBack = false
             if self.isWritable { self.owner?.linkBecameWritable(self) }
         }

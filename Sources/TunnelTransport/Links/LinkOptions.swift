@@ -9,6 +9,10 @@ enum LinkOptions {
     /// TCP_USER_TIMEOUT of <linux/tcp.h>, in milliseconds.
     static let userTimeoutOption = ChannelOptions.Types.SocketOption(
         level: .tcp, name: NIOBSDSocket.Option(rawValue: 18))
+    /// SO_MAX_PACING_RATE of <asm-generic/socket.h>, in bytes a second; all bits set mean no limit.
+    static let pacingRateOption = ChannelOptions.Types.SocketOption(
+        level: .socket, name: NIOBSDSocket.Option(rawValue: 47))
+    static let unlimitedRate = -1
     static let waterMark = ChannelOptions.Types.WriteBufferWaterMark(
         low: UnsentBound().queue.lowerBound, high: UnsentBound().queue.upperBound)
     /// Reads per event: each is up to 64 KiB, and answers go out after all of them.

@@ -13,10 +13,8 @@ enum SendQueue {
 
     /// In bytes; nil for what is no TCP connection, or is closed. To be called on the channel's event loop.
     static func unsent(of channel: any Channel) -> Int? {
-        let held = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { socket in
-            var count: CInt = 0
-            return ioctl(socket, numericCast(Self.request), &count) == 0 ? Int(count) : nil
-        }
-        return held ?? nil
+        guard let socket = channel.descriptor else { return nil }
+        var count: CInt = 0
+        return ioctl(socket, numericCast(Self.request), &count) == 0 ? Int(count) : nil
     }
 }

@@ -22,9 +22,9 @@ struct UnsentBound {
     var isFast: Bool { (self.rate ?? .infinity) >= 50e6 }
 
     /// How much may wait in the process, before the kernel: writing stops above and goes on below, in bytes. On a fast link one full
-    /// buffer is more.
+    /// buffer is more; on a slow one it is a TLS record at most.
     var queue: ClosedRange<Int> {
-        let most = self.isFast ? 64_512 : self.bytes / 2
+        let most = self.isFast ? 64_512 : min(self.bytes / 2, 16_384)
         return most / 2...most
     }
 
@@ -73,7 +73,12 @@ struct UnsentBound {
 
     /// While the link was kept waiting, the kernel has sent all it had: the link is faster than it was thought to be. After a stall a
     /// fast one has its full bound again within some five turns. Returns the new bound.
-    mutating func ranDry() -> Int? { self.adapt(to: 2 * max(self.rate ?? 0, Double(self.bytes) / Self.horizon)) }
+    ///
+    /// - Parameter limit: the rate that the link is paced at, in bytes a second. It is not faster than that: this process was late.
+    mutating func ranDry(pacedAt limit: Int? = nil) -> Int? {
+        let doubled = 2 * max(self.rate ?? 0, Double(self.bytes) / Self.horizon)
+        return self.adapt(to: min(doubled, limit.map(Double.init) ?? .infinity))
+    }
 
     /// How long so many bytes take, as far as is known; a second at most.
     func time(for count: Int) -> Duration { .nanoseconds(Int64(min(Double(max(0, count)) / (self.rate ?? .infinity), 1) * 1e9)) }

@@ -77,9 +77,5 @@ package enum ListeningSocket {
 
     /// Another descriptor of the socket of a channel, close-on-exec; nil when it is closed, or none is left. To be called on the
     /// channel's event loop.
-    package static func duplicate(_ channel: any Channel) -> CInt? {
-        let copy = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-            of: NIOBSDSocket.Handle.self, { SocketCookie.duplicate($0) })
-        return copy ?? nil
-    }
+    package static func duplicate(_ channel: any Channel) -> CInt? { channel.descriptor.flatMap(SocketCookie.duplicate) }
 }

@@ -1,0 +1,91 @@
+import Testing
+import Timing
+
+@testable import TunnelTransport
+
+@Suite struct PacerTests {
+    private func settled() -> Bottleneck {
+        var link = Bottleneck(megabits: 100, roundTrip: 20)
+        link.run(seconds: 10)
+        #expect(link.pacer.limit != nil)
+        return link
+    }
+
+    /// Left alone, the window would keep 200 ms in the queue.
+    @Test(arguments: [(100.0, 20, 4), (300, 2, 3.5), (20, 20, 6), (50, 200, 30), (2, 40, 35)])
+    func aLinkThatIsAloneFillsTheBottleneckAndNotItsQueue(megabits: Double, roundTrip: Int, delay: Double) {
+        var link = Bottleneck(megabits: megabits, roundTrip: roundTrip)
+        link.run(seconds: 10)
+        let seen = link.run(seconds: 20)
+        #expect(seen.share > 0.99 && seen.delay < delay, "\(seen)")
+    }
+
+    @Test func aSenderThatFillsTheQueueDoesNotStarveIt() {
+        var link = self.settled()
+        // Both have half of the capacity when both have the same in the queue.
+        link.foreignBytes = 150_000
+        link.window = 150_000 + 125_000
+        #expect(link.run(seconds: 30).share > 0.48)
+        link.foreignBytes = 0
+        link.window = 550_000
+        link.run(seconds: 70)
+        #expect(link.run(seconds: 5).delay < 4)
+    }
+
+    @Test(arguments: [0.2, 0.9, 1.1, 3]) func itFollowsABottleneckThatChanges(factor: Double) {
+        var link = self.settled()
+        link.capacity *= factor
+        link.run(seconds: 1)
+        #expect(link.run(seconds: 10).share > 0.97)
+        #expect(link.run(seconds: 5).delay < 6)
+    }
+
+    @Test func aPathThatBecomesLongerCostsNoThroughput() {
+        var link = self.settled()
+        link.jitter = { _ in 30 }
+        #expect(link.run(seconds: 60).share > 0.97)
+    }
+
+    @Test(arguments: [2.0, 5, 10, 40], 1...3 as ClosedRange<UInt64>)
+    func jitterCostsLittleThroughput(most: Double, seed: UInt64) {
+        var random = SeededGenerator(seed: seed)
+        let delays = (0...2_000).map { _ in Double.random(in: 0...most, using: &random) }
+        var link = Bottleneck(megabits: 100, roundTrip: 20)
+        link.jitter = { delays[$0 / 30] }
+        #expect(link.run(seconds: 60).share > 0.95)
+    }
+
+    @Test func ofTwoLinksInOneQueueTheSlowerCatchesUp() throws {
+        func gain(rate: Double) throws -> Double {
+            var path = PathSample(
+                roundTrip: .milliseconds(40), shortestRoundTrip: .milliseconds(20), delivered: 0, segment: 1_448)
+            var control = try #require(PacingControl(path, rate: rate))
+            path.roundTrip = .microseconds(23_500)
+            control.update(path, rate: rate)
+            return control.limit / rate
+        }
+        #expect(try gain(rate: 3e6) > 1)
+        #expect(try gain(rate: 9e6) < 1)
+    }
+
+    @Test func theLimitEndsWithTheTransfer() {
+        var link = self.settled()
+        link.pacer.wrote(isFull: false, now: link.now + .seconds(1)) { nil }
+        #expect(link.pacer.limit == nil)
+    }
+
+    @Test func aLinkThatIsNotFullAsksTheKernelNothing() {
+        var pacer = Pacer()
+        pacer.wrote(isFull: false, now: Moment(nanoseconds: 0)) {
+            Issue.record("asked")
+            return nil
+        }
+    }
+
+    @Test(arguments: [(50, 12e6), (20_000, 100e6), (20_000, 0)])
+    func nearFastAndStuckLinksAreLeftAlone(microseconds: Int, rate: Double) {
+        let path = PathSample(
+            roundTrip: .seconds(1), shortestRoundTrip: .microseconds(microseconds), delivered: 0, segment: 1_448)
+        #expect(PacingControl(path, rate: rate) == nil)
+    }
+}
