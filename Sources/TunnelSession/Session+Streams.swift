@@ -43,6 +43,10 @@ extension Session {
     /// Whether the session still knows the stream.
     package func isLive(_ id: StreamID) -> Bool { self.streams[id] != nil }
 
+    /// Whether the stream has bytes that may go ahead of its RESET: they wait only for the link, and no FIN would follow them, which
+    /// the peer would take for a good end.
+    package func hasLastWords(_ id: StreamID) -> Bool { self.streams[id].map { $0.isSendable && !$0.isLocalFinished } ?? false }
+
     /// Bytes read from the local program, before its `finish`. A buffer that is mostly empty is copied, so that it pins
     /// nothing.
     ///

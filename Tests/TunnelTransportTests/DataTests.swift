@@ -199,6 +199,28 @@ extension Transport {
             }
         }
 
+        /// As a TLS alert does, or an HTTP error about a request that was not read to its end.
+        @Test func anAnswerJustBeforeAResetArrives() async throws {
+            try await TunnelBed.with { bed in
+                bed.service(
+                    "refuses",
+                    try Backend(keptBy: bed) { socket in
+                        _ = try socket.receive(exactly: 5)
+                        try socket.send("too large")
+                        socket.reset()
+                    })
+                let port = try await bed.client().forward(to: "refuses").port
+                for _ in 0..<50 {
+                    let answer = try await onThread {
+                        let socket = try RawSocket.connect(port: port)
+                        try socket.send("hello")
+                        return socket.drain()
+                    }
+                    try #require(answer.count == 9 && answer.end == .reset)
+                }
+            }
+        }
+
         /// FIN first, then RST: the second must not be taken for a clean end.
         @Test func aResetBehindAFinArrivesAsAReset() async throws {
             try await TunnelBed.with { bed in

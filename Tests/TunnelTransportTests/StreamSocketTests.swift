@@ -116,6 +116,19 @@ extension Transport {
             }
         }
 
+        @Test func dataFinAndResetInOneReadEndWithAReset() async throws {
+            try await self.withPair { pair in
+                try await pair.run { socket in
+                    socket.isDirty = true
+                    socket.deliver(ByteBuffer(string: "too large"))
+                    socket.finishOutputAfterFlush()
+                    socket.flushAndAbort()
+                }
+                let answer = try await onThread { pair.far.drain() }
+                #expect(answer.count == 9 && answer.end == .reset)
+            }
+        }
+
         /// A host that loses its power says nothing; only the kernel can find that out, and the program behind the tunnel never will.
         @Test func anIdleConnectionIsLookedAfterByTheKernel() async throws {
             try await self.withPair { pair in

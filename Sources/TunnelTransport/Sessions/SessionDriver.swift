@@ -458,7 +458,7 @@ extension SessionDriver: LinkOwner {
     private func streamReset(_ id: StreamID, _ code: ResetCode) {
         guard let stream = self.locals.removeValue(forKey: id) else { return }
         self.environment.metrics.reset(code)
-        stream.socket?.abort()
+        stream.socket?.flushAndAbort()
         stream.report?(.ended(.reset(code)))
     }
 

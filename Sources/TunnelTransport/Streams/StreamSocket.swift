@@ -93,8 +93,7 @@ package final class StreamSocket: ChannelInboundHandler {
     package func freeze() -> FrozenSocket? {
         guard let context = self.context, !self.hasFailed, context.channel.isActive,
             let buffered = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes),
-            let descriptor = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-                of: NIOBSDSocket.Handle.self, { SocketCookie.duplicate($0) }) ?? nil
+            let descriptor = context.channel.descriptor.flatMap(SocketCookie.duplicate)
         else {
             self.abort()
             return nil
@@ -124,8 +123,7 @@ package final class StreamSocket: ChannelInboundHandler {
         self.id = id
         self.onEarlyEnd = nil
         guard let context = self.context else { return owner.socketClosed(id, isClean: false) }
-        self.descriptor =
-            (try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { $0 }) ?? nil
+        self.descriptor = context.channel.descriptor
         self.passOn()
         // A session that knows it already minds no second time.
         if self.sawEnd { owner.socketFinished(id) }
@@ -259,6 +257,14 @@ package final class StreamSocket: ChannelInboundHandler {
         self.detach()
         self.mark?.raise()
         context.close(promise: nil)
+    }
+
+    /// RST to the local program, behind what the kernel takes at once of the bytes delivered: they may say why. No FIN goes with them.
+    func flushAndAbort() {
+        self.owner = nil
+        self.finishWhenDrained = false
+        self.flush()
+        self.abort()
     }
 
     /// The peer sends no more, but what it sent last is not flushed yet: closes the output at the next flush.
