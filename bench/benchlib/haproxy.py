@@ -32,7 +32,8 @@ def start_pair(site: Site, targets: list[int]) -> tuple[list[int], list]:
     for name, text in texts.items():
         path = site.directory / f"{name}.cfg"
         path.write_text(text)
-        relays.append(site.children.start(name, [find_program("haproxy"), "-db", "-f", path]))
+        # OpenSSL's own defaults (X25519): where the machine's file prefers P-384, a handshake costs HAProxy several times as much.
+        relays.append(site.children.start(name, ["env", "OPENSSL_CONF=/dev/null", find_program("haproxy"), "-db", "-f", path]))
     for port in ports:
         wait_until(f"haproxy listens on {port}", lambda port=port: is_listening(port), site.children)
     return fronts, relays

@@ -26,6 +26,8 @@ class Route:
     """The client's side first."""
     files_per_stream: int = 1
     """That a relay has open."""
+    bypass: str = ""
+    """Where `load serve` is reached over the same cable, past the relays."""
 
     def cpu_seconds(self) -> float:
         """CPU time used so far by all relays together."""

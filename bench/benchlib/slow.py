@@ -14,16 +14,17 @@ from .routes import Route, start_raw_backend, start_tunnel
 PLAIN = "plain TCP"
 
 
-def _raise_on(site: Site, loss_percent: float) -> dict[str, Route]:
+def _raise_on(site: Site, loss_percent: float, queue_bytes: int = cable.QUEUE_BYTES) -> dict[str, Route]:
     """The load and the client are at the near end, the server and the backend at the far one."""
-    ends = cable.lay(site, loss_percent)
+    ends = cable.lay(site, loss_percent, queue_bytes)
     backend, server, forward = free_ports(3)
     start_raw_backend(site, f"0.0.0.0:{backend}", ends.far)
     tunnel = start_tunnel(site, f"{cable.FAR}:{server}", [Forward("raw", backend, forward)],
                           server_within=ends.far, client_within=ends.near)
     load = Load(site.load.program, ends.near)
-    return {PLAIN: Route(load, f"{cable.FAR}:{backend}"),
-            OURS: Route(load, f"{LOOPBACK}:{forward}", relays=[tunnel.client, tunnel.server])}
+    bypass = f"{cable.FAR}:{backend}"
+    return {PLAIN: Route(load, bypass, bypass=bypass),
+            OURS: Route(load, f"{LOOPBACK}:{forward}", relays=[tunnel.client, tunnel.server], bypass=bypass)}
 
 
 def _bulk(name: str, direction: str) -> Measure:
@@ -57,6 +58,12 @@ def _beside_bulk(name: str) -> Measure:
     ), run, cable.obstacle)
 
 
+def _run_shared(route: Route, seconds: float) -> dict[str, float]:
+    with route.load.started("pump", route.bypass, "up", 1, seconds) as rival:
+        own = gbit_of(route.load.run("pump", route.raw, "up", 1, seconds))
+        return {"shared_percent": 100 * own / (own + gbit_of(route.load.result_of(rival)))}
+
+
 def _stage(name: str, loss_percent: float, seconds: float, *more: Measure) -> Stage:
     title = f"{cable.ROUND_TRIP_MS} ms, {cable.MBIT} Mbit/s, {loss_percent:g} % loss"
     measures = (*more, _beside_bulk(name), _bulk(name, "up"), _bulk(name, "down"))
@@ -70,3 +77,10 @@ SLOW = _stage("slow", 0, 4.0, Measure("slow-pingpong", "round trips of one byte 
 ), _run_pingpong, cable.obstacle))
 # A lost packet is a rare thing: short runs differ by luck alone.
 LOSSY = _stage("lossy", 1, 8.0)
+DEEP_QUEUE = Stage(f"{cable.ROUND_TRIP_MS} ms, {cable.MBIT} Mbit/s, queue 4 MB", (PLAIN, OURS), (OURS, PLAIN),
+                   (_beside_bulk("deep"),), partial(_raise_on, loss_percent=0, queue_bytes=4_000_000),
+                   short=Pace(3, 6.0), long=Pace(5, 30.0))
+SHARED = Stage(f"{cable.ROUND_TRIP_MS} ms, {cable.MBIT} Mbit/s, shared", (PLAIN, OURS), (OURS, PLAIN), (
+    Measure("shared-bulk", "an upload's share of a link that a plain TCP connection fills as well",
+            (Figure("shared_percent", "share beside plain TCP", "%", more_is_better=True),), _run_shared, cable.obstacle),
+), partial(_raise_on, loss_percent=0), short=Pace(3, 8.0), long=Pace(10, 30.0))

@@ -3,4 +3,4 @@
 from . import loopback, memory, peer, resume, slow
 
 STAGES = (loopback.STAGE, memory.IDLE_STREAMS, resume.LOOPBACK_RESUME, resume.SLOW_RESUME, slow.SLOW, slow.LOSSY,
-          peer.STAGE, memory.IDLE_SESSIONS)
+          slow.DEEP_QUEUE, slow.SHARED, peer.STAGE, memory.IDLE_SESSIONS)
