@@ -28,11 +28,11 @@ final class TestConnection: Sendable {
 
     /// Connects to a port of 127.0.0.1.
     static func connect(port: Int, receiveBuffer: Int? = nil) async throws -> TestConnection {
-        try await connect(within: .seconds(10), receiveBuffer: receiveBuffer) { $0.connect(host: "127.0.0.1", port: port) }
+        try await bootstrap(receiveBuffer: receiveBuffer).connect(host: "127.0.0.1", port: port, channelInitializer: wrap)
     }
 
     static func connect(unix path: String) async throws -> TestConnection {
-        try await connect(within: .seconds(10), receiveBuffer: nil) { $0.connect(unixDomainSocketPath: path) }
+        try await bootstrap(receiveBuffer: nil).connect(unixDomainSocketPath: path, channelInitializer: wrap)
     }
 
     /// Connects, and says how the other end ends it without a byte; a reset may come before the connection is known to stand.
@@ -47,23 +47,19 @@ final class TestConnection: Sendable {
         return try await connection.use { try await $0.ending(within: limit) }
     }
 
-    private static func connect(
-        within limit: TimeAmount, receiveBuffer: Int?, _ dial: (ClientBootstrap) -> EventLoopFuture<any Channel>
-    ) async throws -> TestConnection {
-        var bootstrap = ClientBootstrap(group: testLoops)
+    private static func bootstrap(receiveBuffer: Int?) -> ClientBootstrap {
+        let bootstrap = ClientBootstrap(group: testLoops)
             .channelOption(.autoRead, value: false)
             .channelOption(.allowRemoteHalfClosure, value: true)
-            .connectTimeout(limit)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(ReadingHandler()) }
-            }
-        if let receiveBuffer { bootstrap = bootstrap.channelOption(.socketOption(.so_rcvbuf), value: receiveBuffer) }
-        return try await dial(bootstrap).flatMap(wrap).get()
+            .connectTimeout(.seconds(10))
+        return receiveBuffer.map { bootstrap.channelOption(.socketOption(.so_rcvbuf), value: $0) } ?? bootstrap
     }
 
+    /// A channel's initializer. The handler cannot be looked up later: a channel that was reset meanwhile has none.
     fileprivate static func wrap(_ channel: any Channel) -> EventLoopFuture<TestConnection> {
-        channel.eventLoop.submit {
-            let handler = try channel.pipeline.syncOperations.handler(type: ReadingHandler.self)
+        channel.eventLoop.makeCompletedFuture {
+            let handler = ReadingHandler()
+            try channel.pipeline.syncOperations.addHandler(handler)
             return TestConnection(channel, NIOLoopBound(handler, eventLoop: channel.eventLoop))
         }
     }
@@ -248,10 +244,7 @@ final class TestListener: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(ReadingHandler()) }
-                    .flatMap { TestConnection.wrap(channel) }.map { stream.continuation.yield($0) }.map { _ in }
-            }
+            .childChannelInitializer { TestConnection.wrap($0).map { _ = stream.continuation.yield($0) } }
         if let receiveBuffer { bootstrap = bootstrap.serverChannelOption(.socketOption(.so_rcvbuf), value: receiveBuffer) }
         let port = try port ?? FreePorts.one()
         let listener = try await bootstrap.bind(host: "127.0.0.1", port: port).get()

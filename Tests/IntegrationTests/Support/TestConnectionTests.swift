@@ -1,0 +1,19 @@
+import Testing
+
+extension Integration {
+    @Suite struct TestConnectionTests {
+        /// The reset may come before the connection stands, or before whoever has dialled hears that it does.
+        @Test func aResetAtOnceIsSeenAsAReset() async throws {
+            let refuser = try await BreakableProxy.start(to: 1)
+            try await refuser.refuse(true)
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<8 {
+                    group.addTask { () async throws in
+                        for _ in 0..<500 { #expect(try await TestConnection.fate(port: refuser.port) == .reset) }
+                    }
+                }
+            }
+            await refuser.stop()
+        }
+    }
+}
