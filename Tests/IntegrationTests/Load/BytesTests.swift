@@ -27,16 +27,14 @@ extension Integration.LoadTests {
 
             let start = ContinuousClock.now
             guard let proxy = pair.proxy else { throw Unmet("expected a proxy") }
-            let cutter = LinkCutter(proxy: proxy, cuts: count, volume: 2 * each, seed: 7)
+            let cutter = try await LinkCutter(proxy: proxy, cuts: count, volume: 2 * each, seed: 7)
             let watch = MemoryWatch(pair: pair)
             async let peaks = watch.run()
-            async let cut = cutter.run()
             async let first = Bulk.exchange(forward.near, forward.far, count: each, seed: 11)
             async let second = Bulk.exchange(exposure.near, exposure.far, count: each, seed: 13)
             let results = [try await first, try await second]
             let duration = ContinuousClock.now - start
-            cutter.stop()
-            let cuts = try await cut
+            let cuts = try await cutter.stop()
             watch.stop()
             let peak = try await peaks
             for result in results {

@@ -1,9 +1,6 @@
-import Synchronization
-import Testing
-
 /// Cuts the link of a pair at random byte counts, from a seed: resets, ends and silences in turn, some while the link that
 /// replaces the last one is still shaking hands.
-final class LinkCutter: Sendable {
+struct LinkCutter: Sendable {
     struct Outcome: Sendable {
         var all = 0
         /// Cuts of a link that carried the session: each needs a resume.
@@ -12,54 +9,34 @@ final class LinkCutter: Sendable {
     }
 
     private let proxy: BreakableProxy
-    private let cuts: Int
-    private let gap: Int
-    private let seed: UInt64
-    private let isStopped = Atomic<Bool>(false)
+    private let fuses: [BreakableProxy.Fuse]
 
     /// More than any handshake takes in either direction, so that a link which has passed this much carries the session.
     private static let handshakeBytes = 8_192
 
-    /// - Parameter volume: bytes that will pass in each direction; the cuts are spread over the first third of them, because more
-    ///   bytes pass until each cut has been noticed here.
-    init(proxy: BreakableProxy, cuts: Int, volume: Int, seed: UInt64) {
+    /// The proxy makes the cuts by itself, so that no transfer can outrun them.
+    ///
+    /// - Parameter volume: bytes that will pass in each direction; the cuts are spread over the first third of them, because one
+    ///   direction may be ahead of the other.
+    init(proxy: BreakableProxy, cuts: Int, volume: Int, seed: UInt64) async throws {
+        var random = SeededGenerator(seed: seed)
+        let gap = max(4_096, volume / 3 / cuts)
         self.proxy = proxy
-        self.cuts = cuts
-        self.gap = max(4_096, volume / 3 / cuts)
-        self.seed = seed
-    }
-
-    /// No more cuts.
-    func stop() { self.isStopped.store(true, ordering: .relaxed) }
-
-    func run() async throws -> Outcome {
-        var random = SeededGenerator(seed: self.seed)
-        var outcome = Outcome()
-        while outcome.all < self.cuts {
-            let how = BreakableProxy.Break.allCases[outcome.all % 3]
+        self.fuses = (0..<cuts).map { number in
             let direction: BreakableProxy.Direction = Bool.random(using: &random) ? .toServer : .toClient
             let isEarly = Int.random(in: 0..<8, using: &random) == 0
-            let count =
-                isEarly
-                ? Int.random(in: 1...1_500, using: &random)
-                : Self.handshakeBytes + Int.random(in: 1...(2 * self.gap), using: &random)
-            let before = try await self.proxy.counts.breaks
-            try await self.proxy.breakAfter(count, direction, how)
-            guard try await self.wasCut(before) else { break }
-            outcome.all += 1
-            outcome.byKind["\(how)", default: 0] += 1
-            if !isEarly { outcome.ofLinks += 1 }
+            let counts = isEarly ? 1...1_500 : (Self.handshakeBytes + 1)...(Self.handshakeBytes + 2 * gap)
+            return .init(left: Int.random(in: counts, using: &random), direction: direction, how: .allCases[number % 3])
         }
-        return outcome
+        try await proxy.lay(self.fuses)
     }
 
-    /// False when stopped before.
-    private func wasCut(_ before: Int) async throws -> Bool {
-        while try await self.proxy.counts.breaks == before {
-            if self.isStopped.load(ordering: .relaxed) { return false }
-            try await Task.sleep(for: .milliseconds(1))
-        }
-        return true
+    /// No more cuts. Says which were made.
+    func stop() async throws -> Outcome {
+        let blown = self.fuses.dropLast(try await self.proxy.lay([]))
+        return Outcome(
+            all: blown.count, ofLinks: blown.count { $0.left > Self.handshakeBytes },
+            byKind: blown.reduce(into: [:]) { $0["\($1.how)", default: 0] += 1 })
     }
 }
 

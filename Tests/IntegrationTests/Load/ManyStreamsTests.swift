@@ -37,13 +37,11 @@ extension Integration.LoadTests {
                 if open != count { throw Unmet("the server has \(open ?? 0) streams") }
                 return open
             }
-            let cutter = LinkCutter(proxy: proxy, cuts: 20, volume: count * each, seed: 21)
-            async let cut = cutter.run()
+            let cutter = try await LinkCutter(proxy: proxy, cuts: 20, volume: count * each, seed: 21)
             for channel in channels { channel.triggerUserOutboundEvent(PatternHandler.Go(), promise: nil) }
             var returned = 0
             for stream in streams { returned += try await stream.get() }
-            cutter.stop()
-            let cuts = try await cut
+            let cuts = try await cutter.stop()
             figure(
                 "many streams: \(open) at once, \(returned >> 20) MiB there and back "
                     + "in \((ContinuousClock.now - start).seconds) s, "

@@ -17,6 +17,13 @@ final class BreakableProxy: Sendable {
         case toServer, toClient
     }
 
+    /// A break that comes when `left` more bytes have passed.
+    struct Fuse: Sendable {
+        var left: Int
+        var direction: Direction
+        var how: Break
+    }
+
     /// What has passed and broken so far.
     struct Counts: Sendable, Equatable {
         var connections = 0
@@ -59,7 +66,16 @@ final class BreakableProxy: Sendable {
 
     /// Breaks the connection that carries the `count`-th byte from now in that direction, right after this byte.
     func breakAfter(_ count: Int, _ direction: Direction, _ how: Break) async throws {
-        try await self.onLoop { $0.fuse = .init(left: count, direction: direction, how: how) }
+        try await self.lay([Fuse(left: count, direction: direction, how: how)])
+    }
+
+    /// Each fuse begins to count when the one before has blown. Returns how many of those laid earlier had not.
+    @discardableResult
+    func lay(_ fuses: [Fuse]) async throws -> Int {
+        try await self.onLoop { state in
+            defer { state.fuses = fuses }
+            return state.fuses.count
+        }
     }
 
     /// Passes nothing on and accepts nothing until `heal()`; no byte is lost, as with a network that is away for a while.
@@ -85,14 +101,8 @@ final class BreakableProxy: Sendable {
 
 /// Bound to the proxy's loop.
 private final class ProxyState {
-    struct Fuse {
-        var left: Int
-        var direction: BreakableProxy.Direction
-        var how: BreakableProxy.Break
-    }
-
     var counts = BreakableProxy.Counts()
-    var fuse: Fuse?
+    var fuses: [BreakableProxy.Fuse] = []
     var isRefusing = false
     private(set) var isPaused = false
     private let server: Int
@@ -140,13 +150,12 @@ private final class ProxyState {
 
     /// How many of `count` bytes may pass, and what happens after them.
     func pass(_ count: Int, _ direction: BreakableProxy.Direction) -> (count: Int, BreakableProxy.Break?) {
-        guard var fuse = self.fuse, fuse.direction == direction else { return self.counted(count, direction, nil) }
+        guard let fuse = self.fuses.first, fuse.direction == direction else { return self.counted(count, direction, nil) }
         guard fuse.left <= count else {
-            fuse.left -= count
-            self.fuse = fuse
+            self.fuses[0].left -= count
             return self.counted(count, direction, nil)
         }
-        self.fuse = nil
+        self.fuses.removeFirst()
         self.counts.breaks += 1
         return self.counted(fuse.left, direction, fuse.how)
     }
