@@ -52,7 +52,11 @@ def _run_pingpong(route: Route, seconds: float) -> dict[str, float]:
 
 
 def _run_beside_bulk(route: Route, seconds: float) -> dict[str, float]:
-    ping, bulk = ping_beside_bulk(route, seconds)
+    ping, _ = ping_beside_bulk(route, seconds)
+    # Bulk gives way to pings, so it is measured by itself, with pings from its first byte to its last.
+    with route.load.started("pingpong", route.raw, seconds + HEAD_START_SECONDS) as pings:
+        bulk = route.load.run("pump", route.raw, "up", 1, seconds)
+        route.load.result_of(pings)
     return {"beside_p50": ping["p50_us"], "beside_p99": ping["p99_us"], "beside_gbit": gbit_of(bulk)}
 
 
