@@ -5,6 +5,9 @@ package struct Moment: Comparable, Hashable, Sendable {
 
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
+    /// Before every other point. Only to be compared: a difference would overflow.
+    package static var distantPast: Moment { Moment(nanoseconds: .min) }
+
     package static func < (left: Moment, right: Moment) -> Bool { left.nanoseconds < right.nanoseconds }
 
     /// The earlier of two points that may not be there.

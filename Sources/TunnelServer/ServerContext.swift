@@ -134,6 +134,7 @@ struct ServerRules: Sendable {
         self.dialTimeout = settings.dialTimeout
         self.session = SessionConfiguration()
         self.session.replayBuffer = settings.replayBuffer
+        self.session.isLowLatency = settings.isLowLatency
         self.session.streams = settings.limits.streamsPerClient
         self.session.bandwidth = settings.limits.bandwidthPerClient
         self.session.resumeWindow = settings.resumeWindow.alone

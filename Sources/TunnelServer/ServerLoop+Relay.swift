@@ -158,12 +158,8 @@ extension ServerLoop {
         _ refused: @escaping (Refusal) -> Void
     ) {
         guard let target = targets.first, self.mayBegin(id, of: driver, refused) else { return }
-        driver.dials += 1
-        TargetDialer.dial(
-            host: target.host.description, port: target.port, timeout: self.context.currentRules.dialTimeout,
-            environment: self.environment
-        ) { result in
-            driver.dials -= 1
+        let timeout = self.context.currentRules.dialTimeout
+        driver.dial(host: target.host.description, port: target.port, timeout: timeout, for: id) { result in
             switch result {
             case .success(let socket):
                 // A reload has reset the streams of a service that it removed, but not this one, which was not open yet.

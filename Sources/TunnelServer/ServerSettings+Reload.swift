@@ -23,6 +23,7 @@ extension ServerSettings {
         merged.egress = running.egress
         merged.admin = running.admin
         merged.replayBuffer = running.replayBuffer
+        merged.isLowLatency = running.isLowLatency
         merged.resumeWindow = running.resumeWindow
         return merged
     }

@@ -8,6 +8,11 @@ struct AckSchedule: Sendable {
     private var lastSent: UInt64 = 0
     private var since: Moment?
     private var isForced = false
+    private var quickUntil = Moment.distantPast
+
+    /// For so long after a QUICK_ACK, so many bytes are enough.
+    static let quickSpan = Duration.milliseconds(100)
+    static let quickBytes: UInt64 = 16_384
 
     init(bytes: UInt64, delay: Duration) {
         self.bytes = bytes
@@ -19,11 +24,15 @@ struct AckSchedule: Sendable {
         if received > self.lastSent, self.since == nil { self.since = now }
     }
 
+    /// The peer has sent QUICK_ACK.
+    mutating func quicken(now: Moment) { self.quickUntil = now + Self.quickSpan }
+
     /// Whether an ACK of `received` should go out now.
     func isDue(_ received: UInt64, now: Moment) -> Bool {
         if self.isForced { return true }
         guard let since = self.since else { return false }
-        return received - self.lastSent >= self.bytes || now >= since + self.delay
+        let enough = now < self.quickUntil ? min(self.bytes, Self.quickBytes) : self.bytes
+        return received - self.lastSent >= enough || now >= since + self.delay
     }
 
     /// When an ACK becomes due if nothing more arrives; nil also while one waits for the link to take bytes.

@@ -43,6 +43,9 @@ extension Session {
             self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
             self.heartbeat.pongReceived(mark: try payload.readWire(UInt64.self, "mark"), now: now)
+            if self.configuration.isLowLatency, let sample = self.heartbeat.sample { self.bulk.measured(roundTrip: sample) }
+        case .quickAck:
+            self.acks.quicken(now: now)
         case .close:
             return .closed(try Close(reading: &payload))
         case .hello, .proof, .welcome:

@@ -47,6 +47,9 @@ extension Session {
     /// the peer would take for a good end.
     package func hasLastWords(_ id: StreamID) -> Bool { self.streams[id].map { $0.isSendable && !$0.isLocalFinished } ?? false }
 
+    /// Lets bulk go that waits for an acknowledgement: last words cannot wait.
+    package mutating func liftBulkWindow() { self.bulk.lift() }
+
     /// Bytes read from the local program, before its `finish`. A buffer that is mostly empty is copied, so that it pins
     /// nothing.
     ///
@@ -139,6 +142,11 @@ extension Session {
         return nil
     }
 
+    /// The source can be read from now on: if `nextHungry` has named it too early, it does so again.
+    package mutating func sourceIsReady(_ id: StreamID) {
+        if let place = self.streams.place(of: id) { self.markHungry(id, at: place) }
+    }
+
     /// The source of this stream is the other half of a relay: a stream of another session in this process.
     package mutating func markRelay(_ id: StreamID) {
         guard let place = self.streams.place(of: id) else { return }
@@ -148,10 +156,9 @@ extension Session {
     }
 
     /// Whether more than one stream has bytes to send; nil while none has, which says nothing of those that send all the time.
-    package var isCompeting: Bool? {
-        let waiting = self.ring.count + self.fresh.count
-        return waiting == 0 ? nil : waiting > 1
-    }
+    package var isCompeting: Bool? { self.scheduledStreams == 0 ? nil : self.scheduledStreams > 1 }
+
+    var scheduledStreams: Int { self.fresh.count + self.deferred.count + self.ring.count }
 
     private var hasRoom: Bool { self.isAttached && self.replay.footprint < self.configuration.replayBuffer }
 

@@ -22,6 +22,9 @@ package struct Session: Sendable {
     /// Streams that had a turn and wait for the next, in order. One that has sent all it had stays until its turn comes,
     /// so that nobody is fresh more often than the others have turns.
     var ring: Deque<StreamID> = []
+    /// Bulk streams whose turn came while the bulk window was full, in order.
+    var deferred: Deque<StreamID> = []
+    var bulk = BulkWindow()
     /// What the fresh ones have sent since a stream of the ring began a turn.
     var freshBytes = 0
     /// Control frames that are not sequenced yet.
@@ -190,6 +193,7 @@ package struct Session: Sendable {
         self.detachedAt = nil
         self.acks.linkAttached(self.received)
         self.heartbeat.linkAttached(now: now)
+        self.bulk = BulkWindow()
         if self.isWindowUnsaid { self.sayResumeWindow() }
     }
 
@@ -226,7 +230,7 @@ package struct Session: Sendable {
         if let resumeDeadline = self.resumeDeadline { return resumeDeadline }
         guard self.isAttached else { return nil }
         let beat = self.heartbeat.deadline(hasStreams: !self.streams.isEmpty)
-        let sending = self.ring.isEmpty && self.fresh.isEmpty ? nil : self.sendRate?.opensAt
+        let sending = self.scheduledStreams == 0 ? nil : self.sendRate?.opensAt
         let crediting = self.creditDue.isEmpty && self.postponedCredit.isEmpty ? nil : self.creditRate?.opensAt
         return Moment.earlier(beat, Moment.earlier(self.acks.deadline, Moment.earlier(sending, crediting)))
     }

@@ -37,6 +37,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package static let ping = FrameType(rawValue: 0x42)
     package static let pong = FrameType(rawValue: 0x43)
     package static let close = FrameType(rawValue: 0x44)
+    package static let quickAck = FrameType(rawValue: 0xC0)
 
     // A control link between servers (unsequenced, stream 0)
     package static let cluster = FrameType(rawValue: 0x60)
@@ -52,7 +53,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         case .data: Limits.framePayload
         case .register, .registered, .services, .peers, .gossip, .cluster: Limits.framePayload
         case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move: Limits.streamControl
-        case .ack, .ping, .pong, .close: Limits.unsequenced
+        case .ack, .ping, .pong, .close, .quickAck: Limits.unsequenced
         case .hello: Limits.hello
         case .proof, .welcome: Limits.handshakeReply
         default: Limits.framePayload
@@ -63,7 +64,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         switch self {
         case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset: true
         case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .gossip, .cluster: true
-        case .ack, .ping, .pong, .close, .hello, .proof, .welcome: true
+        case .ack, .ping, .pong, .close, .quickAck, .hello, .proof, .welcome: true
         default: false
         }
     }

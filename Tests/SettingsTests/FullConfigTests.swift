@@ -37,6 +37,7 @@ import Testing
           drain_timeout: 1m
           dial_timeout: 1500ms
           replay_buffer: 1MiB
+          low_latency: false
           resume_window: [2s, 1m]
           limits: {clients: 5, streams_per_client: 6, handshakes: 7, memory_budget: 8MiB, bandwidth_per_client: 9KiB}
         """
@@ -58,6 +59,7 @@ import Testing
         #expect(server.admin.socket == "/run/gotunnel/s.sock" && server.admin.address?.description == "127.0.0.1:17080")
         #expect(
             server.drainTimeout == .seconds(60) && server.dialTimeout == .milliseconds(1_500) && server.replayBuffer == 1 << 20)
+        #expect(!server.isLowLatency)
         #expect(server.resumeWindow.withOtherLinks == .seconds(2) && server.resumeWindow.alone == .seconds(60))
         #expect(server.limits.clients == 5 && server.limits.streamsPerClient == 6 && server.limits.handshakes == 7)
         #expect(server.limits.memoryBudget == 8 << 20 && server.limits.bandwidthPerClient == 9 << 10)
@@ -97,6 +99,7 @@ import Testing
         #expect(settings.services.isEmpty && settings.cluster == nil && settings.egress == nil && settings.tls == nil)
         #expect(settings.log == LogSettings() && settings.log.level == .info && settings.log.format == .auto)
         #expect(settings.drainTimeout == .seconds(30) && settings.dialTimeout == .seconds(3) && settings.replayBuffer == 16 << 20)
+        #expect(settings.isLowLatency)
         #expect(
             settings.limits.clients == 10_000 && settings.limits.memoryBudget == 512 << 20 && settings.limits.handshakes == 512)
         #expect(settings.clients == nil && settings.exposures.ports == nil && settings.advertise.isEmpty)
@@ -164,6 +167,7 @@ import Testing
               log_lang: en
               limits: {memory_budget: 64MiB}
               replay_buffer: 4MiB
+              low_latency: false
               dial_timeout: 1s
             """
         let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings())
@@ -181,6 +185,7 @@ import Testing
         #expect(client.admin.address?.port == 17_081 && client.resumeWindow == ResumeWindow())
         #expect(client.log.level == .warning && client.log.format == .journal)
         #expect(client.memoryBudget == 64 << 20 && client.replayBuffer == 4 << 20 && client.dialTimeout == .seconds(1))
+        #expect(!client.isLowLatency)
         #expect(
             checked.notices.map(\.rendered) == [
                 "config.yaml:11: client.exposures[0].remote_port: nothing reaches it yet without a port; write "

@@ -117,6 +117,7 @@ import TunnelWire
         #expect(LinkFrames.ack(0x0102_0304_0506_0708).bytes == hex("00000000 41 000008  0102030405060708"))
         #expect(LinkFrames.ping(1).bytes == hex("00000000 42 000008  0000000000000001"))
         #expect(LinkFrames.pong(1).bytes == hex("00000000 43 000008  0000000000000001"))
+        #expect(LinkFrames.quickAck.bytes == hex("00000000 c0 000000"))
     }
 
     @Test func data() throws {

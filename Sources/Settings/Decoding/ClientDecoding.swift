@@ -192,6 +192,7 @@ struct ClientDecoder {
     private func decodeBounds(into settings: inout ClientSettings) {
         settings.dialTimeout = section.dialTimeout(else: settings.dialTimeout)
         settings.replayBuffer = section.replayBuffer(else: settings.replayBuffer)
+        settings.isLowLatency = section.value("low_latency", .boolean) ?? settings.isLowLatency
         settings.resumeWindow = section.resumeWindow()
         if let limits = section.section("limits") {
             settings.memoryBudget =

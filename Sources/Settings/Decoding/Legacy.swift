@@ -134,7 +134,7 @@ enum SettingsKeys {
     private static let both: Set<String> = [
         "name", "token", "token_file", "allow_weak_token", "state_dir", "log_level", "log_format", "log_lang", "tls", "exposures",
         "admin",
-        "dial_timeout", "replay_buffer", "resume_window", "limits",
+        "dial_timeout", "replay_buffer", "low_latency", "resume_window", "limits",
     ]
 
     /// The section of a key, for a message; nil for a key that none has.

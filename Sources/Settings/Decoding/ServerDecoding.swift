@@ -46,6 +46,7 @@ struct ServerDecoder {
             section.value("drain_timeout", .duration(.zero...Duration.seconds(86_400), example: "30s")) ?? settings.drainTimeout
         settings.dialTimeout = section.dialTimeout(else: settings.dialTimeout)
         settings.replayBuffer = section.replayBuffer(else: settings.replayBuffer)
+        settings.isLowLatency = section.value("low_latency", .boolean) ?? settings.isLowLatency
         settings.resumeWindow = section.resumeWindow()
         if let limits = section.section("limits") {
             var result = ServerLimits()

@@ -42,6 +42,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var dialTimeout = Duration.seconds(3)
     /// Bytes kept for one session until acknowledged. Default 16 MiB.
     package var replayBuffer = 16 << 20
+    /// Whether the bulk that this process sends gives way to small messages, at some cost in throughput. Default true.
+    package var isLowLatency = true
     /// How long a session waits for a new link.
     package var resumeWindow = ResumeWindow()
     /// Bytes of all sessions together. Default 512 MiB.

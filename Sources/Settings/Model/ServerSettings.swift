@@ -34,6 +34,8 @@ package struct ServerSettings: Sendable, Equatable {
     package var dialTimeout = Duration.seconds(3)
     /// Bytes kept for one session until acknowledged. Default 16 MiB.
     package var replayBuffer = 16 << 20
+    /// Whether the bulk that this process sends gives way to small messages, at some cost in throughput. Default true.
+    package var isLowLatency = true
     /// For sessions whose client has not announced its own window.
     package var resumeWindow = ResumeWindow()
     /// What clients can take of the server at most.

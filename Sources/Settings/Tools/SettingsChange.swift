@@ -58,6 +58,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.drainTimeout, new.drainTimeout, "server.drain_timeout", .live)
         change.add(old.dialTimeout, new.dialTimeout, "server.dial_timeout", .live)
         change.add(old.replayBuffer, new.replayBuffer, "server.replay_buffer", .restart)
+        change.add(old.isLowLatency, new.isLowLatency, "server.low_latency", .restart)
         change.add(old.resumeWindow, new.resumeWindow, "server.resume_window", .restart)
         change.add(old.limits.clients, new.limits.clients, "server.limits.clients", .live)
         change.add(old.limits.streamsPerClient, new.limits.streamsPerClient, "server.limits.streams_per_client", .live)
@@ -93,6 +94,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.admin, new.admin, "client.admin", .restart)
         change.add(old.dialTimeout, new.dialTimeout, "client.dial_timeout", .live)
         change.add(old.replayBuffer, new.replayBuffer, "client.replay_buffer", .restart)
+        change.add(old.isLowLatency, new.isLowLatency, "client.low_latency", .restart)
         change.add(old.resumeWindow, new.resumeWindow, "client.resume_window", .restart)
         change.add(old.memoryBudget, new.memoryBudget, "client.limits.memory_budget", .live)
         return change

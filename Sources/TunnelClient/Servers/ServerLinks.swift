@@ -282,6 +282,7 @@ extension ClientSettings {
     var sessionConfiguration: SessionConfiguration {
         var configuration = SessionConfiguration()
         configuration.replayBuffer = self.replayBuffer
+        configuration.isLowLatency = self.isLowLatency
         configuration.heartbeatInterval = self.heartbeatInterval
         configuration.heartbeatTimeout = self.heartbeatTimeout
         configuration.resumeWindow = self.resumeWindow.alone

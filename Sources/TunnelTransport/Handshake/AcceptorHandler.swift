@@ -222,7 +222,7 @@ extension SocketAddress {
     /// `192.0.2.1:17000` or `[2001:db8::1]:17000`.
     package var shortText: String {
         guard let ip = self.ipAddress, let port = self.port else { return "unix" }
-        return ip.contains(":") ? "[\(ip)]:\(port)" : "\(ip):\(port)"
+        return self.protocol == .inet6 ? "[\(ip)]:\(port)" : "\(ip):\(port)"
     }
 }
 

@@ -46,6 +46,8 @@ final class LinkHandler: ChannelInboundHandler {
     private var lossCause: LinkLoss?
     private var unsent = UnsentBound()
     private var pacer = Pacer()
+    /// Whether its rate may be limited, to keep the queues of routers short.
+    var isPaced = true
     /// The kernel holds more than it should, and has not said so.
     private var isHeldBack = false
     /// What the kernel holds unsent at most: what it held when it was asked last, and all that was written since.
@@ -111,7 +113,7 @@ final class LinkHandler: ChannelInboundHandler {
         self.holdBack()
         let isFull = !self.isWritable
         self.apply(self.unsent.wrote(bytes, isFull: isFull, now: now))
-        self.pace(isFull: isFull, now: now)
+        if self.isPaced { self.pace(isFull: isFull, now: now) }
     }
 
     private func pace(isFull: Bool, now: Moment) {

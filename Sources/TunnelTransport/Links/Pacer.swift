@@ -15,7 +15,7 @@ struct Pacer {
         case pacing(PacingControl)
     }
 
-    private var state = State.free(until: Moment(nanoseconds: .min))
+    private var state = State.free(until: .distantPast)
     private var pause = Self.pauses.lowerBound
     /// The measurement that is under way: when it began, what had arrived by then, and how long it lasts at least.
     private var round: (began: Moment, delivered: Int, length: Duration)?

@@ -53,6 +53,8 @@ package final class StreamOpener {
         self.pending[id] = Pending(socket: socket, open: open, onRefusal: onRefusal)
         socket.onEarlyEnd = { [weak self] in self?.abandoned(id) }
         socket.onEarlyBytes = { [weak self] in self?.charge($0, to: id) }
+        // Most programs speak first; their words are then at hand when the stream is open.
+        socket.readMore()
         self.act()
     }
 

@@ -11,14 +11,19 @@ extension SessionDriver {
         guard !self.isPumpPlanned, !self.isEnded else { return }
         self.isPumpPlanned = true
         let loop = self.environment.eventLoop.assumeIsolated()
-        loop.execute {
-            loop.execute {
-                self.isPumpPlanned = false
-                if self.reads > 0 { self.wasReadOnce = self.reads == 1 }
-                self.reads = 0
-                self.pump()
-            }
-        }
+        loop.execute { loop.execute { self.endTurn() } }
+    }
+
+    /// Making and ending connections takes far longer than passing a message on. So what the peer waits for goes out first, and it
+    /// has work meanwhile.
+    private func endTurn() {
+        if self.reads > 0 { self.wasReadOnce = self.reads == 1 }
+        if self.reads > 0, !self.wanted.isEmpty { self.pump() }
+        self.reads = 0
+        self.askForWanted()
+        self.isPumpPlanned = false
+        self.pump()
+        self.finishSockets()
     }
 
     /// Writes what the session has for the link, and has the sources read that have room again.

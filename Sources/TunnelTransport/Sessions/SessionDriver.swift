@@ -46,15 +46,20 @@ package final class SessionDriver {
     var session: Session
     var link: LinkHandler?
     var locals: [StreamID: LocalStream] = [:]
-    private var dirty: [StreamSocket] = []
+    var dirty: [StreamSocket] = []
+    /// Sockets whose peer has finished in this turn of the loop, and whose programs have not been told yet.
+    var finishing: Deque<StreamSocket> = []
     var chargedBytes = 0
     var countedStreams = 0
     var countedReplay = 0
     /// Local connections that are being made for the peer; counted by whoever makes them.
     package var dials = 0
-    /// Streams that the peer asked for in the batch of bytes being read.
-    var wanted: [(id: StreamID, open: Open)] = []
-    private var lastHeartbeat: HeartbeatReport?
+    /// Streams that the peer asked for in this turn of the loop.
+    var wanted: Deque<(id: StreamID, open: Open)> = []
+    /// They are being dialled, and those that stand at once have their channels made afterwards.
+    var isAnswering = false
+    var unadopted: Deque<(id: StreamID, adopt: () -> Void)> = []
+    var lastHeartbeat: HeartbeatReport?
     /// Streams opened here that are not answered yet, the oldest first.
     var openings: Deque<(id: StreamID, deadline: Moment)> = []
     var timer: Scheduled<Void>?
@@ -121,6 +126,7 @@ package final class SessionDriver {
         link.abandon()
         self.askForWanted()
         self.flushSockets()
+        self.finishSockets()
         self.session.detach(now: self.environment.now)
         self.planTimer()
     }
@@ -132,6 +138,7 @@ package final class SessionDriver {
         self.close(link, saying: farewell)
         self.askForWanted()
         self.flushSockets()
+        self.finishSockets()
     }
 
     /// A link carries the session from now on; `unread` are bytes that came behind the handshake.
@@ -150,6 +157,7 @@ package final class SessionDriver {
         }
         self.link = link
         self.environment.metrics.links.increment()
+        link.isPaced = self.session.configuration.isLowLatency
         link.setOwner(self)
         if unread.readableBytes > 0 { self.link(link, received: unread) }
         self.linkReadCompleted(link)
@@ -168,6 +176,7 @@ package final class SessionDriver {
         self.link = nil
         if link != nil { self.environment.metrics.links.decrement() }
         if let link, let farewell = reason.farewell { self.close(link, saying: farewell) } else { link?.abandon() }
+        self.finishSockets()
         self.resetStreams(sparing: reason.sparesStreams ? self.session.completeStreams() : [])
         self.environment.budget.adjust(by: -self.chargedBytes)
         self.chargedBytes = 0
@@ -315,6 +324,7 @@ package final class SessionDriver {
     package func resetStreams(
         _ code: ResetCode, where isAffected: (Destination, _ isPassedOn: Bool) -> Bool = { _, _ in true }
     ) {
+        self.finishSockets()
         for id in self.locals.keys.sorted()
         where self.locals[id].map({ isAffected($0.destination, $0.socket?.isRelay ?? !$0.isOpen) }) == true {
             guard let stream = self.locals.removeValue(forKey: id) else { continue }
@@ -324,152 +334,5 @@ package final class SessionDriver {
             stream.report?(.ended(.reset(code)))
         }
         self.planPump()
-    }
-}
-
-// MARK: - What the link says
-
-extension SessionDriver: LinkOwner {
-    func link(_ link: LinkHandler, received bytes: ByteBuffer) {
-        guard self.link === link else { return }
-        let now = self.environment.now
-        self.environment.metrics.bytesIn.increment(by: Int64(bytes.readableBytes))
-        self.session.pressure = self.environment.budget.pressure
-        self.session.feed(bytes, now: now)
-        let wasReadingLink = self.isReadingLink
-        self.isReadingLink = true
-        defer { self.isReadingLink = wasReadingLink }
-        do {
-            while !self.isEnded, let event = try self.session.nextEvent(now: now) { try self.handle(event) }
-        } catch {
-            self.environment.metrics.violation(error.kind)
-            self.end(.violation(error))
-        }
-    }
-
-    func linkReadCompleted(_ link: LinkHandler) {
-        guard self.link === link, !self.isEnded else { return }
-        self.flushSockets()
-        if let sample = self.session.takeRoundTripSample() { self.environment.metrics.roundTripSeconds.record(sample.inSeconds) }
-        self.askForWanted()
-        self.reportHeartbeat()
-        self.planPump()
-    }
-
-    func linkBecameWritable(_ link: LinkHandler) {
-        guard self.link === link else { return }
-        link.drained(now: self.environment.now)
-        self.pump()
-    }
-
-    func linkClosed(_ link: LinkHandler, cause: LinkLoss) {
-        guard self.link === link, !self.isEnded else { return }
-        self.link = nil
-        // What arrived behind the last complete batch counts as received, and will not come again.
-        self.askForWanted()
-        self.flushSockets()
-        self.environment.metrics.links.decrement()
-        self.environment.metrics.linksLost.increment()
-        if case .closedByPeer(let close) = cause, !close.code.keepsSession { return self.end(.closedByPeer(close)) }
-        self.session.detach(now: self.environment.now)
-        self.planTimer()
-        self.delegate?.session(self, lostLink: cause)
-    }
-
-    private func handle(_ event: SessionEvent) throws(WireError) {
-        switch event {
-        case .data(let id, let bytes): self.deliver(bytes, to: id)
-        case .open(let id, let open): self.streamWanted(id, open)
-        case .accepted(let id): self.locals[id]?.report?(.accepted)
-        case .opened(let id): self.streamOpened(id)
-        case .refused(let id, let refusal): self.streamRefused(id, refusal)
-        case .finished(let id): self.locals[id]?.socket?.finishOutputAfterFlush()
-        case .reset(let id, let code): self.streamReset(id, code)
-        case .control(.gossip) where !(self.delegate is any GossipTaker):
-            throw WireError(.unexpected, "GOSSIP from an end that is no peer")
-        case .control(let message): self.delegate?.session(self, received: message)
-        case .closed(let close): self.linkClosedByPeer(close)
-        }
-    }
-
-    /// The link is done with at once: what is written from now on belongs on another.
-    private func linkClosedByPeer(_ close: Close) {
-        guard let link = self.link else { return }
-        link.close(nil, cause: .closedByPeer(close))
-        self.linkClosed(link, cause: .closedByPeer(close))
-    }
-
-    private func deliver(_ bytes: ByteBuffer, to id: StreamID) {
-        guard let socket = self.locals[id]?.socket else { return }
-        socket.deliver(bytes)
-        if !socket.isDirty {
-            socket.isDirty = true
-            self.dirty.append(socket)
-        }
-    }
-
-    private func streamWanted(_ id: StreamID, _ open: Open) {
-        self.environment.metrics.streamsOpenedByPeer.increment()
-        self.locals[id] = LocalStream(open: open, isOpenedHere: false, since: self.environment.now)
-        self.wanted.append((id, open))
-    }
-
-    /// Has the streams dialled that the peer asked for, except those it has withdrawn in the same breath.
-    func askForWanted() {
-        guard !self.wanted.isEmpty else { return }
-        var wanted: [(id: StreamID, open: Open)] = []
-        swap(&wanted, &self.wanted)
-        for (id, open) in wanted where self.locals[id] != nil {
-            guard let delegate = self.delegate else {
-                self.refuse(id, Refusal(.unreachable, "nobody serves this session"))
-                continue
-            }
-            delegate.session(self, asks: id, for: open)
-        }
-        wanted.removeAll(keepingCapacity: true)
-        if self.wanted.isEmpty { swap(&wanted, &self.wanted) }
-    }
-
-    /// Says what the heartbeat found, when it is news.
-    func reportHeartbeat() {
-        let pulse = self.session.pulse(now: self.environment.now)
-        guard pulse.answeredPing != self.lastHeartbeat?.answeredPing || pulse.isLate != self.lastHeartbeat?.isLate else { return }
-        let report = HeartbeatReport(roundTrip: pulse.roundTrip, isLate: pulse.isLate, answeredPing: pulse.answeredPing)
-        self.lastHeartbeat = report
-        self.delegate?.session(self, heartbeat: report)
-    }
-
-    private func streamOpened(_ id: StreamID) {
-        guard let index = self.locals.index(forKey: id) else { return }
-        self.environment.metrics.openSeconds.record((self.environment.now - self.locals.values[index].since).inSeconds)
-        self.locals.values[index].isOpen = true
-        let report = self.locals.values[index].report.take()
-        report?(.ended(.opened))
-        if let stream = self.locals[id], stream.socket == nil { self.cancel(id) }
-    }
-
-    private func streamRefused(_ id: StreamID, _ refusal: Refusal) {
-        guard let stream = self.locals.removeValue(forKey: id) else { return }
-        self.environment.metrics.refused(refusal.code)
-        stream.socket?.abort()
-        stream.report?(.ended(.refused(refusal)))
-    }
-
-    private func streamReset(_ id: StreamID, _ code: ResetCode) {
-        guard let stream = self.locals.removeValue(forKey: id) else { return }
-        self.environment.metrics.reset(code)
-        stream.socket?.flushAndAbort()
-        stream.report?(.ended(.reset(code)))
-    }
-
-    private func flushSockets() {
-        // Flushing may close a socket and come back here; it never adds to the list.
-        var sockets: [StreamSocket] = []
-        swap(&sockets, &self.dirty)
-        // A keystroke does not wait until a download is written.
-        for socket in sockets where socket.hasLittle { socket.flush() }
-        for socket in sockets where socket.isDirty { socket.flush() }
-        sockets.removeAll(keepingCapacity: true)
-        if self.dirty.isEmpty { swap(&sockets, &self.dirty) }
     }
 }

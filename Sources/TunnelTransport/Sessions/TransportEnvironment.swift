@@ -1,7 +1,7 @@
 import NIOCore
 
-/// What all sessions of an event loop share.
-package struct TransportEnvironment {
+/// What all sessions of an event loop share. An object, so that asking it for one thing does not copy the others.
+package final class TransportEnvironment {
     package let eventLoop: any EventLoop
     package let pool: BufferPool
     package let budget: MemoryBudget
@@ -9,6 +9,7 @@ package struct TransportEnvironment {
     /// See ``HedgedOpener``.
     let isHedging: Bool
     let sizing = ReadSizing()
+    let dialer: TargetDialer
 
     package init(eventLoop: any EventLoop, budget: MemoryBudget, metrics: TransportMetrics, isHedging: Bool = true) {
         self.eventLoop = eventLoop
@@ -16,5 +17,6 @@ package struct TransportEnvironment {
         self.pool = BufferPool()
         self.budget = budget
         self.metrics = metrics
+        self.dialer = TargetDialer(eventLoop: eventLoop, allocator: StreamReadAllocator(pool: self.pool, sizing: self.sizing))
     }
 }

@@ -20,7 +20,7 @@ package final class TransportTotals: Sendable {
 }
 
 /// The counters that links, sessions and streams feed. Made once, after the metrics backend is in place.
-package struct TransportMetrics: Sendable {
+package final class TransportMetrics: Sendable {
     package let totals = TransportTotals()
     let bytesIn = Counter(label: "gotunnel_bytes_total", dimensions: [("direction", "in")])
     let bytesOut = Counter(label: "gotunnel_bytes_total", dimensions: [("direction", "out")])

@@ -267,11 +267,8 @@ package final class StreamSocket: ChannelInboundHandler {
         self.abort()
     }
 
-    /// The peer sends no more, but what it sent last is not flushed yet: closes the output at the next flush.
-    func finishOutputAfterFlush() {
-        guard self.isDirty else { return self.finishOutput() }
-        self.finishWhenDrained = true
-    }
+    /// The peer sends no more: the next flush closes the output, behind all that was delivered.
+    func finishOutputAfterFlush() { self.finishWhenDrained = true }
 
     /// The session is over and needed no more: the program has sent all it had, and gets the rest of what has arrived for it. Those bytes
     /// count against the budget until then.
@@ -369,8 +366,12 @@ package final class StreamSocket: ChannelInboundHandler {
     /// NIO holds a reference to the buffer until now; passed on earlier, the header could not be written in place. Reading on
     /// from here spares the selector two changes of what this channel waits for.
     package func channelReadComplete(context: ChannelHandlerContext) {
-        if self.passOn() { context.read() }
+        let readsOn = self.owner == nil ? self.bytesRead < Self.readAhead : self.passOn()
+        if readsOn { context.read() }
     }
+
+    /// A connection without a stream is read on while it has sent fewer bytes than this.
+    private static let readAhead = 256
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed = event as? ChannelEvent { self.inputEnded() }

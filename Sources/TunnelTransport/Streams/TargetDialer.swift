@@ -2,54 +2,67 @@ import NIOCore
 import NIOPosix
 import TunnelWire
 
-/// Connects to what a stream leads to: a service's target, an exposure's target.
-package enum TargetDialer {
-    /// Dials `host:port` on the environment's event loop, where this must be called. `completion` is called once, possibly before this
-    /// returns.
-    package static func dial(
-        host: String, port: Int, timeout: Duration, environment: TransportEnvironment,
-        completion: @escaping (Result<StreamSocket, Refusal>) -> Void
-    ) {
-        // Most targets are on this very machine.
-        let isHere = ["127.0.0.1", "::1"].contains(host)
-        let channel: EventLoopFuture<any Channel>
-        do {
-            if isHere, let socket = try LoopbackConnection.make(to: SocketAddress(ipAddress: host, port: port)) {
-                channel = self.bootstrap(environment) { _ in }.withConnectedSocket(socket)
-            } else if FileReserve.isReached() {
-                throw FileReserve.refusal
-            } else {
-                channel = self.bootstrap(environment) { options in
-                    // Before the connection is made, so that the window it announces fits.
-                    try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
-                    // Nobody on this very machine can lose his power alone.
-                    for entry in isHere ? [] : StreamOptions.keepalive { try options.setOption(entry.option, value: entry.value) }
-                }
-                .connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
-                .reach(host: host, port: port, on: environment.eventLoop)
-            }
-        } catch {
-            return completion(.failure(self.refusal(error, host, port)))
-        }
-        channel.assumeIsolated().whenComplete { result in
-            do {
-                completion(.success(try result.get().pipeline.syncOperations.handler(type: StreamSocket.self)))
-            } catch {
-                completion(.failure(self.refusal(error, host, port)))
-            }
-        }
+/// Connects to what a stream leads to: a service's target, an exposure's target. Bound to its event loop.
+final class TargetDialer {
+    typealias Completion = (Result<StreamSocket, Refusal>) -> Void
+
+    private let eventLoop: any EventLoop
+    private let allocator: StreamReadAllocator
+    /// For connections that stand already.
+    private lazy var adopter = self.bootstrap { _ in }
+
+    init(eventLoop: any EventLoop, allocator: StreamReadAllocator) {
+        self.eventLoop = eventLoop
+        self.allocator = allocator
     }
 
-    private static func bootstrap(
-        _ environment: TransportEnvironment, _ configure: @escaping @Sendable (any NIOSynchronousChannelOptions) throws -> Void
-    ) -> ClientBootstrap {
-        let allocator = StreamReadAllocator(pool: environment.pool, sizing: environment.sizing)
-        return ClientBootstrap(group: environment.eventLoop).channelInitializer { channel in
+    /// Dials `host:port`. `completion` is called once, possibly before this returns.
+    ///
+    /// Most targets are on this very machine, and the connection stands at once. Then what is left to do is returned: a function that
+    /// makes the channel and calls `completion`, and which must be called, once.
+    func dial(host: String, port: Int, timeout: Duration, completion: @escaping Completion) -> (() -> Void)? {
+        let isHere = host == "127.0.0.1" || host == "::1"
+        do {
+            if isHere, let socket = try LoopbackConnection.make(to: SocketAddress(ipAddress: host, port: port)) {
+                return { Self.complete(self.adopter.withConnectedSocket(socket), host, port, completion) }
+            }
+            if FileReserve.isReached() { throw FileReserve.refusal }
+        } catch {
+            completion(.failure(Self.refusal(error, host, port)))
+            return nil
+        }
+        let channel = self.bootstrap { options in
+            // Before the connection is made, so that the window it announces fits.
+            try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
+            // Nobody on this very machine can lose his power alone.
+            for entry in isHere ? [] : StreamOptions.keepalive { try options.setOption(entry.option, value: entry.value) }
+        }
+        .connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
+        .reach(host: host, port: port, on: self.eventLoop)
+        Self.complete(channel, host, port, completion)
+        return nil
+    }
+
+    private func bootstrap(_ configure: @escaping @Sendable (any NIOSynchronousChannelOptions) throws -> Void) -> ClientBootstrap
+    {
+        ClientBootstrap(group: self.eventLoop).channelInitializer { [allocator] channel in
             // A name may lead to several addresses, and several connections are tried then: each has a handler of its own.
             channel.eventLoop.makeCompletedFuture {
                 try StreamOptions.apply(to: channel, allocator)
                 if let options = channel.syncOptions { try configure(options) }
                 try channel.pipeline.syncOperations.addHandler(StreamSocket())
+            }
+        }
+    }
+
+    private static func complete(
+        _ channel: EventLoopFuture<any Channel>, _ host: String, _ port: Int, _ completion: @escaping Completion
+    ) {
+        channel.assumeIsolated().whenComplete { result in
+            do {
+                completion(.success(try result.get().pipeline.syncOperations.handler(type: StreamSocket.self)))
+            } catch {
+                completion(.failure(self.refusal(error, host, port)))
             }
         }
     }

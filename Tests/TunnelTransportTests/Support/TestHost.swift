@@ -40,8 +40,7 @@ final class TestDelegate: SessionDelegate {
             return session.refuse(id, Refusal(.unknownDestination, "no target \(name)"))
         }
         let events = self.events
-        TargetDialer.dial(host: target.host, port: target.port, timeout: target.timeout, environment: self.environment) {
-            result in
+        session.dial(host: target.host, port: target.port, timeout: target.timeout, for: id) { result in
             switch result {
             case .success(let socket):
                 events.add(.served(id))

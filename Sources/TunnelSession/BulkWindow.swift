@@ -1,0 +1,99 @@
+import Timing
+import TunnelWire
+
+/// Keeps little bulk under way on a short, fast link while other streams send small messages.
+///
+/// On such a link the slowest part is the process at the other end. Megabytes wait in its socket, and a small message behind them,
+/// which neither TCP nor the order of sending can help. Waiting for acknowledgements does, and costs throughput. So it is done only
+/// while somebody gains by it, and given up for a while where it would make bulk slow.
+struct BulkWindow: Sendable {
+    /// Bulk waits while so many bytes are unacknowledged; fewer would not make the peer answer at once.
+    static let bytes = AckSchedule.quickBytes
+    /// The most that counts as a small message, in bytes.
+    static let smallMessage = 4_096
+    /// For so long after a frame, more of its kind are expected.
+    static let memory = Duration.milliseconds(50)
+
+    /// A longer link cannot be kept busy with so few bytes.
+    private static let longestRoundTrip = Duration.milliseconds(1)
+    /// How long bulk may wait for each byte that it sends: what the byte takes at 1 Gbit/s.
+    private static let nanosecondsPerByte = 8
+    /// When it has waited so much longer than that, the window is lifted for `pause`.
+    private static let patience = Duration.milliseconds(20)
+    private static let pause = Duration.seconds(1)
+
+    private var isLinkShort = false
+    private var bulkUntil = Moment.distantPast
+    private var messagesUntil = Moment.distantPast
+    /// The stream of the last message.
+    private var messenger: StreamID?
+    private var pausedUntil = Moment.distantPast
+    private var nextRequest = Moment.distantPast
+    private var fullSince: Moment?
+    private var excessWait = Duration.zero
+
+    /// One short round trip shows that the link is short; the others have waited in a queue.
+    mutating func measured(roundTrip: Duration) {
+        if roundTrip <= Self.longestRoundTrip { self.isLinkShort = true }
+    }
+
+    /// A DATA frame with `count` bytes of payload went out.
+    mutating func sent(_ count: Int, on stream: StreamID, isBulk: Bool, now: Moment) {
+        guard self.isLinkShort else { return }
+        if isBulk {
+            self.bulkUntil = now + Self.memory
+            self.excessWait = max(.zero, self.excessWait - .nanoseconds(count * Self.nanosecondsPerByte))
+        } else if count <= Self.smallMessage, now < self.bulkUntil {
+            self.messagesUntil = now + Self.memory
+            self.messenger = stream
+        } else if stream == self.messenger {
+            // Every transfer begins with small frames.
+            self.lift()
+        }
+    }
+
+    /// Bulk goes freely again, until the next message.
+    mutating func lift() {
+        self.messagesUntil = .distantPast
+        self.messenger = nil
+    }
+
+    func isInForce(now: Moment) -> Bool { now < self.messagesUntil && now < self.bulkUntil && now >= self.pausedUntil }
+
+    /// Whether bulk may be sent. After a no it is to be asked again when an ACK has come.
+    mutating func admits(unacknowledged: UInt64, now: Moment) -> Bool {
+        if let fullSince = self.fullSince { self.waited(now - fullSince, now: now) }
+        let isFull = unacknowledged >= Self.bytes && self.isInForce(now: now)
+        self.fullSince = isFull ? now : nil
+        return !isFull
+    }
+
+    /// Whether to send QUICK_ACK now; true again well before the last one has run out.
+    mutating func requestsQuickAcks(now: Moment) -> Bool {
+        guard now >= self.nextRequest, self.isInForce(now: now) else { return false }
+        self.nextRequest = now + AckSchedule.quickSpan / 2
+        return true
+    }
+
+    private mutating func waited(_ time: Duration, now: Moment) {
+        self.excessWait += time
+        guard self.excessWait >= Self.patience else { return }
+        self.excessWait = .zero
+        self.pausedUntil = now + Self.pause
+    }
+}
+
+/// What a stream has sent in large frames since it last paused: it tells a transfer from an answer that is soon over.
+struct Burst: Sendable {
+    private var bytes = 0
+    private var until = Moment.distantPast
+
+    /// In bytes.
+    func length(now: Moment) -> Int { now < self.until ? self.bytes : 0 }
+
+    mutating func sent(_ count: Int, now: Moment) {
+        guard count > BulkWindow.smallMessage else { return }
+        self.bytes = self.length(now: now) + count
+        self.until = now + BulkWindow.memory
+    }
+}

@@ -1,0 +1,148 @@
+import NIOCore
+import Timing
+import TunnelSession
+import TunnelWire
+
+/// What the link says.
+extension SessionDriver: LinkOwner {
+    func link(_ link: LinkHandler, received bytes: ByteBuffer) {
+        guard self.link === link else { return }
+        // A write that fails makes NIO read what is left, and that may be the write of an answer.
+        self.adoptConnections()
+        let now = self.environment.now
+        self.environment.metrics.bytesIn.increment(by: Int64(bytes.readableBytes))
+        self.session.pressure = self.environment.budget.pressure
+        self.session.feed(bytes, now: now)
+        let wasReadingLink = self.isReadingLink
+        self.isReadingLink = true
+        defer { self.isReadingLink = wasReadingLink }
+        do {
+            while !self.isEnded, let event = try self.session.nextEvent(now: now) { try self.handle(event) }
+        } catch {
+            self.environment.metrics.violation(error.kind)
+            self.end(.violation(error))
+        }
+    }
+
+    func linkReadCompleted(_ link: LinkHandler) {
+        guard self.link === link, !self.isEnded else { return }
+        self.flushSockets()
+        if let sample = self.session.takeRoundTripSample() { self.environment.metrics.roundTripSeconds.record(sample.inSeconds) }
+        self.reportHeartbeat()
+        self.planPump()
+    }
+
+    func linkBecameWritable(_ link: LinkHandler) {
+        guard self.link === link else { return }
+        link.drained(now: self.environment.now)
+        self.pump()
+    }
+
+    func linkClosed(_ link: LinkHandler, cause: LinkLoss) {
+        guard self.link === link, !self.isEnded else { return }
+        self.link = nil
+        // What arrived behind the last complete batch counts as received, and will not come again.
+        self.askForWanted()
+        self.flushSockets()
+        self.finishSockets()
+        self.environment.metrics.links.decrement()
+        self.environment.metrics.linksLost.increment()
+        if case .closedByPeer(let close) = cause, !close.code.keepsSession { return self.end(.closedByPeer(close)) }
+        self.session.detach(now: self.environment.now)
+        self.planTimer()
+        self.delegate?.session(self, lostLink: cause)
+    }
+
+    private func handle(_ event: SessionEvent) throws(WireError) {
+        switch event {
+        case .data(let id, let bytes): self.deliver(bytes, to: id)
+        case .open(let id, let open): self.streamWanted(id, open)
+        case .accepted(let id): self.locals[id]?.report?(.accepted)
+        case .opened(let id): self.streamOpened(id)
+        case .refused(let id, let refusal): self.streamRefused(id, refusal)
+        case .finished(let id): self.streamFinished(id)
+        case .reset(let id, let code): self.streamReset(id, code)
+        case .control(.gossip) where !(self.delegate is any GossipTaker):
+            throw WireError(.unexpected, "GOSSIP from an end that is no peer")
+        case .control(let message): self.delegate?.session(self, received: message)
+        case .closed(let close): self.linkClosedByPeer(close)
+        }
+    }
+
+    /// The link is done with at once: what is written from now on belongs on another.
+    private func linkClosedByPeer(_ close: Close) {
+        guard let link = self.link else { return }
+        link.close(nil, cause: .closedByPeer(close))
+        self.linkClosed(link, cause: .closedByPeer(close))
+    }
+
+    private func deliver(_ bytes: ByteBuffer, to id: StreamID) {
+        guard let socket = self.locals[id]?.socket else { return }
+        socket.deliver(bytes)
+        if !socket.isDirty {
+            socket.isDirty = true
+            self.dirty.append(socket)
+        }
+    }
+
+    private func streamWanted(_ id: StreamID, _ open: Open) {
+        self.environment.metrics.streamsOpenedByPeer.increment()
+        self.locals[id] = LocalStream(open: open, isOpenedHere: false, since: self.environment.now)
+        self.wanted.append((id, open))
+    }
+
+    /// Says what the heartbeat found, when it is news.
+    func reportHeartbeat() {
+        let pulse = self.session.pulse(now: self.environment.now)
+        guard pulse.answeredPing != self.lastHeartbeat?.answeredPing || pulse.isLate != self.lastHeartbeat?.isLate else { return }
+        let report = HeartbeatReport(roundTrip: pulse.roundTrip, isLate: pulse.isLate, answeredPing: pulse.answeredPing)
+        self.lastHeartbeat = report
+        self.delegate?.session(self, heartbeat: report)
+    }
+
+    private func streamOpened(_ id: StreamID) {
+        guard let index = self.locals.index(forKey: id) else { return }
+        self.environment.metrics.openSeconds.record((self.environment.now - self.locals.values[index].since).inSeconds)
+        self.locals.values[index].isOpen = true
+        let report = self.locals.values[index].report.take()
+        report?(.ended(.opened))
+        if let stream = self.locals[id], stream.socket == nil { self.cancel(id) }
+    }
+
+    private func streamRefused(_ id: StreamID, _ refusal: Refusal) {
+        guard let stream = self.locals.removeValue(forKey: id) else { return }
+        self.environment.metrics.refused(refusal.code)
+        stream.socket?.abort()
+        stream.report?(.ended(.refused(refusal)))
+    }
+
+    private func streamFinished(_ id: StreamID) {
+        guard let socket = self.locals[id]?.socket else { return }
+        socket.finishOutputAfterFlush()
+        if !socket.isDirty { self.finishing.append(socket) }
+    }
+
+    private func streamReset(_ id: StreamID, _ code: ResetCode) {
+        // An end that came before it stays before it.
+        self.finishSockets()
+        guard let stream = self.locals.removeValue(forKey: id) else { return }
+        self.environment.metrics.reset(code)
+        stream.socket?.flushAndAbort()
+        stream.report?(.ended(.reset(code)))
+    }
+
+    func finishSockets() {
+        while let socket = self.finishing.popFirst() { socket.flush() }
+    }
+
+    func flushSockets() {
+        // Flushing may close a socket and come back here; it never adds to the list.
+        var sockets: [StreamSocket] = []
+        swap(&sockets, &self.dirty)
+        // A keystroke does not wait until a download is written.
+        for socket in sockets where socket.hasLittle { socket.flush() }
+        for socket in sockets where socket.isDirty { socket.flush() }
+        sockets.removeAll(keepingCapacity: true)
+        if self.dirty.isEmpty { swap(&sockets, &self.dirty) }
+    }
+}
