@@ -17,6 +17,18 @@ import TunnelWire
         #expect(FrameDecoderCheck.compare(wire: Array(wire.prefix(500)), steps: Array(repeating: single, count: 500)) == nil)
     }
 
+    /// The reference has a table of its own. A type that only one of the two knows shows here, not by the luck of a fuzzer.
+    @Test(arguments: [false, true], [StreamID(0), 1])
+    func bothDecodersJudgeEveryTypeAlike(isHandshake: Bool, stream: StreamID) {
+        for type in (UInt8.min...UInt8.max).map(FrameType.init) {
+            for length in [0, type.payloadLimit, type.payloadLimit + 1] {
+                let wire = ByteBuffer(integer: FrameHeader(stream: stream, type: type, length: length).packed).bytes
+                let broken = FrameDecoderCheck.compare(wire: wire, steps: [], isHandshake: isHandshake)
+                #expect(broken == nil, "type \(type.rawValue), \(length) bytes")
+            }
+        }
+    }
+
     @Test(arguments: UInt64(1)...100)
     func manySplitsGiveTheSameFrames(seed: UInt64) {
         var random = SeededRandom(seed: seed)
