@@ -33,7 +33,7 @@ final class TestClient: @unchecked Sendable {
         self.dialer = dialer
         self.port = port
         self.configuration = configuration
-        self.delegate = TestDelegate(targets: targets, environment: self.environment, events: self.events)
+        self.delegate = TestDelegate(targets: targets, events: self.events)
         self.delegate.onLostLink = { [unowned self] _ in if self.redials { self.redialSoon() } }
     }
 

@@ -19,13 +19,11 @@ final class TestDelegate: SessionDelegate {
 
     let events: Log<Event>
     private let targets: Targets
-    private let environment: TransportEnvironment
     var onLostLink: ((LinkLoss) -> Void)?
     var onEnd: ((SessionEnd) -> Void)?
 
-    init(targets: Targets, environment: TransportEnvironment, events: Log<Event>) {
+    init(targets: Targets, events: Log<Event>) {
         self.targets = targets
-        self.environment = environment
         self.events = events
     }
 
@@ -123,7 +121,7 @@ final class TestHost: LinkHost {
         }
         var rng = SeededGenerator()
         let driver = SessionDriver(side: .acceptor, configuration: self.configuration, environment: self.environment)
-        let delegate = TestDelegate(targets: self.targets, environment: self.environment, events: self.sessionEvents)
+        let delegate = TestDelegate(targets: self.targets, events: self.sessionEvents)
         driver.delegate = delegate
         let id = WireID.random(using: &rng)
         let entry = Entry(
