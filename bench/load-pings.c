@@ -1,4 +1,4 @@
-// Small exchanges: `pingpong` on one connection, `connect` on ever new ones.
+// Small exchanges: `pingpong` and `steady` on one connection, `connect` on ever new ones.
 
 #include "load.h"
 
@@ -6,8 +6,15 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
+
+static void round_trip(int socket, size_t number) {
+    char byte = OPERATION_ECHO;
+    if (!write_all(socket, &byte, 1) || !read_all(socket, &byte, 1)) fail("round trip %zu broke or got stuck", number);
+}
 
 int pingpong(struct sockaddr_in target, double seconds) {
     struct samples samples = new_samples();
@@ -15,8 +22,7 @@ int pingpong(struct sockaddr_in target, double seconds) {
     size_t count = 0;
     double start = now_seconds(), before = start;
     while (before < start + seconds) {
-        char byte = OPERATION_ECHO;
-        if (!write_all(socket, &byte, 1) || !read_all(socket, &byte, 1)) fail("round trip %zu broke or got stuck", count + 1);
+        round_trip(socket, count + 1);
         double after = now_seconds();
         add_sample(&samples, after - before);
         before = after;
@@ -24,6 +30,32 @@ int pingpong(struct sockaddr_in target, double seconds) {
     }
     putchar('{');
     print_latencies(&samples, count, before - start);
+    puts("}");
+    return 0;
+}
+
+static void sleep_until(double seconds) {
+    time_t whole = (time_t)seconds;
+    struct timespec until = {.tv_sec = whole, .tv_nsec = (long)((seconds - (double)whole) * 1e9)};
+    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL) == EINTR) continue;
+}
+
+// To `pingpong` a stall is one slow round trip, however long it lasts (coordinated omission). Here it delays all that fall due.
+int steady(struct sockaddr_in target, double rate, double seconds) {
+    if (rate <= 0) fail("rate: more than 0 round trips a second");
+    // By default the kernel may add 50 us to a sleep.
+    prctl(PR_SET_TIMERSLACK, 1UL);
+    struct samples samples = new_samples();
+    int socket = connect_through(target);
+    size_t count = 0;
+    double start = now_seconds();
+    for (double due = start; due < start + seconds; due += 1 / rate) {
+        sleep_until(due);
+        round_trip(socket, ++count);
+        add_sample(&samples, now_seconds() - due);
+    }
+    putchar('{');
+    print_latencies(&samples, count, now_seconds() - start);
     puts("}");
     return 0;
 }

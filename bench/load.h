@@ -64,6 +64,7 @@ void print_latencies(struct samples *samples, size_t count, double elapsed);
 _Noreturn void serve(struct sockaddr_in address);
 int pump(struct sockaddr_in target, const char *direction, int streams, double seconds);
 int pingpong(struct sockaddr_in target, double seconds);
+int steady(struct sockaddr_in target, double rate, double seconds);
 int cells(struct sockaddr_in target, double head_start, double seconds);
 int connect_loop(struct sockaddr_in target, int concurrency, double seconds);
 int idle(struct sockaddr_in target, int streams);

@@ -22,12 +22,13 @@ def gbit_of(result: dict) -> float:
     return result["bytes"] * 8 / GB / result["seconds"]
 
 
-def ping_beside_bulk(route: Route, seconds: float) -> tuple[dict, dict]:
-    """Pings on one connection while another uploads. Returns what both have measured, pings first."""
+def ping_beside_bulk(route: Route, seconds: float, rate: int | None = None) -> tuple[dict, dict]:
+    """Pings on one connection, `rate` a second or without a pause, while another uploads. Returns both results, pings first."""
+    pings = ("steady", route.raw, rate) if rate else ("pingpong", route.raw)
     duration = seconds + 2 * HEAD_START_SECONDS
     with route.load.started("pump", route.raw, "up", 1, duration) as pump:
         time.sleep(HEAD_START_SECONDS)
-        return route.load.run("pingpong", route.raw, seconds), route.load.result_of(pump)
+        return route.load.run(*pings, seconds), route.load.result_of(pump)
 
 
 def _bulk(direction: str, streams: int) -> Measure:
@@ -57,7 +58,21 @@ def _run_beside_bulk(route: Route, seconds: float) -> dict[str, float]:
     with route.load.started("pingpong", route.raw, seconds + HEAD_START_SECONDS) as pings:
         bulk = route.load.run("pump", route.raw, "up", 1, seconds)
         route.load.result_of(pings)
-    return {"beside_p50": ping["p50_us"], "beside_p99": ping["p99_us"], "beside_gbit": gbit_of(bulk)}
+    return {"beside_p50": ping["p50_us"], "beside_p99": ping["p99_us"], "beside_p999": ping["p999_us"],
+            "beside_gbit": gbit_of(bulk)}
+
+
+def _steady(rate: int) -> Measure:
+    key = f"steady{rate}"
+
+    def run(route: Route, seconds: float) -> dict[str, float]:
+        ping, _ = ping_beside_bulk(route, seconds, rate)
+        return {f"{key}_p50": ping["p50_us"], f"{key}_p99": ping["p99_us"]}
+
+    return Measure(f"steady-{rate}", f"{rate} round trips a second beside an upload, timed from when due", (
+        Figure(f"{key}_p50", f"{rate} pings/s beside bulk, p50", "us"),
+        Figure(f"{key}_p99", "  p99", "us"),
+    ), run)
 
 
 def _run_connect(route: Route, seconds: float) -> dict[str, float]:
@@ -85,8 +100,10 @@ STAGE = Stage("loopback", (NONE, THEIRS, OURS), (OURS, THEIRS), (
     Measure("beside-bulk", "round trips of one byte while another connection uploads", (
         Figure("beside_p50", "round trip beside bulk, p50", "us"),
         Figure("beside_p99", "  p99", "us"),
+        Figure("beside_p999", "  p99.9", "us"),
         Figure("beside_gbit", "  the bulk meanwhile", "Gbit/s", more_is_better=True, digits=2),
     ), _run_beside_bulk),
+    _steady(500),
     _bulk("up", 64),
     _bulk("down", 64),
     web.keep_alive(1),
