@@ -77,6 +77,7 @@ package struct TunnelMetrics: Sendable {
             "gotunnel_failovers_total", help: "Streams asked for elsewhere at once: refused, or the link was lost.")
         _ = registry.counter("gotunnel_held_opens_total", help: "Connections that were held until a session was up.")
         _ = registry.counter("gotunnel_links_lost_total", help: "Links that broke or were closed by the other end.")
+        _ = registry.counter("gotunnel_accept_pauses_total", help: "Pauses of 100 ms that listeners made for lack of files.")
         _ = registry.counter(
             "gotunnel_protocol_violations_total", help: "Sessions ended because the far side broke the protocol.",
             labels: [("kind", "malformed")])

@@ -134,7 +134,8 @@ private final class MovingHandler: ChannelInboundHandler {
             self.fail(context, HandshakeError(.disconnected, "the connection ended at its TLS greeting"))
             return context.close(promise: nil)
         }
-        guard duplicate >= 0 else {
+        guard duplicate >= 0, FileReserve.lends(duplicate) else {
+            if duplicate >= 0 { close(duplicate) }
             self.fail(context, HandshakeError(.overload, "no file descriptors left to accept with"))
             return context.close(promise: nil)
         }

@@ -1,5 +1,4 @@
 import NIOCore
-import NIOPosix
 
 #if canImport(Glibc)
 import Glibc
@@ -23,52 +22,17 @@ enum FileReserve {
     }
 
     /// Whether an open file is one of them.
-    static func holds(_ descriptor: CInt) -> Bool {
+    static func holds(_ descriptor: CInt) -> Bool { self.isAmongLast(self.size, descriptor) }
+
+    /// Whether a connection that has been accepted already may keep this one: half of them are never lent.
+    static func lends(_ descriptor: CInt) -> Bool { !self.isAmongLast(self.size / 2, descriptor) }
+
+    private static func isAmongLast(_ count: Int, _ descriptor: CInt) -> Bool {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return false }
-        return UInt64(descriptor) + UInt64(self.size) >= UInt64(limit.rlim_cur)
+        return UInt64(descriptor) + UInt64(count) >= UInt64(limit.rlim_cur)
     }
 
     /// What a connection fails with that would take one of them.
     static var refusal: IOError { IOError(errnoCode: EMFILE, reason: "the last files are not for connections") }
-}
-
-/// Of a listening socket: while the reserve is reached, connections wait in the kernel's queue.
-final class AcceptPause: ChannelDuplexHandler {
-    typealias InboundIn = any Channel
-    typealias OutboundIn = any Channel
-
-    private static let look = TimeAmount.milliseconds(100)
-    private var pause: Scheduled<Void>?
-    private var wantsRead = false
-
-    func channelReadComplete(context: ChannelHandlerContext) {
-        if self.pause == nil, FileReserve.isReached() { self.lookAgain(context) }
-        context.fireChannelReadComplete()
-    }
-
-    func read(context: ChannelHandlerContext) {
-        if self.pause == nil { context.read() } else { self.wantsRead = true }
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) { self.pause?.cancel() }
-
-    private func lookAgain(_ context: ChannelHandlerContext) {
-        self.pause = context.eventLoop.assumeIsolated().scheduleTask(in: Self.look) {
-            guard !FileReserve.isReached() else { return self.lookAgain(context) }
-            self.pause = nil
-            guard self.wantsRead else { return }
-            self.wantsRead = false
-            context.read()
-        }
-    }
-}
-
-extension ServerBootstrap {
-    /// Leaves some files to the rest of the process.
-    func pausingWithoutFiles() -> ServerBootstrap {
-        self.serverChannelInitializer { channel in
-            channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(AcceptPause()) }
-        }
-    }
 }

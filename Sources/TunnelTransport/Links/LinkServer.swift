@@ -73,13 +73,10 @@ package final class LinkServer: Sendable {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.backlog, value: 4_096)
-            .pausingWithoutFiles()
             .linkChildOptions()
             .childChannelOption(.autoRead, value: false)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(EntryHandler(server: self))
-                }
+            .pausingWithoutFiles(counting: self.metrics.acceptPauses) { channel in
+                try channel.pipeline.syncOperations.addHandler(EntryHandler(server: self))
             }
         return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
     }

@@ -34,6 +34,7 @@ package final class TransportMetrics: Sendable {
     let replayBytes = Meter(label: "gotunnel_session_replay_bytes")
     let links = Meter(label: "gotunnel_links", dimensions: [("state", "active")])
     let linksLost = Counter(label: "gotunnel_links_lost_total")
+    let acceptPauses = Counter(label: "gotunnel_accept_pauses_total")
     let handshakes = Counter(label: "gotunnel_handshakes_total", dimensions: [("result", "accepted")])
     let loopLag = Recorder(label: "gotunnel_event_loop_lag_seconds", aggregate: true)
     private let acceptHedges = Counter(label: "gotunnel_hedged_opens_total", dimensions: [("stage", "accept")])

@@ -26,14 +26,11 @@ package struct StreamListener: Sendable {
             .serverChannelOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
             .serverChannelOption(.backlog, value: 1_024)
             .keepingAlive()
-            .pausingWithoutFiles()
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try StreamOptions.apply(to: channel, allocator)
-                    let source = channel.remoteAddress?.shortText ?? "unknown"
-                    let socket = StreamSocket { accept.value($0, source) }
-                    try channel.pipeline.syncOperations.addHandler(socket)
-                }
+            .pausingWithoutFiles(counting: environment.metrics.acceptPauses) { channel in
+                try StreamOptions.apply(to: channel, allocator)
+                let source = channel.remoteAddress?.shortText ?? "unknown"
+                let socket = StreamSocket { accept.value($0, source) }
+                try channel.pipeline.syncOperations.addHandler(socket)
             }
         guard let inherited else { return bootstrap.bind(to: address).map { StreamListener(channel: $0) } }
         return bootstrap.withBoundSocket(inherited).assumeIsolated().flatMap { channel in

@@ -135,8 +135,7 @@ extension Integration.Cluster {
                 try await Self.whenRelayed(group, ports: [port])
                 // It is asked for many streams by another server, over one link.
                 let server = try group.servers[1].program
-                let open = try FileManager.default.contentsOfDirectory(atPath: "/proc/\(server.pid)/fd").count
-                try await runWell("/usr/bin/prlimit", ["--pid", "\(server.pid)", "--nofile=\(open + 40):"])
+                try await server.allowFiles(more: 40)
                 var streams: [TestConnection] = []
                 // What there are no files for is reset, perhaps before it is known to stand.
                 for _ in 0..<40 { if let stream = try? await TestConnection.connect(port: port) { streams.append(stream) } }

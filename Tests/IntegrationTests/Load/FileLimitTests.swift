@@ -7,15 +7,9 @@ extension Integration.LoadTests {
         let echo = try await TestServer.echo()
         try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
             let client = try pair.client
-            let open = try FileManager.default.contentsOfDirectory(atPath: "/proc/\(client.pid)/fd").count
             // Eight beside those that are not for connections.
-            try await runWell("/usr/bin/prlimit", ["--pid", "\(client.pid)", "--nofile=\(open + 40):"])
-            var streams: [TestConnection] = []
-            for _ in 0..<60 {
-                let stream = try await TestConnection.connect(port: try pair.forward("one"))
-                try await stream.write("a")
-                streams.append(stream)
-            }
+            try await client.allowFiles(more: 40)
+            let streams = try await Self.greeting(60, through: pair)
             #expect(try await streams[0].readText(1) == "a")
             // libdispatch looks at its threads every second.
             try await Task.sleep(for: .milliseconds(2_500))
@@ -29,5 +23,59 @@ extension Integration.LoadTests {
             }
         }
         await echo.stop()
+    }
+
+    /// Each connection that ended let four in, until no file was left.
+    @Test func theReserveLastsWhileConnectionsEndOneByOne() async throws {
+        let echo = try await TestServer.echo()
+        try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
+            let client = try pair.client
+            let limit = try await client.allowFiles(more: 48)
+            let streams = try await Self.greeting(80, through: pair)
+            for (index, stream) in streams.enumerated() {
+                #expect(try await stream.readText(1) == "a")
+                try await stream.close()
+                // Longer than a listener's pause, so that it finds one free file each time.
+                if index < 12 { try await Task.sleep(for: .milliseconds(150)) }
+                try #require(limit - client.openDescriptors > 20)
+            }
+            #expect(try await pair.clientAdmin.metric("gotunnel_accept_pauses_total") ?? 0 > 0)
+        }
+        await echo.stop()
+    }
+
+    @Test(arguments: [false, true])
+    func aConnectionThatGetsOneOfTheVeryLastFilesIsReset(isLink: Bool) async throws {
+        let echo = try await TestServer.echo()
+        try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
+            // They also fill the gaps among the numbers of files.
+            let old = try await Self.greeting(16, through: pair)
+            for stream in old { #expect(try await stream.readText(1) == "a") }
+            let (program, port) = try isLink ? (pair.server, pair.linkPort) : (pair.client, pair.forward("one"))
+            try await program.allowFiles(more: 8)
+            #expect(try await TestConnection.fate(port: port) == .reset)
+            try await program.allowFiles(more: 100)
+            for stream in old { try await stream.write("a") }
+            for stream in old {
+                #expect(try await stream.readText(1) == "a")
+                try await stream.close()
+            }
+            // Only a connection that is accepted is ended by the other side.
+            let next = try await TestConnection.connect(port: port)
+            try await next.finish()
+            _ = try await next.ending()
+        }
+        await echo.stop()
+    }
+
+    /// Connections to the forward, each of which has sent "a".
+    private static func greeting(_ count: Int, through pair: TunnelPair) async throws -> [TestConnection] {
+        var streams: [TestConnection] = []
+        for _ in 0..<count {
+            let stream = try await TestConnection.connect(port: try pair.forward("one"))
+            try await stream.write("a")
+            streams.append(stream)
+        }
+        return streams
     }
 }

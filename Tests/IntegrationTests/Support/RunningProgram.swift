@@ -129,6 +129,14 @@ final class RunningProgram: Sendable {
 
     /// Open file descriptors.
     var openDescriptors: Int { (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(self.pid)/fd"))?.count ?? 0 }
+
+    /// Lets it open so many files beside those it has. Returns the limit.
+    @discardableResult
+    func allowFiles(more: Int) async throws -> Int {
+        let limit = self.openDescriptors + more
+        try await runWell("/usr/bin/prlimit", ["--pid", "\(self.pid)", "--nofile=\(limit):"])
+        return limit
+    }
 }
 
 /// Starts a process in a process group of its own, with three descriptors and no other: a listener of this process that lived
