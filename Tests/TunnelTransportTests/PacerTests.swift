@@ -58,7 +58,8 @@ import Timing
     @Test func ofTwoLinksInOneQueueTheSlowerCatchesUp() throws {
         func gain(rate: Double) throws -> Double {
             var path = PathSample(
-                roundTrip: .milliseconds(40), shortestRoundTrip: .milliseconds(20), delivered: 0, segment: 1_448)
+                roundTrip: .milliseconds(40), shortestRoundTrip: .milliseconds(20), delivered: 0, segment: 1_448,
+                congestionWindow: .max)
             var control = try #require(PacingControl(path, rate: rate))
             path.roundTrip = .microseconds(23_500)
             control.update(path, rate: rate)
@@ -85,7 +86,8 @@ import Timing
     @Test(arguments: [(50, 12e6), (20_000, 100e6), (20_000, 0)])
     func nearFastAndStuckLinksAreLeftAlone(microseconds: Int, rate: Double) {
         let path = PathSample(
-            roundTrip: .seconds(1), shortestRoundTrip: .microseconds(microseconds), delivered: 0, segment: 1_448)
+            roundTrip: .seconds(1), shortestRoundTrip: .microseconds(microseconds), delivered: 0, segment: 1_448,
+            congestionWindow: .max)
         #expect(PacingControl(path, rate: rate) == nil)
     }
 }

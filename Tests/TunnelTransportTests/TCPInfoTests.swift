@@ -13,6 +13,7 @@ import Testing
         let first = try #require(try await sample())
         #expect(first.shortestRoundTrip > .zero && first.shortestRoundTrip <= first.roundTrip)
         #expect((536...65_535).contains(first.segment))
+        #expect((4...128).contains(first.congestionWindow / first.segment), "an initial window: ten segments as a rule")
         try await client.writeAndFlush(ByteBuffer(repeating: 1, count: 100_000))
         try await eventually("all is acknowledged") { try await sample()?.delivered == first.delivered + 100_000 }
         try await client.close()

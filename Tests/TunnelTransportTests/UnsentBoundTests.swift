@@ -96,6 +96,34 @@ import TunnelSession
         #expect((0..<5).map { _ in bound.ranDry(pacedAt: 12_000_000) } == [16_384, 32_768, 60_000, nil, nil])
     }
 
+    private func path(segments: Int, roundTrip: Duration) -> PathSample {
+        PathSample(
+            roundTrip: roundTrip, shortestRoundTrip: roundTrip, delivered: 0, segment: 1_448, congestionWindow: segments * 1_448)
+    }
+
+    /// A link with 1 % loss: eight segments leave at once, and then none for a round trip.
+    @Test func aSmallWindowThatLeavesAtOnceMakesNoLinkFaster() {
+        var bound = UnsentBound()
+        _ = self.run(&bound, rate: 500_000, isFull: true)
+        for _ in 0..<5 { _ = bound.ranDry(on: self.path(segments: 8, roundTrip: .milliseconds(20))) }
+        #expect(bound.bytes == UnsentBound.range.lowerBound)
+    }
+
+    @Test(arguments: [(10, Duration.microseconds(100)), (1_000, .milliseconds(20)), (10, .zero)])
+    func aStallIsOverWhereTheWindowAllowsIt(segments: Int, roundTrip: Duration) {
+        var bound = UnsentBound()
+        _ = self.run(&bound, rate: 1_000, isFull: true)
+        for _ in 0..<5 { _ = bound.ranDry(on: self.path(segments: segments, roundTrip: roundTrip)) }
+        #expect(bound.isFast && bound.bytes == UnsentBound.range.upperBound)
+    }
+
+    /// After a pause TCP begins with a small window again.
+    @Test func slowStartMakesNoLinkSlower() {
+        var bound = UnsentBound()
+        _ = self.run(&bound, rate: 12_500_000, isFull: true)
+        #expect(bound.ranDry(on: self.path(segments: 40, roundTrip: .milliseconds(20))) == nil)
+    }
+
     /// A link takes several writes before it is full again.
     @Test func allThatFillsALinkCounts() {
         var bound = UnsentBound()

@@ -71,6 +71,8 @@ final class LinkHandler: ChannelInboundHandler {
     /// How long ago the kernel has received bytes last, read or not.
     var quietTime: Duration? { self.context.flatMap { TCPInfo.of($0.channel)?.quietTime } }
 
+    private var path: PathSample? { self.context.flatMap { TCPInfo.of($0.channel)?.path } }
+
     /// Whether 64 KiB pass so quickly that nobody minds waiting for them.
     var isFast: Bool { self.unsent.isFast }
 
@@ -118,7 +120,7 @@ final class LinkHandler: ChannelInboundHandler {
 
     private func pace(isFull: Bool, now: Moment) {
         let before = self.pacer.limit
-        self.pacer.wrote(isFull: isFull, now: now) { self.context.flatMap { TCPInfo.of($0.channel)?.path } }
+        self.pacer.wrote(isFull: isFull, now: now) { self.path }
         guard self.pacer.limit != before else { return }
         self.setOption(LinkOptions.pacingRateOption, self.pacer.limit ?? LinkOptions.unlimitedRate)
     }
@@ -156,7 +158,7 @@ final class LinkHandler: ChannelInboundHandler {
                 return self.askAgain(last: held, since: held < last ? .now() : since)
             }
             if let held { self.heldAtMost = held }
-            if held == 0 { self.apply(self.unsent.ranDry(pacedAt: self.pacer.limit)) }
+            if held == 0 { self.apply(self.unsent.ranDry(on: self.path, pacedAt: self.pacer.limit)) }
             self.isHeldBack = false
             if self.isWritable { self.owner?.linkBecameWritable(self) }
         }

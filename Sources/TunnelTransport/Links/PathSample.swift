@@ -1,3 +1,5 @@
+import Timing
+
 /// What TCP has measured of the way to the other end, at one moment.
 struct PathSample {
     /// Smoothed.
@@ -8,4 +10,11 @@ struct PathSample {
     var delivered: Int
     /// What a full packet carries, in bytes.
     var segment: Int
+    /// What TCP may have under way, in bytes.
+    var congestionWindow: Int
+
+    /// The most that TCP can send at present, in bytes a second.
+    var highestRate: Double {
+        self.shortestRoundTrip > .zero ? Double(self.congestionWindow) / self.shortestRoundTrip.inSeconds : .infinity
+    }
 }

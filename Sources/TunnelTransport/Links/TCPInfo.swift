@@ -16,7 +16,7 @@ struct TCPInfo {
 
     /// Where the `tcpi_` fields of these names are, in bytes.
     private enum Offset {
-        static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, bytesAcked = 120, minRTT = 148, end = 152
+        static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148, end = 152
     }
 
     /// Nil for what is no TCP connection, or is closed. To be called on the channel's event loop.
@@ -40,6 +40,7 @@ struct TCPInfo {
         let acknowledged = Int(clamping: bytes.load(fromByteOffset: Offset.bytesAcked, as: UInt64.self))
         self.path = PathSample(
             roundTrip: .microseconds(field(Offset.rtt)), shortestRoundTrip: .microseconds(field(Offset.minRTT)),
-            delivered: acknowledged + field(Offset.sacked) * field(Offset.sndMSS), segment: field(Offset.sndMSS))
+            delivered: acknowledged + field(Offset.sacked) * field(Offset.sndMSS), segment: field(Offset.sndMSS),
+            congestionWindow: field(Offset.sndCwnd) * field(Offset.sndMSS))
     }
 }

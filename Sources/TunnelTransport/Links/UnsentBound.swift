@@ -74,10 +74,14 @@ struct UnsentBound {
     /// While the link was kept waiting, the kernel has sent all it had: the link is faster than it was thought to be. After a stall a
     /// fast one has its full bound again within some five turns. Returns the new bound.
     ///
-    /// - Parameter limit: the rate that the link is paced at, in bytes a second. It is not faster than that: this process was late.
-    mutating func ranDry(pacedAt limit: Int? = nil) -> Int? {
-        let doubled = 2 * max(self.rate ?? 0, Double(self.bytes) / Self.horizon)
-        return self.adapt(to: min(doubled, limit.map(Double.init) ?? .infinity))
+    /// - Parameters:
+    ///   - path: a slow link runs dry too, when a whole congestion window is acknowledged at once. It is no faster for that.
+    ///   - limit: the rate that the link is paced at, in bytes a second. It is not faster than that: this process was late.
+    mutating func ranDry(on path: PathSample? = nil, pacedAt limit: Int? = nil) -> Int? {
+        guard let rate = self.rate else { return nil }
+        let doubled = 2 * max(rate, Double(self.bytes) / Self.horizon)
+        let possible = max(rate, path?.highestRate ?? .infinity)
+        return self.adapt(to: min(doubled, possible, limit.map(Double.init) ?? .infinity))
     }
 
     /// How long so many bytes take, as far as is known; a second at most.

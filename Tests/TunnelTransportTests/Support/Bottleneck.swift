@@ -52,7 +52,8 @@ struct Bottleneck {
         self.step += 1
         let sample = PathSample(
             roundTrip: .milliseconds(Double(self.roundTrip) + heard.delay + self.jitter(self.step)),
-            shortestRoundTrip: .milliseconds(self.roundTrip), delivered: Int(heard.bytes) / 1_448 * 1_448, segment: 1_448)
+            shortestRoundTrip: .milliseconds(self.roundTrip), delivered: Int(heard.bytes) / 1_448 * 1_448, segment: 1_448,
+            congestionWindow: .max)
         self.pacer.wrote(isFull: true, now: self.now) { sample }
     }
 }
