@@ -3,10 +3,6 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-#if canImport(Glibc)
-import Glibc
-#endif
-
 extension ServerBootstrap {
     /// Leaves some files to the rest of the process. It takes the place of both initializers: `setUp` gets each connection that may
     /// stay, on that connection's event loop.
@@ -40,7 +36,7 @@ private final class Borrowers: Sendable {
         connection.closeFuture.whenComplete { _ in self.count.subtract(1, ordering: .relaxed) }
         // Many listeners together could borrow all of it.
         if FileReserve.lends(descriptor) { return }
-        _ = (connection as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
+        connection.setResetsOnClose(true)
         throw FileReserve.refusal
     }
 }

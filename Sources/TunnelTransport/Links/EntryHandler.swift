@@ -101,9 +101,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.pass?.release()
         self.deadline?.finish()
         self.server.failed(error, address: context.addressText)
-        if error.failure == .overload, let options = context.channel as? any SocketOptionProvider {
-            _ = options.setSoLinger(linger(l_onoff: 1, l_linger: 0))
-        }
+        if error.failure == .overload { context.channel.setResetsOnClose(true) }
         context.close(promise: nil)
     }
 }

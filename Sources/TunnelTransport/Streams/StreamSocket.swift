@@ -253,7 +253,7 @@ package final class StreamSocket: ChannelInboundHandler {
         self.onEarlyEnd = nil
         self.waiting = nil
         guard let context = self.context else { return }
-        self.setLinger(isReset: true)
+        context.channel.setResetsOnClose(true)
         self.detach()
         self.mark?.raise()
         context.close(promise: nil)
@@ -281,7 +281,7 @@ package final class StreamSocket: ChannelInboundHandler {
         budget.adjust(by: bytes)
         self.onOutlived = { budget.adjust(by: -bytes) }
         // Should this process end first, nobody must take what he has for all.
-        self.setLinger(isReset: true)
+        self.context?.channel.setResetsOnClose(true)
         self.mark?.raise()
         self.flush()
         self.abortIfStuck()
@@ -299,12 +299,6 @@ package final class StreamSocket: ChannelInboundHandler {
             guard self.context != nil else { return }
             if before == (self.unreported, waiting()) { self.abort() } else { self.abortIfStuck() }
         }
-    }
-
-    /// Whether closing the connection, by whomever, resets it.
-    private func setLinger(isReset: Bool) {
-        guard let options = self.context?.channel as? any SocketOptionProvider else { return }
-        _ = options.setSoLinger(linger(l_onoff: isReset ? 1 : 0, l_linger: 0))
     }
 
     private func reportingPromise(_ count: Int, _ context: ChannelHandlerContext) -> EventLoopPromise<Void> {
@@ -331,7 +325,7 @@ package final class StreamSocket: ChannelInboundHandler {
         guard self.unreported == 0, self.finishWhenDrained else { return }
         self.finishWhenDrained = false
         if self.onOutlived != nil {
-            self.setLinger(isReset: false)
+            self.context?.channel.setResetsOnClose(false)
             self.mark?.lower()
         }
         self.finishOutput()
