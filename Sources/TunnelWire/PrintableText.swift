@@ -23,13 +23,14 @@ package enum WireName {
     /// 63 bytes each and 253 in all.
     package static func isValid(_ name: String) -> Bool {
         guard !name.isEmpty, name.utf8.count <= Limits.name else { return false }
-        for label in name.split(separator: ".", omittingEmptySubsequences: false) {
-            guard (1...63).contains(label.utf8.count), label.first != "-", label.last != "-" else { return false }
+        let hyphen = UInt8(ascii: "-")
+        for label in name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false) {
+            guard (1...63).contains(label.count), label.first != hyphen, label.last != hyphen else { return false }
             let isAllowed = { (byte: UInt8) in
                 (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
-                    || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || byte == UInt8(ascii: "-")
+                    || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || byte == hyphen
             }
-            guard label.utf8.allSatisfy(isAllowed) else { return false }
+            guard label.allSatisfy(isAllowed) else { return false }
         }
         return true
     }
