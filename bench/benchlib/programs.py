@@ -9,11 +9,11 @@ from pathlib import Path
 SOURCES = Path(__file__).resolve().parent.parent
 
 
-def find_program(name: str) -> str:
+def find_program(name: str, group: str = "bench") -> str:
     """The path of a program of the system; daemons live in sbin, which a user's PATH may not name."""
     found = shutil.which(name, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin")
     if found is None:
-        sys.exit(f"{name} is not installed. Run:  scripts/setup bench")
+        sys.exit(f"{name} is not installed. Run:  scripts/setup {group}")
     return found
 
 
