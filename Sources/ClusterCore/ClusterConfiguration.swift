@@ -12,6 +12,8 @@ package struct ClusterConfiguration: Sendable {
     package var addresses: [PeerAddress]
     /// The servers that found the cluster, this one included; none: a cluster of one.
     package var peers: [PeerAddress]
+    /// It has no means to authenticate a peer: it is a cluster of one, and stays so.
+    package var isAlone: Bool
     /// E of the election.
     package var electionTimeout: Duration
     /// The mapped ports that the leader gives out.
@@ -25,7 +27,7 @@ package struct ClusterConfiguration: Sendable {
     package var mutation: Mutation
 
     package init(
-        name: ServerName, id: WireID, instance: WireID, addresses: [PeerAddress], peers: [PeerAddress],
+        name: ServerName, id: WireID, instance: WireID, addresses: [PeerAddress], peers: [PeerAddress], isAlone: Bool = false,
         electionTimeout: Duration = .seconds(1), ports: [ClosedRange<UInt16>], portRetention: Duration = .seconds(24 * 3_600),
         software: String = "", registry: RegistryConfiguration = RegistryConfiguration(),
         membership: MembershipConfiguration = MembershipConfiguration(), mutation: Mutation = Mutation(nil)
@@ -35,6 +37,7 @@ package struct ClusterConfiguration: Sendable {
         self.instance = instance
         self.addresses = addresses
         self.peers = peers
+        self.isAlone = isAlone
         self.electionTimeout = electionTimeout
         self.ports = ports
         self.portRetention = portRetention

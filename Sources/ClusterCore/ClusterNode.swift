@@ -53,8 +53,8 @@ package struct ClusterNode: Sendable {
             own: configuration.name, generation: self.generation, configuration: configuration.registry, now: now)
         self.election = Election(
             own: configuration.voter, term: stored.term, votedFor: stored.votedFor,
-            configuration: ElectionConfiguration(timeout: configuration.electionTimeout), mutation: configuration.mutation,
-            now: now, rng: &rng)
+            configuration: ElectionConfiguration(timeout: configuration.electionTimeout, isAlone: configuration.isAlone),
+            mutation: configuration.mutation, now: now, rng: &rng)
         self.assignments = Assignments(
             own: configuration.voter,
             configuration: AssignmentsConfiguration(
@@ -140,8 +140,11 @@ package struct ClusterNode: Sendable {
             self.beforeBirth(event, now, &rng)
         } else {
             // Whatever comes after a pause meets clocks that have run out: first things first.
-            if self.election.deadline <= now, !self.hasLeft { self.electionTimer(now, &rng) }
+            let isElectionDue = self.election.deadline <= now && !self.hasLeft
+            if isElectionDue { self.electionTimer(now, &rng) }
             self.handle(event, now, &rng)
+            // The timer would have done this too, and without heartbeats the next one is far off.
+            if isElectionDue, self.configuration.isAlone { self.repeatRequests(now, &rng) }
         }
         self.announce()
         defer { self.actions = [] }

@@ -16,7 +16,10 @@ extension Election {
         let round = rounds.begin(now: now)
         let isConfirmed = rounds.settle(self.own, electorate)
         self.role = .leading(rounds)
-        self.timerAt = min(now + self.configuration.heartbeatInterval, rounds.confirmedSince + self.configuration.lease)
+        self.timerAt =
+            self.configuration.isAlone
+            ? now + self.configuration.loneInterval
+            : min(now + self.configuration.heartbeatInterval, rounds.confirmedSince + self.configuration.lease)
         return [.broadcast(.heartbeat(self.heartbeat(round, electorate)))]
             + (isConfirmed ? [.confirmed(round: rounds.confirmed)] : [])
     }

@@ -4,11 +4,18 @@ import Timing
 package struct ElectionConfiguration: Sendable {
     /// E: without a leader for so long, and up to as long again, a server stands for election.
     package var timeout: Duration
+    /// No other server can ever link to this one, so nobody waits for its heartbeats.
+    package var isAlone: Bool
 
-    package init(timeout: Duration = .seconds(1)) { self.timeout = timeout }
+    package init(timeout: Duration = .seconds(1), isAlone: Bool = false) {
+        self.timeout = timeout
+        self.isAlone = isAlone
+    }
 
     /// Between two heartbeats of a leader.
     var heartbeatInterval: Duration { self.timeout / 5 }
+    /// The same for a server that is alone. Rounds that are asked for do not wait for it.
+    var loneInterval: Duration { self.timeout * 10 }
     /// A round of heartbeats that a quorum answered keeps the lead for so long, counted from when it was sent. Shorter than E
     /// by what two clocks may differ that run 10 % wrong, one fast and one slow.
     package var lease: Duration { self.timeout * 8 / 10 }

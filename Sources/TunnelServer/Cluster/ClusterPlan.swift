@@ -27,7 +27,7 @@ struct ClusterPlan {
         return ClusterPlan(
             configuration: ClusterConfiguration(
                 name: settings.name, id: id, instance: instance, addresses: settings.clusterAddresses,
-                peers: settings.cluster?.peers.map(\.peerAddress) ?? [],
+                peers: settings.cluster?.peers.map(\.peerAddress) ?? [], isAlone: settings.cluster == nil,
                 electionTimeout: settings.cluster?.electionTimeout ?? .milliseconds(100),
                 ports: ranges ?? AccessPolicy.defaultPickedPorts, software: software,
                 mutation: Mutation(Faults.isOn(.twoLeaders) ? .leadAlone : nil)),

@@ -18,6 +18,21 @@ import TunnelWire
         #expect(group.leaders == [others[1]])
     }
 
+    /// It sent fifty heartbeats a second to nobody, each of which took the processor from traffic.
+    @Test func aServerThatIsAloneHardlyWakesAndAnswersAtOnce() {
+        var group = NodeGroup(["a"], peers: ["a": []], isAlone: true)
+        // There are no ports to give, and to say so takes a round of heartbeats.
+        let request = PortRequest(client: "worker", installation: WireID(high: 4, low: 4), exposure: "kubelet")
+        group.feed(.request(id: 1, request), to: "a")
+        group.run(.milliseconds(210))
+        #expect(group.answered == [1], "as soon as it leads")
+        group.run(.seconds(60))
+        #expect(group.leaders == ["a"] && group.wakeUps <= 60 * 5)
+        group.feed(.request(id: 2, request), to: "a")
+        group.run(.milliseconds(5))
+        #expect(group.answered == [1, 2])
+    }
+
     /// The lead changes between a turn and the word of it: the new leader gives the next turn only when it has heard.
     @Test func aNewLeaderWaitsForWordOfTheTurnBefore() throws {
         var group = NodeGroup(["a", "b", "c"])

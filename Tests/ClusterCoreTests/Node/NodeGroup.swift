@@ -13,15 +13,18 @@ struct NodeGroup {
     private(set) var spreads: [(count: Int, to: ServerName)] = []
     /// The requests that were answered.
     private(set) var answered: Set<UInt64> = []
+    /// How often the clock has jumped to a deadline.
+    private(set) var wakeUps = 0
 
     /// - Parameter peers: what the file of a server says of its peers, where that is not all of them.
-    init(_ names: [ServerName], peers: [ServerName: [PeerAddress]] = [:]) {
+    init(_ names: [ServerName], peers: [ServerName: [PeerAddress]] = [:], isAlone: Bool = false) {
         for name in names {
             let own = Self.identity(name)
             self.nodes[name] = ClusterNode(
                 configuration: ClusterConfiguration(
                     name: name, id: own.id, instance: own.instance, addresses: [Self.address(name)],
-                    peers: peers[name] ?? names.map(Self.address), electionTimeout: .milliseconds(100), ports: []),
+                    peers: peers[name] ?? names.map(Self.address), isAlone: isAlone, electionTimeout: .milliseconds(100),
+                    ports: []),
                 stored: nil, now: self.now, rng: &self.rng)
             self.feed(.timer, to: name)
         }
@@ -60,6 +63,7 @@ struct NodeGroup {
         let end = self.now + span
         while let due = self.nodes.values.compactMap(\.deadline).min(), due <= end {
             self.now = max(self.now, due)
+            self.wakeUps += 1
             for name in self.nodes.keys.sorted() {
                 if let deadline = self.nodes[name]?.deadline, deadline <= self.now { self.feed(.timer, to: name) }
             }
