@@ -20,6 +20,8 @@ struct BulkWindow: Sendable {
     private static let nanosecondsPerByte = 8
     /// When it has waited so much longer than that, the window is lifted for `pause`.
     private static let patience = Duration.milliseconds(20)
+    /// So much of the wait for one frame counts. A process that stalls once has not made the link slow.
+    private static let longestWait = Self.patience / 4
     private static let pause = Duration.seconds(1)
 
     private var isLinkShort = false
@@ -31,6 +33,8 @@ struct BulkWindow: Sendable {
     private var nextRequest = Moment.distantPast
     private var fullSince: Moment?
     private var excessWait = Duration.zero
+    /// Since the last frame of bulk, as far as it counts.
+    private var frameWait = Duration.zero
 
     /// One short round trip shows that the link is short; the others have waited in a queue.
     mutating func measured(roundTrip: Duration) {
@@ -42,6 +46,7 @@ struct BulkWindow: Sendable {
         guard self.isLinkShort else { return }
         if isBulk {
             self.bulkUntil = now + Self.memory
+            self.frameWait = .zero
             self.excessWait = max(.zero, self.excessWait - .nanoseconds(count * Self.nanosecondsPerByte))
         } else if count <= Self.smallMessage, now < self.bulkUntil {
             self.messagesUntil = now + Self.memory
@@ -76,7 +81,9 @@ struct BulkWindow: Sendable {
     }
 
     private mutating func waited(_ time: Duration, now: Moment) {
-        self.excessWait += time
+        let counted = min(time, Self.longestWait - self.frameWait)
+        self.frameWait += counted
+        self.excessWait += counted
         guard self.excessWait >= Self.patience else { return }
         self.excessWait = .zero
         self.pausedUntil = now + Self.pause

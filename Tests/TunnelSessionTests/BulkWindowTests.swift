@@ -122,8 +122,8 @@ private struct Sender {
     }
 
     /// A busy peer, and one that does not know QUICK_ACK.
-    @Test(arguments: [Duration.milliseconds(1), .milliseconds(20)])
-    func slowAcksLiftTheWindowMostOfTheTime(delay: Duration) throws {
+    @Test(arguments: zip([Duration.milliseconds(1), .milliseconds(20)], [60...120, 240...320]))
+    func slowAcksLiftTheWindowMostOfTheTime(delay: Duration, milliseconds: ClosedRange<Int64>) throws {
         var sender = try Sender()
         var bounded = Duration.zero
         while sender.now < .ms(3_000) {
@@ -131,7 +131,19 @@ private struct Sender {
             if !sender.isUnbounded() { bounded += delay }
             _ = try sender.acknowledge(after: delay)
         }
-        #expect((Duration.milliseconds(60)...Duration.milliseconds(120)).contains(bounded), "three tries")
+        #expect(milliseconds.contains(bounded.wholeMilliseconds), "three tries")
+    }
+
+    /// Lifted, it would stay so for a second, in which every message waits behind megabytes.
+    @Test func aPeerThatStallsOnceDoesNotLiftTheWindow() throws {
+        var sender = try Sender()
+        sender.message()
+        #expect(sender.send(1, pieces: 5).count == 1)
+        for _ in 0..<8 {
+            sender.now = sender.now + .milliseconds(5)
+            #expect(sender.message().filter { $0.hasPrefix("DATA") } == ["DATA 5 1"])
+        }
+        #expect(try sender.acknowledge() == ["DATA 1 32000"])
     }
 
     @Test func aNewLinkTakesWhatWaitedAndTheEndBehindIt() throws {
