@@ -1,6 +1,7 @@
 """Throughput, latency and new connections on loopback: direct, two HAProxy, gotunnel."""
 
 import time
+from dataclasses import replace
 
 from . import web
 from .measure import NONE, OURS, THEIRS, Figure, Measure, Site, Stage
@@ -14,7 +15,9 @@ HEAD_START_SECONDS = 0.5
 def raise_on(site: Site) -> dict[str, Route]:
     """All relays are started before the first measurement and stay up: an idle relay costs next to nothing."""
     backends = start_backends(site)
-    return {side: start(site, backends) for side, start in STARTERS.items()}
+    routes = {side: start(site, backends) for side, start in STARTERS.items()}
+    twin = STARTERS[OURS](site.afterwards.enter_context(site.part()), backends)
+    return routes | {OURS: replace(routes[OURS], twin=twin.raw)}
 
 
 def gbit_of(result: dict) -> float:
@@ -22,9 +25,12 @@ def gbit_of(result: dict) -> float:
     return result["bytes"] * 8 / GB / result["seconds"]
 
 
-def ping_beside_bulk(route: Route, seconds: float, rate: int | None = None) -> tuple[dict, dict]:
-    """Pings on one connection, `rate` a second or without a pause, while another uploads. Returns both results, pings first."""
-    pings = ("steady", route.raw, rate) if rate else ("pingpong", route.raw)
+def ping_beside_bulk(route: Route, seconds: float, rate: int | None = None, through: str = "") -> tuple[dict, dict]:
+    """Pings on one connection, `rate` a second or without a pause, while another uploads. Returns both results, pings first.
+
+    `through` is where the pings go, if not the way of the upload.
+    """
+    pings = ("steady", through or route.raw, rate) if rate else ("pingpong", through or route.raw)
     duration = seconds + 2 * HEAD_START_SECONDS
     with route.load.started("pump", route.raw, "up", 1, duration) as pump:
         time.sleep(HEAD_START_SECONDS)
@@ -60,6 +66,11 @@ def _run_beside_bulk(route: Route, seconds: float) -> dict[str, float]:
         route.load.result_of(pings)
     return {"beside_p50": ping["p50_us"], "beside_p99": ping["p99_us"], "beside_p999": ping["p999_us"],
             "beside_gbit": gbit_of(bulk)}
+
+
+def _run_apart(route: Route, seconds: float) -> dict[str, float]:
+    ping, _ = ping_beside_bulk(route, seconds, through=route.twin)
+    return {"apart_p50": ping["p50_us"], "apart_p99": ping["p99_us"]}
 
 
 def _steady(rate: int) -> Measure:
@@ -103,9 +114,13 @@ STAGE = Stage("loopback", (NONE, THEIRS, OURS), (OURS, THEIRS), (
         Figure("beside_p999", "  p99.9", "us"),
         Figure("beside_gbit", "  the bulk meanwhile", "Gbit/s", more_is_better=True, digits=2),
     ), _run_beside_bulk),
+    Measure("apart", "as beside-bulk, but gotunnel has a second tunnel for the pings", (
+        Figure("apart_p50", "pings in a 2nd gotunnel, p50", "us"),
+        Figure("apart_p99", "  p99", "us"),
+    ), _run_apart),
     _steady(500),
     _bulk("up", 64),
     _bulk("down", 64),
     web.keep_alive(1),
     web.keep_alive(512),
-), raise_on)
+), raise_on, tries=3)

@@ -75,3 +75,5 @@ class Stage:
     """Starts what is measured. Returns what a measure gets, by side."""
     short: Pace = Pace(3, 2.0)
     long: Pace = Pace(7, 5.0)
+    tries: int = 1
+    """How often a round is run at most while a hypervisor takes the processors away; for measures that they bound."""

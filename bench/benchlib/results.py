@@ -17,6 +17,8 @@ class StageResults:
     """How each measure was run."""
     values: dict[str, dict[str, list[float]]] = field(default_factory=dict)
     """By figure and side, one for each round, in the order of the rounds."""
+    stolen: dict[str, list[float]] = field(default_factory=dict)
+    """By measure, one for each round: the share of the processors' time that a hypervisor gave to others."""
     problems: list[str] = field(default_factory=list)
     """What could not be measured, and why."""
 

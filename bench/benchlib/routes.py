@@ -28,6 +28,8 @@ class Route:
     """That a relay has open."""
     bypass: str = ""
     """Where `load serve` is reached over the same cable, past the relays."""
+    twin: str = ""
+    """Where `load serve` is reached through a second pair of such relays, if there is one."""
 
     def cpu_seconds(self) -> float:
         """CPU time used so far by all relays together."""
