@@ -4,7 +4,8 @@
 //   LD_PRELOAD=./allocations.so PROGRAM
 //
 // The program finds the functions below by dlsym. Every call that may return new memory counts as one allocation, in
-// whichever thread; free does not count.
+// whichever thread; free does not count. For a program that knows nothing of this, ALLOCATIONS_FILE may name a file of
+// eight bytes: the count is kept there, as a uint64_t.
 //
 // glibc's own names for its allocator are used, not dlsym(RTLD_NEXT): that allocates itself, before there is anything to
 // allocate with.
@@ -12,11 +13,14 @@
 #define _GNU_SOURCE
 #include <errno.h>
 #include <execinfo.h>
+#include <fcntl.h>
 #include <link.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 extern void *__libc_malloc(size_t size);
@@ -24,14 +28,23 @@ extern void *__libc_calloc(size_t count, size_t size);
 extern void *__libc_realloc(void *old, size_t size);
 extern void *__libc_memalign(size_t alignment, size_t size);
 
-static atomic_uint_fast64_t counted;
+static atomic_uint_fast64_t own_count, *counted = &own_count;
 static atomic_int trace_descriptor = -1;
 // What a trace allocates itself is not traced.
 static _Thread_local bool is_tracing;
 static uintptr_t program_origin;
 
 // How many allocations there have been since the program began.
-uint64_t allocations_counted(void) { return atomic_load_explicit(&counted, memory_order_relaxed); }
+uint64_t allocations_counted(void) { return atomic_load_explicit(counted, memory_order_relaxed); }
+
+__attribute__((constructor)) static void count_in_file(void) {
+    const char *path = getenv("ALLOCATIONS_FILE");
+    int file = path == NULL ? -1 : open(path, O_RDWR | O_CLOEXEC);
+    if (file < 0) return;
+    void *shared = mmap(NULL, sizeof *counted, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    if (shared != MAP_FAILED) counted = shared;
+    close(file);
+}
 
 static int note_origin(struct dl_phdr_info *program, size_t size, void *unused) {
     (void)size, (void)unused;
@@ -55,7 +68,7 @@ static void write_stack(int descriptor) {
 }
 
 static void count(void) {
-    atomic_fetch_add_explicit(&counted, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(counted, 1, memory_order_relaxed);
     int descriptor = atomic_load_explicit(&trace_descriptor, memory_order_relaxed);
     if (descriptor < 0 || is_tracing) return;
     is_tracing = true;

@@ -86,7 +86,7 @@ final class ClientWorker: ServerLinksDelegate {
         do throws(Refusal) {
             let target = try self.exposures.target(of: open, client: self.name)
             guard session.mayDial else { throw Refusal(.busy, "too many connections to targets are being made") }
-            session.dial(host: target.host.description, port: target.port, timeout: self.dialTimeout, for: id) { result in
+            session.dial(target, timeout: self.dialTimeout, for: id) { result in
                 switch result {
                 case .success(let socket): session.serve(id, with: socket)
                 case .failure(let refusal): self.refuse(id, refusal, open, session)

@@ -13,12 +13,19 @@ import TunnelWire
 final class ExposureBoard: Sendable {
     /// One exposure as it stands.
     struct Entry: Sendable {
-        var settings: ExposureSettings
+        let settings: ExposureSettings
+        let target: DialTarget
         var health: HealthTracker
         /// What servers have against it, by their names.
         var problems: [String: String] = [:]
         /// The mapped port that the servers chose, where they were asked to.
         var chosenPort: Int?
+
+        init(_ settings: ExposureSettings) {
+            self.settings = settings
+            self.target = DialTarget(host: settings.target.host.description, port: settings.target.port)
+            self.health = HealthTracker(unhealthyAfter: 2)
+        }
 
         /// The mapped port that leads to it; nil while there is none.
         var port: Int? { self.settings.remotePort == 0 ? self.chosenPort : self.settings.remotePort }
@@ -52,7 +59,7 @@ final class ExposureBoard: Sendable {
             for exposure in exposures {
                 let old = state.entries[exposure.name]
                 entries[exposure.name] =
-                    old?.settings == exposure ? old : Entry(settings: exposure, health: HealthTracker(unhealthyAfter: 2))
+                    old?.settings == exposure ? old : Entry(exposure)
             }
             state.entries = entries
         }
@@ -104,7 +111,7 @@ final class ExposureBoard: Sendable {
     }
 
     /// Where a stream from a server leads; a refusal when it may not be.
-    func target(of open: Open, client: String) throws(Refusal) -> HostPort {
+    func target(of open: Open, client: String) throws(Refusal) -> DialTarget {
         guard case .exposure(let name, let exposure) = open.destination, name == client else {
             throw Refusal(.forbidden, "this client serves its own exposures only")
         }
@@ -114,7 +121,7 @@ final class ExposureBoard: Sendable {
         guard entry.health.isHealthy else {
             throw Refusal(.unhealthy, "exposure \(exposure): \(entry.health.reason ?? "its target is down")")
         }
-        return entry.settings.target
+        return entry.target
     }
 
     // MARK: Checks

@@ -102,7 +102,7 @@ extension ServerLoop {
     func serve(
         _ service: String, for id: StreamID, of driver: SessionDriver, _ open: Open, refused: @escaping (Refusal) -> Void
     ) throws(Refusal) {
-        let targets: [HostPort]
+        let targets: [DialTarget]
         do throws(Refusal) {
             targets = try self.context.services.targets(for: service)
         } catch {
@@ -154,12 +154,12 @@ extension ServerLoop {
 
     /// Tries one target after the other within the dial bound of each.
     private func dial(
-        _ targets: ArraySlice<HostPort>, of service: String, for id: StreamID, of driver: SessionDriver,
+        _ targets: ArraySlice<DialTarget>, of service: String, for id: StreamID, of driver: SessionDriver,
         _ refused: @escaping (Refusal) -> Void
     ) {
         guard let target = targets.first, self.mayBegin(id, of: driver, refused) else { return }
         let timeout = self.context.currentRules.dialTimeout
-        driver.dial(host: target.host.description, port: target.port, timeout: timeout, for: id) { result in
+        driver.dial(target, timeout: timeout, for: id) { result in
             switch result {
             case .success(let socket):
                 // A reload has reset the streams of a service that it removed, but not this one, which was not open yet.

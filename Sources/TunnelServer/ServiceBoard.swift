@@ -13,7 +13,8 @@ import TunnelWire
 final class ServiceBoard: Sendable {
     /// One target of a service as it stands.
     struct Target: Sendable {
-        var address: HostPort
+        let address: HostPort
+        let dialled: DialTarget
         var health: HealthTracker
     }
 
@@ -25,10 +26,24 @@ final class ServiceBoard: Sendable {
 
         var isHealthy: Bool { self.targets.contains { $0.health.isHealthy } }
 
+        /// The healthy targets, each time beginning with another.
+        mutating func nextTargets() -> Result<[DialTarget], Refusal> {
+            let healthy = self.targets.compactMap { $0.health.isHealthy ? $0.dialled : nil }
+            guard !healthy.isEmpty else {
+                let reason = self.targets.first?.health.reason ?? "unknown"
+                return .failure(Refusal(.unhealthy, "no target of service \(self.settings.name) is healthy: \(reason)"))
+            }
+            self.turn &+= 1
+            let first = self.turn % healthy.count
+            return .success(first == 0 ? healthy : Array(healthy[first...] + healthy[..<first]))
+        }
+
         init(_ settings: ServiceSettings) {
             self.settings = settings
             self.targets = settings.targets.map {
-                Target(address: $0, health: HealthTracker(unhealthyAfter: settings.health.unhealthyAfter))
+                Target(
+                    address: $0, dialled: DialTarget(host: $0.host.description, port: $0.port),
+                    health: HealthTracker(unhealthyAfter: settings.health.unhealthyAfter))
             }
         }
     }
@@ -51,23 +66,12 @@ final class ServiceBoard: Sendable {
         self.services.withLock { services in services.values.sorted { $0.settings.name < $1.settings.name } }
     }
 
-    func offers(_ name: String) -> Bool { self.services.withLock { $0[name] != nil } }
+    func offers(_ name: String) -> Bool { self.services.withLock { $0.keys.contains(name) } }
 
     /// The targets to try for one stream, best first; a refusal when there are none.
-    func targets(for name: String) throws(Refusal) -> [HostPort] {
-        let found: Result<[HostPort], Refusal> = self.services.withLock { services in
-            guard var service = services[name] else {
-                return .failure(Refusal(.unknownDestination, "this server offers no service \(name)"))
-            }
-            service.turn &+= 1
-            services[name] = service
-            let healthy = service.targets.filter(\.health.isHealthy).map(\.address)
-            guard !healthy.isEmpty else {
-                let reason = service.targets.first?.health.reason ?? "unknown"
-                return .failure(Refusal(.unhealthy, "no target of service \(name) is healthy: \(reason)"))
-            }
-            let first = service.turn % healthy.count
-            return .success(Array(healthy[first...] + healthy[..<first]))
+    func targets(for name: String) throws(Refusal) -> [DialTarget] {
+        guard let found = self.services.withLock({ $0[name]?.nextTargets() }) else {
+            throw Refusal(.unknownDestination, "this server offers no service \(name)")
         }
         return try found.get()
     }

@@ -30,13 +30,13 @@ struct OutboundQueue: Sendable {
     /// A whole buffer with room in front and no other owner gets its header in place; anything else is copied
     /// into a buffer of its own, because one small TLS record for a header costs more than the copy. So is what is left
     /// of a buffer that was far larger: until it is acknowledged it would pin all of it.
-    mutating func nextFrame(stream: StreamID, limit: Int) -> ByteBuffer? {
+    mutating func nextFrame(stream: StreamID, limit: Int, pool: BufferPool? = nil) -> ByteBuffer? {
         guard var buffer = self.front.take() else { return nil }
         let length = min(limit, buffer.readableBytes, Limits.largestData)
         self.bytes -= length
         let header = FrameHeader(stream: stream, type: .data, length: length).packed
         guard length == buffer.readableBytes else {
-            let frame = buffer.copiedFrame(header: header, length: length)
+            let frame = buffer.copiedFrame(header: header, length: length, pool: pool)
             buffer.moveReaderIndex(forwardBy: length)
             self.front = consume buffer
             return frame
@@ -45,8 +45,10 @@ struct OutboundQueue: Sendable {
         self.front = self.others.popFirst()
         // The storage of a copy that was made for these bytes is the next power of two.
         let isWorthKeeping = length * 4 >= buffer.storageCapacity || buffer.storageCapacity < 2 * (Limits.frameHeader + length)
-        return isWorthKeeping && buffer.prefixInPlace(header: header)
-            ? buffer : buffer.copiedFrame(header: header, length: length)
+        if isWorthKeeping, buffer.prefixInPlace(header: header) { return buffer }
+        let frame = buffer.copiedFrame(header: header, length: length, pool: pool)
+        pool?.give(buffer)
+        return frame
     }
 
     /// What waits, in order.
@@ -82,9 +84,9 @@ extension ByteBuffer {
         return written != nil
     }
 
-    /// A new buffer with `header` and the first `length` readable bytes.
-    fileprivate func copiedFrame(header: UInt64, length: Int) -> ByteBuffer {
-        var frame = ByteBufferAllocator().buffer(capacity: Limits.frameHeader + length)
+    /// Another buffer with `header` and the first `length` readable bytes.
+    fileprivate func copiedFrame(header: UInt64, length: Int, pool: BufferPool?) -> ByteBuffer {
+        var frame = pool.buffer(capacity: Limits.frameHeader + length)
         frame.writeInteger(header)
         self.withUnsafeReadableBytes { _ = frame.writeBytes($0.prefix(length)) }
         return frame

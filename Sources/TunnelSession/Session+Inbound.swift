@@ -11,13 +11,13 @@ extension Session {
     }
 
     /// The next thing that the bytes mean. A thrown error is the peer's violation: close the link, end the session.
-    package mutating func nextEvent(now: Moment) throws(WireError) -> SessionEvent? {
+    package mutating func nextEvent(now: Moment, pool: BufferPool? = nil) throws(WireError) -> SessionEvent? {
         while let decoded = try self.decoder.next() {
             self.acks.received(self.decoder.received, now: now)
             let event =
                 switch decoded {
                 case .data(let stream, let bytes): try self.onData(stream, bytes)
-                case .frame(let header, let payload): try self.onFrame(header, payload, now: now)
+                case .frame(let header, let payload): try self.onFrame(header, payload, now: now, pool: pool)
                 }
             if let event { return event }
         }
@@ -26,7 +26,9 @@ extension Session {
         return nil
     }
 
-    private mutating func onFrame(_ header: FrameHeader, _ payload: ByteBuffer, now: Moment) throws(WireError) -> SessionEvent? {
+    private mutating func onFrame(
+        _ header: FrameHeader, _ payload: ByteBuffer, now: Moment, pool: BufferPool?
+    ) throws(WireError) -> SessionEvent? {
         var payload = payload
         let id = header.stream
         switch header.type {
@@ -38,7 +40,7 @@ extension Session {
         case .fin: return try self.onFin(id)
         case .reset: return try self.onReset(id, Reset(reading: &payload))
         case .ack:
-            try self.onAck(payload.readWire(UInt64.self, "count"))
+            try self.replay.acknowledge(payload.readWire(UInt64.self, "count")) { pool?.give($0) }
         case .ping:
             self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
@@ -66,20 +68,6 @@ extension Session {
         default: break
         }
         return .control(message)
-    }
-
-    private mutating func onAck(_ count: UInt64) throws(WireError) {
-        var released: [ByteBuffer] = []
-        swap(&released, &self.released)
-        defer { swap(&released, &self.released) }
-        try self.replay.acknowledge(count) { Self.release($0, to: &released) }
-    }
-
-    /// A buffer that may be read into again, if it is worth that.
-    mutating func release(_ buffer: ByteBuffer) { Self.release(buffer, to: &self.released) }
-
-    private static func release(_ buffer: ByteBuffer, to released: inout [ByteBuffer]) {
-        if released.count < 64, buffer.storageCapacity >= 4_096 { released.append(buffer) }
     }
 
     // MARK: Streams

@@ -8,7 +8,7 @@ extension Session {
     ///
     /// The rest of a frame that the last link cut comes first. Then what is not sequenced (ACK, PONG, PING, QUICK_ACK), what must
     /// be sent again, control frames, credit, and at last data, each stream in its turn.
-    package mutating func nextWrite(now: Moment) -> ByteBuffer? {
+    package mutating func nextWrite(now: Moment, pool: BufferPool? = nil) -> ByteBuffer? {
         guard self.isAttached else { return nil }
         if let rest = self.finishFrame() { return rest }
         if let frame = self.nextUnsequenced(now: now) { return frame }
@@ -17,8 +17,8 @@ extension Session {
             self.controlQueued -= frame.readableBytes
             return self.sequence(frame, isControl: true)
         }
-        if let frame = self.nextCredit(now: now) { return self.sequence(frame, isControl: true) }
-        return self.nextData(now: now)
+        if let frame = self.nextCredit(now: now, pool: pool) { return self.sequence(frame, isControl: true) }
+        return self.nextData(now: now, pool: pool)
     }
 
     /// The rest of a frame that the last link cut, once: the peer takes whatever comes first on a new link for it.
@@ -58,7 +58,7 @@ extension Session {
         return self.lastWord
     }
 
-    private mutating func nextCredit(now: Moment) -> ByteBuffer? {
+    private mutating func nextCredit(now: Moment, pool: BufferPool?) -> ByteBuffer? {
         guard self.creditRate?.isOpen(now: now) ?? true else { return nil }
         let isExhausted = self.pressure == .exhausted
         if !isExhausted, !self.postponedCredit.isEmpty {
@@ -84,7 +84,7 @@ extension Session {
                 room: isExhausted ? 0 : max(0, (self.configuration.windowGrowth - self.windowGrowth - before) / 2))
             self.windowGrowth += self.streams[place].incoming.growth - before
             self.creditRate?.spend(Int(credit))
-            if credit > 0 { return StreamFrames.credit(credit, stream: id) }
+            if credit > 0 { return StreamFrames.credit(credit, stream: id, in: pool.buffer(capacity: StreamFrames.creditLength)) }
         }
         return nil
     }
@@ -92,7 +92,7 @@ extension Session {
     /// Deficit round robin (Shreedhar and Varghese, 1995) over the streams that have bytes and credit; those that were
     /// idle come first, as in RFC 8290 (4.1 and 4.2), so that a byte typed into a shell does not wait for bulk. For a stream that is alone
     /// only the length of a frame counts.
-    private mutating func nextData(now: Moment) -> ByteBuffer? {
+    private mutating func nextData(now: Moment, pool: BufferPool?) -> ByteBuffer? {
         let admitsBulk = self.bulk.admits(unacknowledged: self.replay.unacknowledged, now: now)
         guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
         while let (id, isFresh) = self.nextInTurn(admitsBulk: admitsBulk) {
@@ -105,7 +105,7 @@ extension Session {
             self.streams[place].isScheduled = false
             guard self.streams[place].isSendable else { continue }
             let isBeginning = !self.streams[place].isInTurn
-            guard let frame = self.dataFrame(id, at: place, isFresh: isFresh, now: now) else { continue }
+            guard let frame = self.dataFrame(id, at: place, isFresh: isFresh, now: now, pool: pool) else { continue }
             self.bulk.sent(frame.readableBytes - Limits.frameHeader, on: id, isBulk: isBulk, now: now)
             if isFresh { self.freshBytes += frame.readableBytes } else if isBeginning { self.freshBytes = 0 }
             return self.sequence(frame, isControl: false)
@@ -125,7 +125,9 @@ extension Session {
     }
 
     /// A fresh stream has its turn in one frame. The turns of the ring may take several, between which fresh ones can go.
-    private mutating func dataFrame(_ id: StreamID, at place: StreamTable.Place, isFresh: Bool, now: Moment) -> ByteBuffer? {
+    private mutating func dataFrame(
+        _ id: StreamID, at place: StreamTable.Place, isFresh: Bool, now: Moment, pool: BufferPool?
+    ) -> ByteBuffer? {
         let isAlone = self.scheduledStreams == 0
         var limit = self.streams[place].sendCredit
         if isAlone || !isFresh { limit = min(limit, self.longestFrame) }
@@ -134,7 +136,7 @@ extension Session {
             limit = min(limit, self.streams[place].deficit)
         }
         let before = self.streams[place].outbound.footprint
-        guard let frame = self.streams[place].outbound.nextFrame(stream: id, limit: limit) else { return nil }
+        guard let frame = self.streams[place].outbound.nextFrame(stream: id, limit: limit, pool: pool) else { return nil }
         self.queuedFootprint += self.streams[place].outbound.footprint - before
         let length = frame.readableBytes - Limits.frameHeader
         self.streams[place].sendCredit -= length

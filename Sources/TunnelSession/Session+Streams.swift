@@ -55,12 +55,14 @@ extension Session {
     ///
     /// Returns whether the source may be read again before these are sent, because they are few.
     @discardableResult
-    package mutating func send(_ id: StreamID, _ bytes: consuming ByteBuffer) -> Bool {
+    package mutating func send(_ id: StreamID, _ bytes: consuming ByteBuffer, pool: BufferPool? = nil) -> Bool {
         guard bytes.readableBytes > 0, let place = self.streams.place(of: id) else { return false }
         guard !self.streams[place].isLocalFinished else { return false }
         if bytes.readableBytes * 4 < bytes.storageCapacity {
-            let copy = bytes.copied(headroom: Limits.frameHeader)
-            self.release(bytes)
+            var copy = pool.buffer(capacity: Limits.frameHeader + bytes.readableBytes)
+            copy.reserveHeadroom(Limits.frameHeader)
+            copy.writeImmutableBuffer(bytes)
+            pool?.give(bytes)
             bytes = copy
         }
         self.queuedFootprint += bytes.storageCapacity

@@ -8,6 +8,8 @@ import TunnelWire
 /// A sans-IO state machine that is pulled: hand it bytes with `feed` and ask `nextEvent` until it has no more; ask
 /// `nextWrite` for frames as long as the link is writable. A frame gets its place in the sequence only then, so what a
 /// new link must repeat is only what was under way when the old one broke.
+///
+/// What handles DATA takes a ``BufferPool``, and allocates nothing then. Without one it does the same with new buffers.
 package struct Session: Sendable {
     package let configuration: SessionConfiguration
     package let side: SessionSide
@@ -71,8 +73,6 @@ package struct Session: Sendable {
     package var longestFrame = Limits.largestData
     /// How full the process's memory is; set by the driver before it calls anything else.
     package var pressure = MemoryPressure.none
-    /// Buffers that are no longer needed, for the driver's pool. Emptied by the driver, never longer than 64.
-    package var released: [ByteBuffer] = []
     /// How many links have carried the session after the first.
     package internal(set) var resumes = 0
     /// Bytes that were sent a second time, over all resumes.

@@ -41,14 +41,20 @@ extension ByteBuffer {
 
     /// Text behind a u8 length that a person may read; it is cleaned, never refused.
     package mutating func readWireText(_ what: StaticString) throws(WireError) -> String {
+        try self.readShort(what) { PrintableText.isClean($0) ? String(decoding: $0, as: UTF8.self) : PrintableText.clean($0) }
+    }
+
+    /// What `make` makes of the bytes behind a u8 length, which are not copied for it.
+    private mutating func readShort(_ what: StaticString, _ make: (UnsafeRawBufferPointer) -> String) throws(WireError) -> String
+    {
         let length = Int(try self.readWire(UInt8.self, what))
-        return PrintableText.clean(try self.readWireBytes(length, what))
+        guard let bytes = self.readSlice(length: length) else { throw WireError(.malformed, "\(what) is cut short") }
+        return bytes.withUnsafeReadableBytes(make)
     }
 
     /// A name behind a u8 length. An invalid one is refused.
     package mutating func readWireName(_ what: StaticString) throws(WireError) -> String {
-        let length = Int(try self.readWire(UInt8.self, what))
-        let name = String(decoding: try self.readWireBytes(length, what), as: UTF8.self)
+        let name = try self.readShort(what) { String(decoding: $0, as: UTF8.self) }
         guard WireName.isValid(name) else {
             throw WireError(.malformed, "\(what) \"\(PrintableText.clean(name, limit: 64))\" is not a valid name")
         }
@@ -75,7 +81,7 @@ extension ByteBuffer {
 
     /// Text behind a u8 length, cut to 200 bytes of printable ASCII.
     package mutating func writeWireText(_ text: String) {
-        let clean = PrintableText.clean(text)
+        let clean = PrintableText.isClean(text.utf8) ? text : PrintableText.clean(text)
         self.writeInteger(UInt8(clean.utf8.count))
         self.writeString(clean)
     }

@@ -147,9 +147,14 @@ extension ByteBuffer {
     /// The same readable bytes in storage of their own, just large enough.
     package func copied(headroom: Int = 0) -> ByteBuffer {
         var copy = ByteBufferAllocator().buffer(capacity: headroom + self.readableBytes)
-        copy.moveWriterIndex(to: headroom)
-        copy.moveReaderIndex(to: headroom)
+        copy.reserveHeadroom(headroom)
         copy.writeImmutableBuffer(self)
         return copy
+    }
+
+    /// Leaves `bytes` free in front of what is written into this buffer, which must be empty and that large.
+    package mutating func reserveHeadroom(_ bytes: Int) {
+        self.moveWriterIndex(to: bytes)
+        self.moveReaderIndex(to: bytes)
     }
 }

@@ -9,12 +9,15 @@ package enum PrintableText {
 
     /// Printable ASCII of at most `limit` bytes; every other byte becomes `?`.
     package static func clean(_ bytes: some Sequence<UInt8>, limit: Int = Limits.text) -> String {
-        var kept: [UInt8] = []
-        for byte in bytes.prefix(limit) {
-            kept.append((0x20...0x7E).contains(byte) ? byte : UInt8(ascii: "?"))
-        }
-        return String(decoding: kept, as: UTF8.self)
+        String(decoding: bytes.prefix(limit).map { self.isPrintable($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
     }
+
+    /// Whether `clean` would leave these bytes as they are, which is the rule: it spares each OPEN some copies.
+    static func isClean(_ bytes: some Collection<UInt8>) -> Bool {
+        bytes.count <= Limits.text && bytes.allSatisfy(self.isPrintable)
+    }
+
+    private static func isPrintable(_ byte: UInt8) -> Bool { (0x20...0x7E).contains(byte) }
 }
 
 /// Names of servers, clients, services and exposures as they travel: RFC 1123, lower case.
@@ -23,15 +26,18 @@ package enum WireName {
     /// 63 bytes each and 253 in all.
     package static func isValid(_ name: String) -> Bool {
         guard !name.isEmpty, name.utf8.count <= Limits.name else { return false }
-        let hyphen = UInt8(ascii: "-")
-        for label in name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false) {
-            guard (1...63).contains(label.count), label.first != hyphen, label.last != hyphen else { return false }
-            let isAllowed = { (byte: UInt8) in
-                (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
-                    || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || byte == hyphen
+        let (hyphen, dot) = (UInt8(ascii: "-"), UInt8(ascii: "."))
+        var (previous, labelLength) = (dot, 0)
+        for byte in name.utf8 {
+            switch byte {
+            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"): labelLength += 1
+            case hyphen where previous != dot: labelLength += 1
+            case dot where previous != dot && previous != hyphen: labelLength = 0
+            default: return false
             }
-            guard label.allSatisfy(isAllowed) else { return false }
+            guard labelLength <= 63 else { return false }
+            previous = byte
         }
-        return true
+        return previous != dot && previous != hyphen
     }
 }

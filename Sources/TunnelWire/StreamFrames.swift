@@ -172,9 +172,15 @@ package enum StreamFrames {
         return buffer
     }
 
+    /// Of a whole CREDIT frame, in bytes.
+    package static let creditLength = Limits.frameHeader + 4
+
     /// CREDIT: `bytes` more may be sent on the stream.
-    package static func credit(_ bytes: UInt32, stream: StreamID) -> ByteBuffer {
-        var buffer = ByteBufferAllocator().buffer(capacity: 16)
+    ///
+    /// - Parameter buffer: an empty one to write it into.
+    package static func credit(
+        _ bytes: UInt32, stream: StreamID, in buffer: consuming ByteBuffer = ByteBufferAllocator().buffer(capacity: creditLength)
+    ) -> ByteBuffer {
         buffer.writeInteger(FrameHeader(stream: stream, type: .credit, length: 4).packed)
         buffer.writeInteger(bytes)
         return buffer

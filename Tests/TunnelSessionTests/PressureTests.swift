@@ -258,18 +258,4 @@ import TunnelWire
         #expect(couple.acceptor.outstanding <= 2 * 65_536 + couple.acceptor.windowGrowth)
         #expect(couple.acceptor.streams[stalled]?.incoming.outstanding == 65_536)
     }
-
-    @Test func atMostSixtyFourBuffersAreHandedBack() throws {
-        var couple = try Couple()
-        let id = try couple.openStream()
-        for _ in 0..<100 {
-            couple.dialer.send(id, ByteBuffer.zeros(16_376).copied(headroom: 8))
-            try couple.exchange()
-            couple.acceptor.consumed(id, 16_376)
-            try couple.pass(20)
-        }
-        #expect(couple.dialer.released.count == 64)
-        #expect(couple.dialer.released.allSatisfy { $0.storageCapacity == 16_384 })
-        #expect(couple.dialer.heldBytes == 0)
-    }
 }

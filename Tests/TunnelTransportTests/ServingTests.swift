@@ -73,7 +73,7 @@ private final class Served: SessionDelegate, @unchecked Sendable {
     }
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
-        session.dial(host: "127.0.0.1", port: self.target.port, timeout: .seconds(5), for: id) { result in
+        session.dial(DialTarget(host: "127.0.0.1", port: self.target.port), timeout: .seconds(5), for: id) { result in
             if case .success(let socket) = result { self.answer(session, id, socket) }
         }
     }

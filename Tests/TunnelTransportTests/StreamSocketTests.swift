@@ -144,8 +144,23 @@ extension Transport {
             }
         }
 
-        /// Single pieces go to the kernel past the channel, several through it.
-        @Test(arguments: [400, 5_000, 60_000], [1, 16])
+        @Test func connectionsWithinTheMachineUseReno() async throws {
+            try await self.withPair { pair in
+                let target = try RawSocket.listen()
+                defer { target.close() }
+                let dialled = try LoopbackConnection.make(to: SocketAddress(ipAddress: "127.0.0.1", port: target.port))
+                let accepted = try await pair.loop.run { pair.socket.freeze()?.descriptor }
+                for descriptor in try [#require(dialled), #require(accepted)] {
+                    defer { close(descriptor) }
+                    var (name, size) = ([UInt8](repeating: 0, count: 16), socklen_t(16))
+                    getsockopt(descriptor, CInt(IPPROTO_TCP), TCP_CONGESTION, &name, &size)
+                    #expect(String(decoding: name.prefix { $0 != 0 }, as: UTF8.self) == "reno")
+                }
+            }
+        }
+
+        /// Up to 32 pieces go to the kernel past the channel, the others through it.
+        @Test(arguments: [400, 5_000, 60_000], [1, 16, 50])
         func aSlowReaderGetsEveryByteAndThenTheEnd(piece: Int, piecesPerFlush: Int) async throws {
             let (pattern, count) = (self.pattern, 12 << 20)
             try await self.withPair(receiveBuffer: 8_192) { pair in

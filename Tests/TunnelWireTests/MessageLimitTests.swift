@@ -51,7 +51,8 @@ import TunnelWire
     // MARK: Names
 
     private static let badNames = [
-        "", "A", "a.", ".a", "a..b", "-a", "a-", "a.-b", "a b", "a\n", "a\u{0}", "ä", "a_b", "a/b", "\u{202E}a", "a.\u{301}b",
+        "", "A", "a.", ".a", "a..b", "-a", "a-", "a.-b", "a-.b", ".", "-", "a b", "a\n", "a\u{0}", "ä", "a_b", "a/b", "\u{202E}a",
+        "a.\u{301}b",
         String(repeating: "a", count: 64), String(repeating: "a.", count: 127),
     ]
 

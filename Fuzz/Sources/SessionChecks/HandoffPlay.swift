@@ -7,6 +7,7 @@ import TunnelWire
 /// clock, and further freezes. Nothing in the session need make sense; nothing may trap, and its bounds hold.
 struct HandoffPlay {
     private var session: Session
+    private var pool = BufferPool()
     private var now = Moment(nanoseconds: 1_000_000_000)
     private var streams: [StreamID]
     private var broken: String?
@@ -49,7 +50,7 @@ struct HandoffPlay {
         case 2: self.session.detach(now: self.now)
         case 3: try self.receive(script.readSlice(length: min(Int(argument), script.readableBytes)) ?? ByteBuffer())
         case 4, 5: try self.receiveFrame(type: step >> 4, stream: argument, &script)
-        case 6: for _ in 0...argument where self.session.nextWrite(now: self.now) == nil { break }
+        case 6: for _ in 0...argument where self.session.nextWrite(now: self.now, pool: self.pool) == nil { break }
         case 7: if let id = try? self.session.open(Open(destination: .service("a"), source: "")) { self.streams.append(id) }
         case 8:
             self.withStream(argument) { $0.send($1, ByteBuffer(repeating: 7, count: 1 + 37 * Int(step >> 4) * Int(argument))) }
@@ -114,7 +115,7 @@ struct HandoffPlay {
     private mutating func receive(_ bytes: ByteBuffer) throws(WireError) {
         guard self.session.isAttached else { return }
         self.session.feed(bytes, now: self.now)
-        while let event = try self.session.nextEvent(now: self.now) {
+        while let event = try self.session.nextEvent(now: self.now, pool: self.pool) {
             switch event {
             case .open(let id, _): self.streams.append(id)
             case .data(_, let bytes): if bytes.readableBytes == 0 { self.broken = "an event with no data" }
@@ -143,16 +144,18 @@ struct HandoffPlay {
         case 1: self.session.pressure = .exhausted
         case 2: self.session.drain(deadline: .seconds(1), reason: "drain")
         case 3: self.session.undrain()
-        case 4: self.session.released = []
+        case 4: self.pool = BufferPool()
         case 5: self.session.setResumeWindow(.milliseconds(Int64(argument) * 1_000), now: self.now)
-        default: while let id = self.session.nextHungry() { self.session.send(id, ByteBuffer(repeating: 1, count: 1_000)) }
+        default:
+            while let id = self.session.nextHungry() {
+                self.session.send(id, ByteBuffer(repeating: 1, count: 1_000), pool: self.pool)
+            }
         }
     }
 
     private mutating func check() {
         let session = self.session
         if session.heldBytes < 0 || session.replayBytes < 0 { self.broken = "a negative number of bytes is held" }
-        if session.released.count > 64 { self.broken = "more than 64 released buffers" }
         _ = session.nextTimer
         _ = session.isSuspect(now: self.now)
     }

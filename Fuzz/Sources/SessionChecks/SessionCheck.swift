@@ -27,6 +27,7 @@ package enum SessionCheck {
 /// One session and what surrounds it.
 private struct Play {
     private var session: Session
+    private var pool = BufferPool()
     private var now = Moment(nanoseconds: 1_000_000_000)
     /// What the peer makes of the bytes it is sent; it outlives links as the session's own does.
     private var peer = FrameDecoder()
@@ -110,7 +111,7 @@ private struct Play {
     private mutating func receive(_ bytes: ByteBuffer) throws(WireError) {
         guard self.session.isAttached else { return }
         self.session.feed(bytes, now: self.now)
-        while let event = try self.session.nextEvent(now: self.now) {
+        while let event = try self.session.nextEvent(now: self.now, pool: self.pool) {
             switch event {
             case .open(let id, _):
                 self.streams.append(id)
@@ -129,7 +130,7 @@ private struct Play {
 
     private mutating func write(frames: Int) {
         for _ in 0..<frames {
-            guard let bytes = self.session.nextWrite(now: self.now) else { return }
+            guard let bytes = self.session.nextWrite(now: self.now, pool: self.pool) else { return }
             self.peer.feed(bytes)
             do throws(WireError) {
                 while try self.peer.next() != nil {}
@@ -169,8 +170,11 @@ private struct Play {
         case 2: self.session.pressure = .exhausted
         case 3: self.session.drain(deadline: .seconds(1), reason: "drain")
         case 4: self.session.undrain()
-        case 5: self.session.released = []
-        default: while let id = self.session.nextHungry() { self.session.send(id, ByteBuffer(repeating: 1, count: 1_000)) }
+        case 5: self.pool = BufferPool()
+        default:
+            while let id = self.session.nextHungry() {
+                self.session.send(id, ByteBuffer(repeating: 1, count: 1_000), pool: self.pool)
+            }
         }
     }
 
@@ -178,7 +182,6 @@ private struct Play {
         let session = self.session
         if session.heldBytes < 0 || session.replayBytes < 0 { self.broken = "a negative number of bytes is held" }
         if session.streamCount > 8 { self.broken = "more streams than allowed" }
-        if session.released.count > 64 { self.broken = "more than 64 released buffers" }
         if self.peer.received > session.sent { self.broken = "the peer counts more than was sent" }
         _ = session.nextTimer
         _ = session.isSuspect(now: self.now)

@@ -46,7 +46,7 @@ final class End {
             var buffer = self.sources.values[index].buffer(allocator: ByteBufferAllocator())
             buffer.moveWriterIndex(forwardBy: min(self.readBytes, buffer.writableBytes))
             _ = self.sources.values[index].record(actualReadBytes: buffer.readableBytes)
-            self.session.send(id, buffer)
+            self.session.send(id, buffer, pool: self.pool)
         }
         self.hungry.removeAll(keepingCapacity: true)
     }
@@ -57,7 +57,7 @@ final class End {
         var frames = 0
         // As on a fast link.
         self.session.turn = Limits.largestData
-        while let frame = self.session.nextWrite(now: .start) {
+        while let frame = self.session.nextWrite(now: .start, pool: self.pool) {
             frames += 1
             if frame.readableBytes <= 2_048 {
                 self.joined.writeImmutableBuffer(frame)
@@ -68,7 +68,6 @@ final class End {
         }
         self.writeJoined(write)
         while let id = self.session.nextHungry() { self.hungry.append(id) }
-        while let buffer = self.session.released.popLast() { self.pool.give(buffer) }
         return frames
     }
 
@@ -81,7 +80,7 @@ final class End {
     /// Takes bytes of the link.
     func take(_ bytes: ByteBuffer) {
         self.session.feed(bytes, now: .start)
-        while let event = legal({ try self.session.nextEvent(now: .start) }) {
+        while let event = legal({ try self.session.nextEvent(now: .start, pool: self.pool) }) {
             switch event {
             case .data(let id, let bytes): self.delivered.append((id, bytes.readableBytes))
             case .open(let id, _): self.session.opened(id)

@@ -45,6 +45,12 @@ final class Pair {
         return bytes
     }
 
+    /// Both ends acknowledge what is too little to be due. With a clock they would do that after 20 ms, and have their buffers back.
+    func acknowledgeRest() {
+        self.dialer.take(self.acceptor.session.lastAcknowledgement())
+        self.acceptor.take(self.dialer.session.lastAcknowledgement())
+    }
+
     /// The link breaks, and with what was written to it and not taken; a new one takes its place.
     func replaceLink() {
         self.dialer.detach()

@@ -16,7 +16,10 @@ extension Workload {
         Workload(name: name, unit: "DATA frame", units: 32) {
             let pair = Pair(streams: 1, readBytes: readBytes)
             return Steps(
-                prepare: { pair.answer() },
+                prepare: {
+                    pair.answer()
+                    pair.acknowledgeRest()
+                },
                 run: {
                     for _ in 0..<32 { pair.sendData() }
                     precondition(pair.acceptor.arrivals == 32)
@@ -49,6 +52,7 @@ extension Workload {
                 prepare: {
                     pair.sendData()
                     pair.acceptor.pump(pair.dialer.take)
+                    pair.acknowledgeRest()
                     pair.acceptor.consume()
                 },
                 run: {
@@ -65,7 +69,7 @@ extension Workload {
             var moved = 0
             var goal = 0
             return Steps(
-                prepare: {},
+                prepare: { pair.acknowledgeRest() },
                 run: {
                     goal += 4 << 20
                     while moved < goal { moved += pair.turn() }

@@ -10,7 +10,8 @@ struct DialHedgeBudget: Sendable {
     private static let most = 5 * Self.price
 
     mutating func opened(_ destination: Destination) {
-        self.earned[destination] = min((self.earned[destination] ?? 0) + 1, Self.most)
+        let earned = self.earned[destination] ?? 0
+        if earned < Self.most { self.earned[destination] = earned + 1 }
     }
 
     /// True when a hedge is affordable; it is paid for then.

@@ -62,6 +62,9 @@ package struct HedgedOpener: Sendable {
     /// How many connections wait for a session.
     package var held: Int { self.heldCount }
 
+    /// `held` and `nextTimer`, which the driver asks for after every event. Mutating for the reason given at ``Session/upkeep()``.
+    package mutating func upkeep() -> (held: Int, nextTimer: Moment?) { (self.held, self.nextTimer) }
+
     /// Whether the other end of a path may not answer.
     package func isSuspect(_ path: PathID) -> Bool { self.choice[path]?.isSuspect ?? false }
 
@@ -90,17 +93,17 @@ package struct HedgedOpener: Sendable {
 
     /// The other end has the OPEN and dials.
     package mutating func accepted(_ id: OpeningID, by path: PathID, now: Moment) {
-        guard let index = self.attempt(id, path), let attempt = self.openings[id]?.attempts[index],
-            attempt.phase == .opening, let destination = self.openings[id]?.destination
-        else { return }
+        guard let place = self.openings.index(forKey: id), let index = self.openings.values[place].attempt(by: path) else {
+            return
+        }
+        let (attempt, destination) = (self.openings.values[place].attempts[index], self.openings.values[place].destination)
+        guard attempt.phase == .opening else { return }
         self.choice.update(path) { $0.accepted(after: attempt.wasInterrupted ? nil : now - attempt.since) }
         var patience: Duration?
         if self.choice[path]?.mayHedgeDial(destination) == true {
             patience = Patience.after(self.dialTimes[destination], unknown: .seconds(1))
         }
-        self.openings[id]?.wantsHedge = false
-        self.openings[id]?.attempts[index].phase = .accepted(at: now)
-        self.openings[id]?.attempts[index].patienceEnds = patience.map { now + $0 }
+        self.openings.values[place].accepted(attempt: index, now: now, patience: patience)
         if patience != nil { self.plan(id) }
     }
 
@@ -203,10 +206,8 @@ package struct HedgedOpener: Sendable {
 
     private mutating func begin(_ id: OpeningID, _ path: PathID, _ reason: AttemptReason, _ now: Moment) {
         self.release(id)
-        var attempt = Attempt(path: path, reason: reason, since: now)
-        attempt.patienceEnds = now + (self.choice[path]?.acceptPatience ?? .milliseconds(50))
-        self.openings[id]?.attempts.append(attempt)
-        self.openings[id]?.tried.append(path)
+        let patience = self.choice[path]?.acceptPatience ?? .milliseconds(50)
+        self.openings[id]?.begin(Attempt(path: path, reason: reason, since: now, patienceEnds: now + patience))
         self.actions.append(.open(id, path, reason))
         self.plan(id)
     }
@@ -246,7 +247,7 @@ package struct HedgedOpener: Sendable {
     }
 
     private mutating func release(_ id: OpeningID) {
-        guard self.openings[id]?.heldSince != nil else { return }
+        guard self.heldCount > 0, self.openings[id]?.heldSince != nil else { return }
         self.heldCount -= 1
         self.openings[id]?.heldSince = nil
     }
@@ -261,12 +262,12 @@ package struct HedgedOpener: Sendable {
         self.release(id)
         let opening = self.openings.removeValue(forKey: id)
         // Most openings are over long before their time is: nobody has to wake up for them.
-        while let first = self.timers.min, self.openings[first.opening] == nil { self.timers.removeMin() }
+        while let first = self.timers.min, !self.openings.keys.contains(first.opening) { self.timers.removeMin() }
         return opening
     }
 
     private func attempt(_ id: OpeningID, _ path: PathID) -> Int? {
-        self.openings[id]?.attempts.firstIndex { $0.path == path }
+        self.openings[id]?.attempt(by: path)
     }
 
     private mutating func plan(_ id: OpeningID) {

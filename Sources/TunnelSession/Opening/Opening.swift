@@ -75,6 +75,21 @@ struct Opening: Sendable {
         return due
     }
 
+    /// Which of `attempts` went by this path.
+    func attempt(by path: PathID) -> Int? { self.attempts.firstIndex { $0.path == path } }
+
+    mutating func begin(_ attempt: Attempt) {
+        self.attempts.append(attempt)
+        self.tried.append(attempt.path)
+    }
+
+    /// The other end dials. After `patience` the same is tried elsewhere; nil: never.
+    mutating func accepted(attempt index: Int, now: Moment, patience: Duration?) {
+        self.wantsHedge = false
+        self.attempts[index].phase = .accepted(at: now)
+        self.attempts[index].patienceEnds = patience.map { now + $0 }
+    }
+
     /// The first refusal tells most, unless it only said that another place should be asked.
     mutating func note(_ refusal: Refusal) {
         guard let known = self.refusal, known.code != .draining, known.code != .busy, known.code != .notHere else {

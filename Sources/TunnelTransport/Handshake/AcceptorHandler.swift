@@ -218,14 +218,6 @@ extension ChannelHandlerContext {
     var addressText: String { self.remoteAddress?.shortText ?? "unknown" }
 }
 
-extension SocketAddress {
-    /// `192.0.2.1:17000` or `[2001:db8::1]:17000`.
-    package var shortText: String {
-        guard let ip = self.ipAddress, let port = self.port else { return "unix" }
-        return self.protocol == .inet6 ? "[\(ip)]:\(port)" : "\(ip):\(port)"
-    }
-}
-
 extension RandomNumberGenerator {
     /// 32 fresh random bytes.
     mutating func nonce() -> [UInt8] { (0..<32).map { _ in UInt8.random(in: 0...255, using: &self) } }

@@ -9,7 +9,7 @@ import TunnelWire
 /// answer to an OPEN comes here by itself.
 package final class StreamOpener {
     /// A local connection that is not a stream yet.
-    private struct Pending {
+    private final class Pending {
         let socket: StreamSocket
         let open: Open
         /// Told once if there will be no stream.
@@ -18,6 +18,12 @@ package final class StreamOpener {
         var streams: [PathID: StreamID] = [:]
         /// Bytes of the socket that are charged to the memory budget until a session charges them.
         var charged = 0
+
+        init(socket: StreamSocket, open: Open, onRefusal: @escaping (Refusal) -> Void) {
+            self.socket = socket
+            self.open = open
+            self.onRefusal = onRefusal
+        }
     }
 
     package private(set) var opener: HedgedOpener
@@ -60,8 +66,8 @@ package final class StreamOpener {
 
     /// A program that sends and finishes at once is read to its end, whether or not there is a stream for it.
     private func charge(_ bytes: Int, to id: OpeningID) {
-        guard self.pending[id] != nil else { return }
-        self.pending[id]?.charged += bytes
+        guard let pending = self.pending[id] else { return }
+        pending.charged += bytes
         self.environment.budget.adjust(by: bytes)
     }
 
@@ -184,14 +190,14 @@ package final class StreamOpener {
         // What an action brings about may come back here; the loop below goes on with it.
         guard !self.isActing else { return }
         self.isActing = true
-        defer { self.announceHeld() }
         while let action = self.opener.nextAction() { self.perform(action) }
         self.isActing = false
-        self.planTimer()
+        let (held, nextTimer) = self.opener.upkeep()
+        if let nextTimer { self.planTimer(nextTimer) }
+        self.announce(held: held)
     }
 
-    private func announceHeld() {
-        let held = self.opener.held
+    private func announce(held: Int) {
         defer { self.heldBefore = held }
         if held > self.heldBefore { self.onHold?() }
     }
@@ -222,8 +228,7 @@ package final class StreamOpener {
         do throws(Refusal) {
             var open = pending.open
             open.isRelayed = self.relays.contains(path)
-            let stream = try session.request(open) { [weak self] in self?.heard($0, id, path) }
-            self.pending[id]?.streams[path] = stream
+            pending.streams[path] = try session.request(open) { [weak self] in self?.heard($0, id, path) }
         } catch {
             self.opener.refused(id, by: path, error, isAnswer: false, now: self.environment.now)
         }
@@ -251,8 +256,7 @@ package final class StreamOpener {
 
     // MARK: Time
 
-    private func planTimer() {
-        guard let wanted = self.opener.nextTimer else { return }
+    private func planTimer(_ wanted: Moment) {
         if let timerAt = self.timerAt, timerAt <= wanted { return }
         self.timer?.cancel()
         self.timerAt = wanted

@@ -17,7 +17,8 @@ extension SessionDriver: LinkOwner {
         self.isReadingLink = true
         defer { self.isReadingLink = wasReadingLink }
         do {
-            while !self.isEnded, let event = try self.session.nextEvent(now: now) { try self.handle(event) }
+            let pool = self.environment.pool
+            while !self.isEnded, let event = try self.session.nextEvent(now: now, pool: pool) { try self.handle(event) }
         } catch {
             self.environment.metrics.violation(error.kind)
             self.end(.violation(error))

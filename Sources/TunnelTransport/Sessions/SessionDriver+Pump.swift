@@ -10,9 +10,11 @@ extension SessionDriver {
     func planPump() {
         guard !self.isPumpPlanned, !self.isEnded else { return }
         self.isPumpPlanned = true
-        let loop = self.environment.eventLoop.assumeIsolated()
-        loop.execute { loop.execute { self.endTurn() } }
+        // A closure that captures nothing but `self` is not allocated.
+        self.loop.execute { self.loop.execute { self.endTurn() } }
     }
+
+    private var loop: NIOIsolatedEventLoop { self.environment.eventLoop.assumeIsolated() }
 
     /// Making and ending connections takes far longer than passing a message on. So what the peer waits for goes out first, and it
     /// has work meanwhile.
@@ -60,7 +62,7 @@ extension SessionDriver {
     private func writeBatch(to link: LinkHandler, now: Moment) -> Bool {
         var written = 0
         let batch = link.batch
-        while written < batch, let frame = self.session.nextWrite(now: now) {
+        while written < batch, let frame = self.session.nextWrite(now: now, pool: self.environment.pool) {
             written += frame.readableBytes
             link.write(frame)
         }
@@ -70,14 +72,13 @@ extension SessionDriver {
         return written >= batch
     }
 
-    /// Brings budget, pool and timer up to date.
+    /// Brings budget and timer up to date.
     private func settle() {
         guard !self.isEnded else { return }
         let upkeep = self.session.upkeep()
         self.environment.budget.adjust(by: upkeep.heldBytes - self.chargedBytes)
         self.chargedBytes = upkeep.heldBytes
         self.count(streams: self.locals.count, replay: upkeep.replayBytes)
-        while let buffer = self.session.released.popLast() { self.environment.pool.give(buffer) }
         self.dropAnsweredOpenings()
         self.planTimer(upkeep.nextTimer)
     }
@@ -118,16 +119,16 @@ extension SessionDriver {
         guard !self.isEnded, var wanted = Moment.earlier(ofSession, self.openings.first?.deadline) else { return }
         let isExhausted = self.session.pressure == .exhausted
         if !isExhausted, let timerAt = self.timerAt, timerAt <= wanted { return }
-        let now = self.environment.now
-        if isExhausted { wanted = min(wanted, now + Self.pressurePoll) }
+        if isExhausted { wanted = min(wanted, self.environment.now + Self.pressurePoll) }
         if let timerAt = self.timerAt, timerAt <= wanted { return }
         self.timer?.cancel()
         self.timerAt = wanted
-        let delay = max(0, wanted.nanoseconds - now.nanoseconds)
-        self.timer = self.environment.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay)) { self.timerFired() }
+        // Unlike a task, a callback is not allocated, and every delayed ACK needs one. A loop that refuses it is ending.
+        self.timer = try? self.loop.scheduleCallback(at: .uptimeNanoseconds(UInt64(clamping: wanted.nanoseconds)), handler: self)
     }
 
-    private func timerFired() {
+    fileprivate func timerFired() {
+        // `timer` stays: it may be a later one, planned when this one was due and could not be cancelled any more.
         self.timerAt = nil
         #if FAULTS
         self.timerFirings += 1
@@ -149,6 +150,10 @@ extension SessionDriver {
             self.pump()
         }
     }
+}
+
+extension SessionDriver: NIOScheduledCallbackHandler {
+    package func handleScheduledCallback(eventLoop: some EventLoop) { self.timerFired() }
 }
 
 extension TransportEnvironment {

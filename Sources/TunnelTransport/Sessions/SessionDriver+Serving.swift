@@ -9,11 +9,10 @@ extension SessionDriver {
     /// Connects to the target of a stream that the peer asked for. `completion` is called once, possibly before this returns, and is to
     /// `serve`, `refuse`, or dial another target.
     package func dial(
-        host: String, port: Int, timeout: Duration, for id: StreamID,
-        completion: @escaping (Result<StreamSocket, Refusal>) -> Void
+        _ target: DialTarget, timeout: Duration, for id: StreamID, completion: @escaping (Result<StreamSocket, Refusal>) -> Void
     ) {
         self.dials += 1
-        let adopt = self.environment.dialer.dial(host: host, port: port, timeout: timeout) { result in
+        let adopt = self.environment.dialer.dial(target, timeout: timeout) { result in
             self.dials -= 1
             completion(result)
         }

@@ -62,7 +62,7 @@ package final class SessionDriver {
     var lastHeartbeat: HeartbeatReport?
     /// Streams opened here that are not answered yet, the oldest first.
     var openings: Deque<(id: StreamID, deadline: Moment)> = []
-    var timer: Scheduled<Void>?
+    var timer: NIOScheduledCallback?
     var timerAt: Moment?
     var isPumping = false
     var isPumpPlanned = false

@@ -1,4 +1,5 @@
 import NIOCore
+import TunnelSession
 
 /// What all sessions of an event loop share. An object, so that asking it for one thing does not copy the others.
 package final class TransportEnvironment {

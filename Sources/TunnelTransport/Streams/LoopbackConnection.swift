@@ -20,6 +20,7 @@ enum LoopbackConnection {
         // Before the connection is made, so that the window it announces fits.
         var size = CInt(StreamOptions.receiveBuffer)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<CInt>.size))
+        self.useReno(descriptor)
         let code = address.withSockAddr { target, length in
             // The first call says that it is under way (EINPROGRESS), although by then it is made; the second says how it went.
             if connect(descriptor, target, socklen_t(length)) == 0 { return CInt(0) }
@@ -30,5 +31,12 @@ enum LoopbackConnection {
         close(descriptor)
         if code == EALREADY { return nil }
         throw IOError(errnoCode: code, reason: "connect")
+    }
+
+    /// Gives a socket, and those that are accepted on it, the plainest congestion control. Within one machine nothing is congested, but
+    /// where BBR is the default it would keep its model and set its timers all the same. Should this be refused, the default stays.
+    static func useReno(_ descriptor: CInt) {
+        let name: StaticString = "reno"
+        setsockopt(descriptor, CInt(IPPROTO_TCP), TCP_CONGESTION, name.utf8Start, socklen_t(name.utf8CodeUnitCount))
     }
 }

@@ -9,6 +9,13 @@ import Glibc
 package struct StreamListener: Sendable {
     private let channel: any Channel
 
+    private init(channel: any Channel) {
+        self.channel = channel
+        if channel.localAddress?.isLoopback == true, let descriptor = channel.descriptor {
+            LoopbackConnection.useReno(descriptor)
+        }
+    }
+
     package var localAddress: SocketAddress? { self.channel.localAddress }
 
     /// Listens on `address`. `onAccept` gets each connection on `environment.eventLoop`, where this must be called too.
@@ -51,6 +58,11 @@ package struct StreamListener: Sendable {
             throw error
         }
     }
+}
+
+extension SocketAddress {
+    /// Whether only programs on this very machine can reach it: 127.0.0.0/8 or ::1.
+    fileprivate var isLoopback: Bool { self.ipAddress.map { $0.hasPrefix("127.") || $0 == "::1" } ?? false }
 }
 
 /// Listening sockets between two processes.

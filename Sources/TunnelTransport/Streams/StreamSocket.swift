@@ -3,10 +3,6 @@ import NIOPosix
 import TunnelSession
 import TunnelWire
 
-#if canImport(Glibc)
-import Glibc
-#endif
-
 /// Where a stream's socket reports to.
 protocol StreamSocketOwner: AnyObject {
     /// Returns whether the socket may read on at once: nobody will ask it to for these bytes.
@@ -164,13 +160,7 @@ package final class StreamSocket: ChannelInboundHandler {
         let count = bytes.readableBytes
         self.bytesWritten += UInt64(count)
         self.unreported += count
-        guard self.isBacklogged else {
-            // TLS reads into half a megabyte at times: a line of a log that nobody takes must not pin that.
-            let isPinning = count <= BufferPool.small && bytes.storageCapacity > Limits.largestData * 2
-            let bytes = isPinning ? bytes.copied() : bytes
-            self.unsent.append(bytes)
-            return
-        }
+        guard self.isBacklogged else { return self.unsent.append(bytes) }
         // A piece that is less than a quarter of its storage is copied: what counts against the budget are the bytes alone.
         if count * 4 >= bytes.storageCapacity {
             self.writeWaiting(context)
@@ -203,6 +193,7 @@ package final class StreamSocket: ChannelInboundHandler {
         var taken = self.writeDirectly(context)
         self.unsent.drop(taken)
         if taken < self.unreported {
+            self.unsent.unpin()
             for bytes in self.unsent.pieces { context.write(self.wrapOutboundOut(bytes), promise: nil) }
             context.flush()
             guard self.context != nil else { return }
@@ -222,15 +213,13 @@ package final class StreamSocket: ChannelInboundHandler {
         self.finishIfDrained()
     }
 
-    /// Gives the kernel what is in one piece, as small messages are: through the channel that takes longer. Only while the
-    /// channel holds nothing. Whatever goes wrong, the channel meets it next, and reports it.
+    /// Gives the kernel what was delivered: through the channel that takes longer. Only while the channel holds nothing.
+    /// Whatever goes wrong, the channel meets it next, and reports it.
     ///
     /// Returns how many bytes the kernel took.
     private func writeDirectly(_ context: ChannelHandlerContext) -> Int {
-        guard let descriptor = self.descriptor, context.channel.isActive, let piece = self.unsent.only else { return 0 }
-        return piece.withUnsafeReadableBytes { bytes in
-            max(0, send(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_DONTWAIT | MSG_NOSIGNAL)))
-        }
+        guard let descriptor = self.descriptor, context.channel.isActive else { return 0 }
+        return DirectWrite.send(self.unsent.pieces, to: descriptor)
     }
 
     /// The peer sends no more: FIN to the local program once it has everything.

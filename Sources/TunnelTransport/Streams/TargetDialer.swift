@@ -16,30 +16,31 @@ final class TargetDialer {
         self.allocator = allocator
     }
 
-    /// Dials `host:port`. `completion` is called once, possibly before this returns.
+    /// Dials `target`. `completion` is called once, possibly before this returns.
     ///
     /// Most targets are on this very machine, and the connection stands at once. Then what is left to do is returned: a function that
     /// makes the channel and calls `completion`, and which must be called, once.
-    func dial(host: String, port: Int, timeout: Duration, completion: @escaping Completion) -> (() -> Void)? {
-        let isHere = host == "127.0.0.1" || host == "::1"
+    func dial(_ target: DialTarget, timeout: Duration, completion: @escaping Completion) -> (() -> Void)? {
         do {
-            if isHere, let socket = try LoopbackConnection.make(to: SocketAddress(ipAddress: host, port: port)) {
-                return { Self.complete(self.adopter.withConnectedSocket(socket), host, port, completion) }
+            if let socket = try target.loopback.flatMap(LoopbackConnection.make) {
+                return { Self.complete(self.adopter.withConnectedSocket(socket), target, completion) }
             }
             if FileReserve.isReached() { throw FileReserve.refusal }
         } catch {
-            completion(.failure(Self.refusal(error, host, port)))
+            completion(.failure(Self.refusal(error, target)))
             return nil
         }
         let channel = self.bootstrap { options in
             // Before the connection is made, so that the window it announces fits.
             try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
             // Nobody on this very machine can lose his power alone.
-            for entry in isHere ? [] : StreamOptions.keepalive { try options.setOption(entry.option, value: entry.value) }
+            for entry in StreamOptions.keepalive where target.loopback == nil {
+                try options.setOption(entry.option, value: entry.value)
+            }
         }
         .connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
-        .reach(host: host, port: port, on: self.eventLoop)
-        Self.complete(channel, host, port, completion)
+        .reach(host: target.host, port: target.port, on: self.eventLoop)
+        Self.complete(channel, target, completion)
         return nil
     }
 
@@ -56,19 +57,19 @@ final class TargetDialer {
     }
 
     private static func complete(
-        _ channel: EventLoopFuture<any Channel>, _ host: String, _ port: Int, _ completion: @escaping Completion
+        _ channel: EventLoopFuture<any Channel>, _ target: DialTarget, _ completion: @escaping Completion
     ) {
         channel.assumeIsolated().whenComplete { result in
             do {
                 completion(.success(try result.get().pipeline.syncOperations.handler(type: StreamSocket.self)))
             } catch {
-                completion(.failure(self.refusal(error, host, port)))
+                completion(.failure(self.refusal(error, target)))
             }
         }
     }
 
-    private static func refusal(_ error: any Error, _ host: String, _ port: Int) -> Refusal {
+    private static func refusal(_ error: any Error, _ target: DialTarget) -> Refusal {
         let failure = ConnectFailure(error)
-        return Refusal(failure.code, "\(host):\(port): \(failure.reason)")
+        return Refusal(failure.code, "\(target.host):\(target.port): \(failure.reason)")
     }
 }

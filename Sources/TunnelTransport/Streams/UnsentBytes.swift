@@ -1,4 +1,5 @@
 import NIOCore
+import TunnelSession
 
 /// Buffers for a local program, in their order, until the kernel has taken them. Holds references, no copies.
 struct UnsentBytes {
@@ -38,8 +39,15 @@ struct UnsentBytes {
     /// The buffers with what the kernel lacks, the oldest first.
     var pieces: ArraySlice<ByteBuffer> { self.buffers[self.first...] }
 
-    /// All that the kernel lacks, if it is in one buffer.
-    var only: ByteBuffer? { self.buffers.count - self.first == 1 ? self.buffers[self.first] : nil }
+    /// Copies small pieces out of very large buffers, before they are left to wait. TLS reads into half a megabyte at times: a line of a
+    /// log that nobody takes must not pin that.
+    mutating func unpin() {
+        for index in self.first..<self.buffers.count {
+            let piece = self.buffers[index]
+            guard piece.readableBytes <= BufferPool.small, piece.storageCapacity > 2 * BufferPool.large else { continue }
+            self.buffers[index] = piece.copied()
+        }
+    }
 
     /// How many entries there are, those that are done with included.
     var entries: Int { self.buffers.count }

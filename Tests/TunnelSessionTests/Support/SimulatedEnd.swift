@@ -71,7 +71,7 @@ final class SimulatedEnd {
     var expectedVersion: UInt64 = 1
     /// A second owner of buffers, as a socket's list of pending writes is one.
     var kept: [ByteBuffer] = []
-    private var pool: [ByteBuffer] = []
+    let pool = BufferPool()
 
     init(side: SessionSide, plan: SimulationPlan, opens: Int, random: SplitMix64) {
         self.side = side
@@ -89,7 +89,7 @@ final class SimulatedEnd {
         if self.opensLeft > 0, self.random.chance(5) { self.openOne(now: now) }
         if self.nextVersion < 30, self.random.chance(2) { self.sendControl() }
         if self.random.chance(20) { self.kept.removeAll() }
-        if self.random.chance(60) { try self.takeReleased() }
+        if self.random.chance(60) { self.spoilFreeBuffer() }
         let onlyStalledLeft = self.hasOnlyStalled(peer: peer) && peer.hasOnlyStalled(peer: self)
         for stream in self.live where self.random.chance(40) {
             self.act(on: stream, mayTake: !stream.isStalled || onlyStalledLeft, now: now)
@@ -174,7 +174,7 @@ final class SimulatedEnd {
         stream.isReadPending = false
         let bytes = Pattern.bytes(stream: stream.id, sender: self.side, offset: stream.sent, count: count)
         stream.sent += count
-        self.session.send(stream.id, self.dressed(bytes))
+        self.session.send(stream.id, self.dressed(bytes), pool: self.pool)
     }
 
     /// The same bytes in a buffer as a source may hand it over: with and without room for a header, alone or shared, much
@@ -194,25 +194,18 @@ final class SimulatedEnd {
             large.writeImmutableBuffer(bytes)
             return large
         default:
-            guard var used = self.pool.popLast() else { return bytes.copied(headroom: 8) }
-            used.clear()
-            used.moveWriterIndex(to: 8)
-            used.moveReaderIndex(to: 8)
+            var used = self.pool.buffer(capacity: bytes.readableBytes + 8)
+            used.reserveHeadroom(8)
             used.writeImmutableBuffer(bytes)
             return used
         }
     }
 
-    /// Takes the buffers that are no longer needed and spoils them: nothing that is still to be sent may change.
-    private func takeReleased() throws {
-        guard self.session.released.count <= 64 else { throw Broken("\(self.session.released.count) released buffers") }
-        while var buffer = self.session.released.popLast() {
-            let isOnlyOwner: Void? = buffer.modifyIfUniquelyOwned { buffer in
-                buffer.clear()
-                buffer.writeRepeatingByte(0xEE, count: min(buffer.capacity, 70_000))
-            }
-            if isOnlyOwner != nil, self.pool.count < 8 { self.pool.append(buffer) }
-        }
+    /// Takes a buffer that is no longer needed and spoils it: nothing that is still to be sent may change.
+    private func spoilFreeBuffer() {
+        var buffer = self.pool.buffer(capacity: 16 << self.random.int(0...12))
+        buffer.writeRepeatingByte(0xEE, count: buffer.capacity)
+        self.pool.give(buffer)
     }
 }
 

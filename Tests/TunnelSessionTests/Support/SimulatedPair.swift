@@ -163,7 +163,7 @@ final class SimulatedPair {
             if let bytes = self.link?.read(to: end.side, random: &self.random, now: self.now) {
                 self.hasProgress = true
                 end.session.feed(bytes, now: self.now)
-                while let event = try end.session.nextEvent(now: self.now) {
+                while let event = try end.session.nextEvent(now: self.now, pool: end.pool) {
                     try end.handle(event, peer: peer, now: self.now)
                 }
             } else {
@@ -196,7 +196,7 @@ final class SimulatedPair {
         var writes = self.random.pick([1, 4, 1_000])
         while writes > 0, end.session.isAttached, self.link?.isWritable(by: end.side) == true {
             let sent = end.session.sent
-            guard let frame = end.session.nextWrite(now: self.now) else { break }
+            guard let frame = end.session.nextWrite(now: self.now, pool: end.pool) else { break }
             try end.check(frame, isNew: end.session.sent != sent)
             self.link?.write(frame, by: end.side, now: self.now)
             if end.random.chance(10) { end.kept.append(frame) }

@@ -38,7 +38,7 @@ final class TestDelegate: SessionDelegate {
             return session.refuse(id, Refusal(.unknownDestination, "no target \(name)"))
         }
         let events = self.events
-        session.dial(host: target.host, port: target.port, timeout: target.timeout, for: id) { result in
+        session.dial(DialTarget(host: target.host, port: target.port), timeout: target.timeout, for: id) { result in
             switch result {
             case .success(let socket):
                 events.add(.served(id))

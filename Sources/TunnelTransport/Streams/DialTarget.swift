@@ -1,0 +1,16 @@
+import NIOCore
+
+/// Where the streams of a service or an exposure lead. Made once for many streams, so that none has to format or parse an address.
+package struct DialTarget: Sendable {
+    /// A name or an IP address, without brackets.
+    let host: String
+    let port: Int
+    /// Its address, if it is a program on this very machine.
+    let loopback: SocketAddress?
+
+    package init(host: String, port: Int) {
+        self.host = host
+        self.port = port
+        self.loopback = host == "127.0.0.1" || host == "::1" ? try? SocketAddress(ipAddress: host, port: port) : nil
+    }
+}

@@ -1,0 +1,33 @@
+import NIOCore
+
+#if canImport(Glibc)
+import Glibc
+#endif
+
+/// Writing to a socket past its channel, in one system call that never waits.
+enum DirectWrite {
+    /// How many buffers one call takes at most.
+    static let mostPieces = 32
+
+    /// Returns how many bytes of `pieces` the kernel has taken, from the first on; 0 as well when the call failed.
+    static func send(_ pieces: ArraySlice<ByteBuffer>, to descriptor: CInt) -> Int {
+        withUnsafeTemporaryAllocation(of: iovec.self, capacity: self.mostPieces) { vectors in
+            self.send(pieces.prefix(self.mostPieces), behind: 0, vectors, to: descriptor)
+        }
+    }
+
+    /// Recursive, because a buffer's address holds only within the closure that is told it.
+    private static func send(
+        _ pieces: ArraySlice<ByteBuffer>, behind count: Int, _ vectors: UnsafeMutableBufferPointer<iovec>, to descriptor: CInt
+    ) -> Int {
+        guard let first = pieces.first else {
+            var message = msghdr()
+            (message.msg_iov, message.msg_iovlen) = (vectors.baseAddress, count)
+            return max(0, sendmsg(descriptor, &message, CInt(MSG_DONTWAIT | MSG_NOSIGNAL)))
+        }
+        return first.withUnsafeReadableBytes { bytes in
+            vectors[count] = iovec(iov_base: UnsafeMutableRawPointer(mutating: bytes.baseAddress), iov_len: bytes.count)
+            return self.send(pieces.dropFirst(), behind: count + 1, vectors, to: descriptor)
+        }
+    }
+}
