@@ -86,9 +86,17 @@ def _steady(rate: int) -> Measure:
     ), run)
 
 
-def _run_connect(route: Route, seconds: float) -> dict[str, float]:
-    result = route.load.run("connect", route.raw, 16, seconds)
-    return {"connect_rate": result["count"] / result["seconds"], "connect_p99": result["p99_us"] / 1e3}
+def _connect(at_once: int, name: str) -> Measure:
+    key = name.replace("-", "")
+
+    def run(route: Route, seconds: float) -> dict[str, float]:
+        result = route.load.run("connect", route.raw, at_once, seconds)
+        return {f"{key}_rate": result["count"] / result["seconds"], f"{key}_p99": result["p99_us"] / 1e3}
+
+    return Measure(name, f"new connections, {at_once} at once: connect, one byte there and back, close", (
+        Figure(f"{key}_rate", f"new connections, {at_once} at once", "1/s", more_is_better=True),
+        Figure(f"{key}_p99", "  p99", "ms", digits=2),
+    ), run)
 
 
 STAGE = Stage("loopback", (NONE, THEIRS, OURS), (OURS, THEIRS), (
@@ -104,10 +112,8 @@ STAGE = Stage("loopback", (NONE, THEIRS, OURS), (OURS, THEIRS), (
         Figure("ping_added_p99", "  added over direct, p99", "us", added_to="ping_p99"),
     ), _run_pingpong),
     web.keep_alive(64),
-    Measure("connect", "new connections, 16 at once: connect, one byte there and back, close", (
-        Figure("connect_rate", "new connections, 16 at once", "1/s", more_is_better=True),
-        Figure("connect_p99", "  p99", "ms", digits=2),
-    ), _run_connect),
+    _connect(16, "connect"),
+    _connect(64, "connect-64"),
     Measure("beside-bulk", "round trips of one byte while another connection uploads", (
         Figure("beside_p50", "round trip beside bulk, p50", "us"),
         Figure("beside_p99", "  p99", "us"),
