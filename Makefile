@@ -3,7 +3,7 @@
 PREFIX ?= /usr/local
 DESTDIR ?=
 
-.PHONY: help setup build demo test bench microbench hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb deb-upgrade
+.PHONY: help setup build demo test bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -38,6 +38,10 @@ bench: build  ## measures beside two HAProxy, plain TCP and no relay, 15 minutes
 
 microbench: build  ## times the frame codec, the session and the registry without sockets (MICROBENCH="--filter ACK ...")
 	@.build-release/release/Microbenchmarks times $(MICROBENCH)
+
+profile: build  ## says where client and server spend their time under each load (needs root)
+	@scripts/setup bench profile
+	@bench/profile
 
 hot-functions: build  ## finds the functions that are linked side by side, and links anew
 	@scripts/setup bench profile
