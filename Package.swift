@@ -64,7 +64,8 @@ let package = Package(
         .target(
             name: "TunnelTransport",
             dependencies: [
-                "Timing", "TunnelWire", "TunnelSession", "Identity", nioCore, nioPosix, nioSSL, product("NIOTLS", "swift-nio"),
+                "CEventFD", "Timing", "TunnelWire", "TunnelSession", "Identity", nioCore, nioPosix, nioSSL,
+                product("NIOTLS", "swift-nio"),
                 product("NIOConcurrencyHelpers", "swift-nio"), product("CoreMetrics", "swift-metrics"),
                 product("DequeModule", "swift-collections"),
             ], swiftSettings: strict),
@@ -77,6 +78,7 @@ let package = Package(
                 product("HummingbirdCore", "hummingbird"), product("AsyncHTTPClient", "async-http-client"),
                 product("ServiceLifecycle", "swift-service-lifecycle"),
             ], swiftSettings: strict),
+        .systemLibrary(name: "CEventFD"),
         .systemLibrary(name: "CMemory"),
         .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
         .target(name: "Systemd", dependencies: ["CSystemd", "Timing", logging], swiftSettings: strict),

@@ -66,7 +66,7 @@ package final class PeerLink {
         self.eventLoop = eventLoop
         self.pace = pace
         self.unread = unread
-        self.liveness = PeerLiveness(pace, now: Self.now)
+        self.liveness = PeerLiveness(pace, now: .now)
         link.setOption(LinkOptions.notSentLowWaterOption, Self.unsentBound)
         // A dead link must not stay in the kernel after this process has given it up.
         link.setOption(LinkOptions.userTimeoutOption, Int(clamping: pace.silence.wholeMilliseconds * 2))
@@ -89,7 +89,7 @@ package final class PeerLink {
         self.link.setOwner(self)
         var early = ByteBuffer()
         swap(&early, &self.unread)
-        self.liveness = PeerLiveness(self.pace, now: Self.now)
+        self.liveness = PeerLiveness(self.pace, now: .now)
         if early.readableBytes > 0 { self.link(self.link, received: early) }
         self.linkReadCompleted(self.link)
         self.timerFired()
@@ -138,7 +138,7 @@ package final class PeerLink {
 
     private func timerFired() {
         guard !self.isEnded else { return }
-        let now = Self.now
+        let now = Moment.now
         switch self.liveness.tick(now: now) {
         case .silent:
             return self.end(.silent) { $0.abandon() }
@@ -150,14 +150,12 @@ package final class PeerLink {
         let delay = max(1_000_000, self.liveness.nextTick.nanoseconds - now.nanoseconds)
         self.timer = self.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay)) { [weak self] in self?.timerFired() }
     }
-
-    private static var now: Moment { Moment(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
 }
 
 extension PeerLink: LinkOwner {
     func link(_ link: LinkHandler, received bytes: ByteBuffer) {
         guard !self.isEnded else { return }
-        self.liveness.heard(now: Self.now)
+        self.liveness.heard(now: .now)
         self.decoder.feed(bytes)
         do {
             while !self.isEnded, let frame = try self.decoder.next() { try self.handle(frame) }
@@ -175,7 +173,7 @@ extension PeerLink: LinkOwner {
         case .ping: self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
             let mark = Moment(nanoseconds: Int64(bitPattern: try payload.readWire(UInt64.self, "mark")))
-            self.liveness.answered(mark: mark, now: Self.now)
+            self.liveness.answered(mark: mark, now: .now)
         case .close:
             let close = try Close(reading: &payload)
             self.end(.announced(close)) { $0.close(nil, cause: .closedByPeer(close)) }

@@ -141,7 +141,10 @@ extension SessionDriver: LinkOwner {
         var sockets: [StreamSocket] = []
         swap(&sockets, &self.dirty)
         // A keystroke does not wait until a download is written.
-        for socket in sockets where socket.hasLittle { socket.flush() }
+        for socket in sockets where socket.hasLittle {
+            self.environment.poller.message()
+            socket.flush()
+        }
         for socket in sockets where socket.isDirty { socket.flush() }
         sockets.removeAll(keepingCapacity: true)
         if self.dirty.isEmpty { swap(&sockets, &self.dirty) }

@@ -10,6 +10,7 @@ extension SessionDriver {
     func planPump() {
         guard !self.isPumpPlanned, !self.isEnded else { return }
         self.isPumpPlanned = true
+        self.environment.poller.worked()
         // A closure that captures nothing but `self` is not allocated.
         self.loop.execute { self.loop.execute { self.endTurn() } }
     }
@@ -34,6 +35,7 @@ extension SessionDriver {
         self.isPumping = true
         self.session.pressure = self.environment.budget.pressure
         let now = self.environment.now
+        self.environment.poller.worked()
         self.chooseTurn()
         if let link = self.link {
             while link.isWritable, self.writeBatch(to: link, now: now) {}
@@ -154,9 +156,4 @@ extension SessionDriver {
 
 extension SessionDriver: NIOScheduledCallbackHandler {
     package func handleScheduledCallback(eventLoop: some EventLoop) { self.timerFired() }
-}
-
-extension TransportEnvironment {
-    /// The monotonic clock of the event loops.
-    package var now: Moment { Moment(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
 }

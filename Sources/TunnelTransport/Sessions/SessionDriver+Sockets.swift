@@ -10,6 +10,7 @@ extension SessionDriver: StreamSocketOwner {
         // Nor does a question wait for company where there was none last time, as between a program and its only connection.
         self.reads += 1
         let isAlone = self.reads == 1 && self.wasReadOnce && !self.isPumpPlanned
+        if bytes.readableBytes < BufferPool.small { self.environment.poller.message() }
         let mayReadOn = self.session.send(id, bytes, pool: self.environment.pool)
         if isFull || isAlone, !self.isPumping, !self.isReadingLink { self.pump() } else { self.planPump() }
         return mayReadOn

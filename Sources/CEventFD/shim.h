@@ -1,0 +1,3 @@
+// eventfd(2), which Swift's Glibc module leaves out.
+#pragma once
+#include <sys/eventfd.h>

@@ -1,0 +1,34 @@
+import Testing
+import Timing
+
+@testable import TunnelTransport
+
+@Suite struct PollingPolicyTests {
+    /// Of 20 000 messages that come `gap` apart: the share that finds the loop polling, and the time polled for each.
+    private func run(gap: Duration, turn: Duration = .microseconds(4), yield: Duration = .microseconds(1)) -> (Double, Duration) {
+        var policy = PollingPolicy()
+        var (now, awake, polled) = (Moment(nanoseconds: 0), 0, Duration.zero)
+        for _ in 0..<20_000 {
+            if policy.isPolling { awake += 1 }
+            policy.message(now: now)
+            let next = now + gap
+            while policy.isPolling, now < next {
+                (now, polled) = (now + turn, polled + turn)
+                policy.idled(for: turn, yield: yield, now: now)
+            }
+            now = max(now, next)
+        }
+        return (Double(awake) / 20_000, polled / 20_000)
+    }
+
+    @Test func messagesThatFollowCloselyFindItAwake() { #expect(self.run(gap: .microseconds(40)).0 > 0.9) }
+
+    @Test(arguments: [Duration.microseconds(300), .seconds(1)]) func pollingInVainCostsNoMoreThanTheAllowance(gap: Duration) {
+        let (awake, polled) = self.run(gap: gap)
+        #expect(awake == 0 && polled > .zero && polled <= .microseconds(4))
+    }
+
+    @Test func besideABusyProgramItSleeps() {
+        #expect(self.run(gap: .microseconds(40), turn: .milliseconds(3), yield: .milliseconds(3)).0 < 0.01)
+    }
+}
