@@ -6,6 +6,9 @@ import TunnelWire
 /// On such a link the slowest part is the process at the other end. Megabytes wait in its socket, and a small message behind them,
 /// which neither TCP nor the order of sending can help. Waiting for acknowledgements does, and costs throughput. So it is done only
 /// while somebody gains by it, and given up for a while where it would make bulk slow.
+///
+/// Even one frame of bulk keeps both ends busy for longer than a message takes there and back. So during a ``Dialogue`` bulk gets no
+/// more than 1 Gbit/s.
 struct BulkWindow: Sendable {
     /// Bulk waits while so many bytes are unacknowledged; fewer would not make the peer answer at once.
     static let bytes = AckSchedule.quickBytes
@@ -23,6 +26,8 @@ struct BulkWindow: Sendable {
     /// So much of the wait for one frame counts. A process that stalls once has not made the link slow.
     private static let longestWait = Self.patience / 4
     private static let pause = Duration.seconds(1)
+    /// How late bulk may go on when a long dialogue has ended.
+    private static let mostSlack = Duration.milliseconds(4)
 
     private var isLinkShort = false
     private var bulkUntil = Moment.distantPast
@@ -35,6 +40,12 @@ struct BulkWindow: Sendable {
     private var excessWait = Duration.zero
     /// Since the last frame of bulk, as far as it counts.
     private var frameWait = Duration.zero
+    private var dialogue = Dialogue()
+    /// When the last frame of bulk would have passed at 1 Gbit/s.
+    private var passedAt = Moment.distantPast
+
+    /// When `admits` is to be asked again at the latest, while bulk waits for a dialogue.
+    private(set) var deadline: Moment?
 
     /// One short round trip shows that the link is short; the others have waited in a queue.
     mutating func measured(roundTrip: Duration) {
@@ -47,15 +58,21 @@ struct BulkWindow: Sendable {
         if isBulk {
             self.bulkUntil = now + Self.memory
             self.frameWait = .zero
-            self.excessWait = max(.zero, self.excessWait - .nanoseconds(count * Self.nanosecondsPerByte))
+            let allowed = Duration.nanoseconds(count * Self.nanosecondsPerByte)
+            self.excessWait = max(.zero, self.excessWait - allowed)
+            self.passedAt = now + allowed
         } else if count <= Self.smallMessage, now < self.bulkUntil {
             self.messagesUntil = now + Self.memory
             self.messenger = stream
+            self.dialogue.sent(on: stream, now: now)
         } else if stream == self.messenger {
             // Every transfer begins with small frames.
             self.lift()
         }
     }
+
+    /// DATA has come.
+    mutating func received(on stream: StreamID) { self.dialogue.received(on: stream) }
 
     /// Bulk goes freely again, until the next message.
     mutating func lift() {
@@ -65,12 +82,20 @@ struct BulkWindow: Sendable {
 
     func isInForce(now: Moment) -> Bool { now < self.messagesUntil && now < self.bulkUntil && now >= self.pausedUntil }
 
-    /// Whether bulk may be sent. After a no it is to be asked again when an ACK has come.
+    /// Whether bulk may be sent. After a no it is to be asked again when an ACK has come, and at `deadline`.
     mutating func admits(unacknowledged: UInt64, now: Moment) -> Bool {
         if let fullSince = self.fullSince { self.waited(now - fullSince, now: now) }
         let isFull = unacknowledged >= Self.bytes && self.isInForce(now: now)
         self.fullSince = isFull ? now : nil
-        return !isFull
+        let isEarly = now < self.passedAt && self.dialogue.isGoingOn(now: now) && self.isInForce(now: now)
+        // The next message will ask in time. A timer for every frame would cost it more than the frame does.
+        self.deadline = isEarly ? self.passedAt + min(self.dialogue.length / 4, Self.mostSlack) : nil
+        return !isFull && !isEarly
+    }
+
+    /// A deadline that has passed needs no timer again, whether the link takes bytes or not.
+    mutating func timePassed(now: Moment) {
+        if let deadline = self.deadline, now >= deadline { self.deadline = nil }
     }
 
     /// Whether to send QUICK_ACK now; true again well before the last one has run out.

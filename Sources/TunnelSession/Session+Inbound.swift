@@ -81,6 +81,7 @@ extension Session {
             throw WireError(.creditExceeded, "\(bytes.readableBytes) bytes on stream \(id)")
         }
         self.outstanding += bytes.readableBytes
+        self.bulk.received(on: id)
         return .data(id, bytes)
     }
 

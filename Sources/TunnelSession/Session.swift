@@ -230,7 +230,7 @@ package struct Session: Sendable {
         if let resumeDeadline = self.resumeDeadline { return resumeDeadline }
         guard self.isAttached else { return nil }
         let beat = self.heartbeat.deadline(hasStreams: !self.streams.isEmpty)
-        let sending = self.scheduledStreams == 0 ? nil : self.sendRate?.opensAt
+        let sending = self.scheduledStreams == 0 ? nil : Moment.earlier(self.sendRate?.opensAt, self.bulk.deadline)
         let crediting = self.creditDue.isEmpty && self.postponedCredit.isEmpty ? nil : self.creditRate?.opensAt
         return Moment.earlier(beat, Moment.earlier(self.acks.deadline, Moment.earlier(sending, crediting)))
     }
@@ -240,6 +240,7 @@ package struct Session: Sendable {
         if let resumeDeadline = self.resumeDeadline { return now >= resumeDeadline ? .resumeExpired : nil }
         guard self.isAttached else { return nil }
         self.acks.timePassed(self.received, now: now)
+        self.bulk.timePassed(now: now)
         self.sendRate?.fill(now: now)
         self.creditRate?.fill(now: now)
         self.heartbeat.timePassed(now: now, hasStreams: !self.streams.isEmpty)

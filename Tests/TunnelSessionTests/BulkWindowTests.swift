@@ -58,6 +58,24 @@ private struct Sender {
         #expect(try sender.acknowledge() == ["DATA 1 32000"])
     }
 
+    /// 32 000 bytes take 256 µs at 1 Gbit/s.
+    @Test(arguments: [true, false]) func onlyADialogueHoldsBulkToOneGigabit(isAnswered: Bool) throws {
+        var sender = try Sender()
+        sender.message()
+        #expect(sender.send(1, pieces: 2).count == 1)
+        sender.now = sender.now + .microseconds(100)
+        if isAnswered { try sender.session.take(Peer.data(5, 1), now: sender.now) }
+        sender.message()
+        #expect(try sender.acknowledge().isEmpty == isAnswered)
+        guard isAnswered else { return }
+        let deadline = try #require(sender.session.nextTimer)
+        #expect(deadline == sender.now + .microseconds(156 + 25), "and a quarter of the dialogue's length")
+        sender.now = deadline
+        _ = sender.session.onTimer(now: deadline)
+        #expect(try #require(sender.session.nextTimer) > deadline)
+        #expect(sender.written() == ["DATA 1 32000"])
+    }
+
     @Test func anAnswerThatIsSoonOverDoesNotWait() throws {
         var sender = try Sender()
         sender.message()
