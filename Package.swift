@@ -181,7 +181,7 @@ let package = Package(
             name: "TunnelTransportTests",
             dependencies: [
                 "Timing", "TunnelTransport", "TunnelSession", "TunnelWire", "Identity", nioCore, nioPosix, nioSSL,
-                product("NIOTLS", "swift-nio"), product("NIOEmbedded", "swift-nio"),
+                product("NIOTLS", "swift-nio"), product("NIOEmbedded", "swift-nio"), product("CoreMetrics", "swift-metrics"),
                 product("NIOConcurrencyHelpers", "swift-nio"), product("Crypto", "swift-crypto"),
             ], swiftSettings: strict),
         .testTarget(

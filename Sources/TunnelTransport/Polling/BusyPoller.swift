@@ -20,7 +20,7 @@ package final class BusyPoller: ChannelInboundHandler {
     private var policy = PollingPolicy()
     private var context: ChannelHandlerContext?
     /// Whether the channel is being read; it is once more after the policy has stopped.
-    private(set) var isReading = false
+    private var isReading = false
     private var hasWorked = false
     private var turnBegan = Moment.now
 
@@ -29,14 +29,19 @@ package final class BusyPoller: ChannelInboundHandler {
         self.idleTurns = idleTurns
     }
 
-    /// Takes one descriptor, until the loop ends. If there is none to spare, the loop sleeps as it would without.
-    package func start() {
+    /// Takes one descriptor, until the loop ends.
+    ///
+    /// Does nothing under a ``CPUQuota``: polling would use it up, and all traffic would stand still for the rest of each period.
+    ///
+    /// - Parameter onFailure: told why it could not start, as for lack of descriptors. The loop then sleeps as it would without.
+    package func start(onFailure: @escaping (any Error) -> Void) {
+        guard !CPUQuota.isSet else { return }
         let descriptor = eventfd(0, CInt(EFD_SEMAPHORE | EFD_CLOEXEC | EFD_NONBLOCK))
-        guard descriptor >= 0 else { return }
+        guard descriptor >= 0 else { return onFailure(IOError(errnoCode: errno, reason: "eventfd")) }
         // Each read takes one from this count, which lasts for a million years.
         eventfd_write(descriptor, .max - 1)
         let handler = NIOLoopBound(self, eventLoop: self.eventLoop)
-        _ = NIOPipeBootstrap(group: self.eventLoop)
+        NIOPipeBootstrap(group: self.eventLoop)
             .channelOption(.autoRead, value: false)
             .channelOption(.maxMessagesPerRead, value: 1)
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: MemoryLayout<eventfd_t>.size))
@@ -44,6 +49,7 @@ package final class BusyPoller: ChannelInboundHandler {
                 channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(handler.value) }
             }
             .takingOwnershipOfDescriptor(input: descriptor)
+            .assumeIsolated().whenFailure(onFailure)
     }
 
     /// A small message has come: an answer to it, or the next one, may follow soon.
