@@ -8,17 +8,19 @@ import TunnelWire
 /// while somebody gains by it, and given up for a while where it would make bulk slow.
 ///
 /// Even one frame of bulk keeps both ends busy for longer than a message takes there and back. So during a ``Dialogue`` bulk gets no
-/// more than 1 Gbit/s.
+/// more than 500 Mbit/s, about one frame in a millisecond.
 struct BulkWindow: Sendable {
     /// Bulk waits while so many bytes are unacknowledged; fewer would not make the peer answer at once.
     static let bytes = AckSchedule.quickBytes
     /// The most that counts as a small message, in bytes.
-    static let smallMessage = 4_096
+    static let smallMessage = BufferPool.small
     /// For so long after a frame, more of its kind are expected.
     static let memory = Duration.milliseconds(50)
 
     /// A longer link cannot be kept busy with so few bytes.
     private static let longestRoundTrip = Duration.milliseconds(1)
+    /// A round trip up to this length may be that of a short link whose other end was busy.
+    private static let doubtfulRoundTrip = Duration.milliseconds(10)
     /// How long bulk may wait for each byte that it sends: what the byte takes at 1 Gbit/s.
     private static let nanosecondsPerByte = 8
     /// When it has waited so much longer than that, the window is lifted for `pause`.
@@ -26,10 +28,13 @@ struct BulkWindow: Sendable {
     /// So much of the wait for one frame counts. A process that stalls once has not made the link slow.
     private static let longestWait = Self.patience / 4
     private static let pause = Duration.seconds(1)
+    /// What a byte takes at 500 Mbit/s. With twice as much bulk, more than one message in a hundred waits for the program that makes it.
+    private static let nanosecondsPerByteInDialogue = 16
     /// How late bulk may go on when a long dialogue has ended.
     private static let mostSlack = Duration.milliseconds(4)
 
     private var isLinkShort = false
+    private var remeasurements = 3
     private var bulkUntil = Moment.distantPast
     private var messagesUntil = Moment.distantPast
     /// The stream of the last message.
@@ -41,15 +46,21 @@ struct BulkWindow: Sendable {
     /// Since the last frame of bulk, as far as it counts.
     private var frameWait = Duration.zero
     private var dialogue = Dialogue()
-    /// When the last frame of bulk would have passed at 1 Gbit/s.
+    /// When the last frame of bulk would have passed at the rate of a dialogue.
     private var passedAt = Moment.distantPast
 
     /// When `admits` is to be asked again at the latest, while bulk waits for a dialogue.
     private(set) var deadline: Moment?
 
     /// One short round trip shows that the link is short; the others have waited in a queue.
-    mutating func measured(roundTrip: Duration) {
+    ///
+    /// Returns whether to measure again at once. The first answer on a link is often slow, and by the next heartbeat bulk may have filled the
+    /// queues for good.
+    mutating func measured(roundTrip: Duration) -> Bool {
         if roundTrip <= Self.longestRoundTrip { self.isLinkShort = true }
+        guard !self.isLinkShort, roundTrip <= Self.doubtfulRoundTrip, self.remeasurements > 0 else { return false }
+        self.remeasurements -= 1
+        return true
     }
 
     /// A DATA frame with `count` bytes of payload went out.
@@ -58,9 +69,8 @@ struct BulkWindow: Sendable {
         if isBulk {
             self.bulkUntil = now + Self.memory
             self.frameWait = .zero
-            let allowed = Duration.nanoseconds(count * Self.nanosecondsPerByte)
-            self.excessWait = max(.zero, self.excessWait - allowed)
-            self.passedAt = now + allowed
+            self.excessWait = max(.zero, self.excessWait - .nanoseconds(count * Self.nanosecondsPerByte))
+            self.passedAt = now + .nanoseconds(count * Self.nanosecondsPerByteInDialogue)
         } else if count <= Self.smallMessage, now < self.bulkUntil {
             self.messagesUntil = now + Self.memory
             self.messenger = stream
@@ -71,8 +81,10 @@ struct BulkWindow: Sendable {
         }
     }
 
-    /// DATA has come.
-    mutating func received(on stream: StreamID) { self.dialogue.received(on: stream) }
+    /// So many bytes of DATA have come.
+    mutating func received(_ count: Int, on stream: StreamID) {
+        self.dialogue.received(on: stream, isSmall: count <= Self.smallMessage)
+    }
 
     /// Bulk goes freely again, until the next message.
     mutating func lift() {

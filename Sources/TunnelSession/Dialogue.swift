@@ -28,8 +28,10 @@ struct Dialogue: Sendable {
         self.until = now + Self.longestTurn
     }
 
-    mutating func received(on stream: StreamID) {
-        if stream == self.stream { self.isAnswered = true }
+    /// Much in return makes it a download, whose small messages are window updates: nobody waits for those.
+    mutating func received(on stream: StreamID, isSmall: Bool) {
+        guard stream == self.stream else { return }
+        if isSmall { self.isAnswered = true } else { self.until = .distantPast }
     }
 
     /// One message makes no dialogue.

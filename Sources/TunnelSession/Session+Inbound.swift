@@ -44,8 +44,7 @@ extension Session {
         case .ping:
             self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
-            self.heartbeat.pongReceived(mark: try payload.readWire(UInt64.self, "mark"), now: now)
-            if self.configuration.isLowLatency, let sample = self.heartbeat.sample { self.bulk.measured(roundTrip: sample) }
+            self.onPong(mark: try payload.readWire(UInt64.self, "mark"), now: now)
         case .quickAck:
             self.acks.quicken(now: now)
         case .close:
@@ -56,6 +55,12 @@ extension Session {
             return try self.onControl(header.type, payload)
         }
         return nil
+    }
+
+    private mutating func onPong(mark: UInt64, now: Moment) {
+        self.heartbeat.pongReceived(mark: mark, now: now)
+        guard self.configuration.isLowLatency, let sample = self.heartbeat.sample else { return }
+        if self.bulk.measured(roundTrip: sample) { self.heartbeat.probe() }
     }
 
     private mutating func onControl(_ type: FrameType, _ payload: ByteBuffer) throws(WireError) -> SessionEvent? {
@@ -81,7 +86,7 @@ extension Session {
             throw WireError(.creditExceeded, "\(bytes.readableBytes) bytes on stream \(id)")
         }
         self.outstanding += bytes.readableBytes
-        self.bulk.received(on: id)
+        self.bulk.received(bytes.readableBytes, on: id)
         return .data(id, bytes)
     }
 

@@ -58,18 +58,19 @@ private struct Sender {
         #expect(try sender.acknowledge() == ["DATA 1 32000"])
     }
 
-    /// 32 000 bytes take 256 µs at 1 Gbit/s.
-    @Test(arguments: [true, false]) func onlyADialogueHoldsBulkToOneGigabit(isAnswered: Bool) throws {
+    /// 32 000 bytes take 512 µs at 500 Mbit/s. A large answer is a piece of a download.
+    @Test(arguments: zip([1, nil, 5_000], [true, false, false]))
+    func onlyADialogueLimitsTheRateOfBulk(answer: Int?, isDialogue: Bool) throws {
         var sender = try Sender()
         sender.message()
         #expect(sender.send(1, pieces: 2).count == 1)
         sender.now = sender.now + .microseconds(100)
-        if isAnswered { try sender.session.take(Peer.data(5, 1), now: sender.now) }
+        if let answer { try sender.session.take(Peer.data(5, answer), now: sender.now) }
         sender.message()
-        #expect(try sender.acknowledge().isEmpty == isAnswered)
-        guard isAnswered else { return }
+        #expect(try sender.acknowledge().isEmpty == isDialogue)
+        guard isDialogue else { return }
         let deadline = try #require(sender.session.nextTimer)
-        #expect(deadline == sender.now + .microseconds(156 + 25), "and a quarter of the dialogue's length")
+        #expect(deadline == sender.now + .microseconds(412 + 25), "and a quarter of the dialogue's length")
         sender.now = deadline
         _ = sender.session.onTimer(now: deadline)
         #expect(try #require(sender.session.nextTimer) > deadline)
@@ -108,6 +109,19 @@ private struct Sender {
         var sender = try Sender(roundTrip: .milliseconds(2))
         sender.message()
         #expect(sender.isUnbounded() == true)
+    }
+
+    @Test(arguments: zip([Duration.microseconds(500), .milliseconds(2), .milliseconds(20)], [1, 4, 1]))
+    func aLinkThatMayBeShortIsMeasuredAgainAtOnce(roundTrip: Duration, pings: Int) throws {
+        var session = try Session.attached(.dialer)
+        var (now, sent) = (Moment.start, 0)
+        repeat {
+            sent += 1
+            let mark = UInt64(now.nanoseconds)
+            now = now + roundTrip
+            try session.take(LinkFrames.pong(mark), now: now)
+        } while session.labels(now: now) == ["PING"] && sent < 10
+        #expect(sent == pings)
     }
 
     @Test func itCanBeSwitchedOff() throws {
