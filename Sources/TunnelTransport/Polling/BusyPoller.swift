@@ -54,10 +54,21 @@ package final class BusyPoller: ChannelInboundHandler {
 
     /// A small message has come: an answer to it, or the next one, may follow soon.
     func message() {
-        guard let context = self.context else { return }
+        guard self.context != nil else { return }
         self.policy.message(now: .now)
+        self.poll()
+    }
+
+    /// A stream is being opened, at either end: several messages will follow.
+    func opening() {
+        guard self.context != nil else { return }
+        self.policy.opening(now: .now)
+        self.poll()
+    }
+
+    private func poll() {
         self.hasWorked = true
-        guard self.policy.isPolling, !self.isReading else { return }
+        guard self.policy.isPolling, !self.isReading, let context = self.context else { return }
         self.isReading = true
         context.read()
     }

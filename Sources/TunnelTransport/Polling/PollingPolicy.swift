@@ -8,6 +8,10 @@ import Timing
 struct PollingPolicy {
     /// How long it polls for one message: as long as a Linux guest does before it halts (`guest_halt_poll_ns`).
     private static let longestPoll = Duration.microseconds(200)
+    /// The same while streams are being opened: the other end dials several before it answers.
+    private static let longestPollWhileOpening = Duration.microseconds(500)
+    /// For so long after one opening, more are expected.
+    private static let openingMemory = Duration.milliseconds(5)
     /// What a sleep is taken to cost: what one was measured to add to a round trip in a virtual machine.
     private static let sleep = Duration.microseconds(80)
     /// For each message, whatever comes of it: about a tenth of what it takes to pass one on.
@@ -39,6 +43,7 @@ struct PollingPolicy {
 
     private var state = State.paused(until: .distantPast)
     private var balance = Duration.zero
+    private var openingsUntil = Moment.distantPast
 
     var isPolling: Bool {
         if case .polling = self.state { true } else { false }
@@ -59,6 +64,13 @@ struct PollingPolicy {
         self.state = .polling(for: .zero, isAlone: false)
     }
 
+    /// A stream is being opened. That wakes a loop several times, so it may spend what one more sleep would cost.
+    mutating func opening(now: Moment) {
+        self.book(Self.sleep)
+        self.openingsUntil = now + Self.openingMemory
+        self.message(now: now)
+    }
+
     /// A turn of the loop has found nothing to do and offered the processor to other threads.
     ///
     /// - Parameters:
@@ -69,7 +81,8 @@ struct PollingPolicy {
         let cost = time < Self.timeSlice ? min(time, Self.ownTurn) : time
         self.book(.zero - cost)
         guard self.balance > .zero else { return self.pause(now: now) }
-        self.state = before + cost < Self.longestPoll ? .polling(for: before + cost, isAlone: yield < Self.emptyYield) : .sleeping
+        let longest = now < self.openingsUntil ? Self.longestPollWhileOpening : Self.longestPoll
+        self.state = before + cost < longest ? .polling(for: before + cost, isAlone: yield < Self.emptyYield) : .sleeping
     }
 
     private mutating func book(_ amount: Duration) {

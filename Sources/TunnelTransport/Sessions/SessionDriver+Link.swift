@@ -88,6 +88,7 @@ extension SessionDriver: LinkOwner {
 
     private func streamWanted(_ id: StreamID, _ open: Open) {
         self.environment.metrics.streamsOpenedByPeer.increment()
+        self.environment.poller.opening()
         self.locals[id] = LocalStream(open: open, isOpenedHere: false, since: self.environment.now)
         self.wanted.append((id, open))
     }
