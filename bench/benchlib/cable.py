@@ -34,6 +34,7 @@ class Cable:
 
 def lay(site: Site, loss_percent: float, queue_bytes: int = QUEUE_BYTES) -> Cable:
     """Makes the namespaces, which go when the site does, and starts the cable."""
+    _keep_processors_awake(site)
     names = [f"{PREFIX}{os.getpid()}-{end}" for end in ("near", "far")]
     for name in names:
         site.afterwards.callback(_remove, name)
@@ -51,6 +52,18 @@ def lay(site: Site, loss_percent: float, queue_bytes: int = QUEUE_BYTES) -> Cabl
         # What one connection has learned of the cable is not for the next one to begin with.
         subprocess.run([*end, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/tcp_no_metrics_save"], check=True)
     return Cable(near, far)
+
+
+def _keep_processors_awake(site: Site):
+    """The cable is a program that sleeps between packets. A virtual processor that halts may come back milliseconds late, and the cable jitters.
+
+    So idle processors poll while it is laid, as they do for cyclictest (Documentation/power/pm_qos_interface.rst of Linux).
+    """
+    try:
+        request = site.afterwards.enter_context(open("/dev/cpu_dma_latency", "r+b", buffering=0))
+        request.write(bytes(4))
+    except OSError as problem:
+        print(f"note: idle processors may halt, and the cable may jitter: {problem}")
 
 
 def remove_leftovers():
