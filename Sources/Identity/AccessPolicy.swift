@@ -22,7 +22,7 @@ package enum RequestedPort: Sendable, Equatable {
 /// Who may do what: the section `server.clients`.
 ///
 /// The first entry in the order of the file whose pattern matches the client's name decides alone. Without the section every
-/// client may use any service and offer exposures within the servers' own port rules, and no routes; with it, a client that no
+/// client may use any service and offer exposures within the servers' own port rules; with it, a client that no
 /// pattern matches may do nothing. A key left out of an entry has that same default; an empty list allows nothing.
 package struct AccessPolicy: Sendable, Equatable {
     /// One entry of `server.clients`.
@@ -35,18 +35,15 @@ package struct AccessPolicy: Sendable, Equatable {
         package let exposures: [NamePattern]?
         /// The mapped ports they may ask for, in place of the server's own; `nil`: the server's own.
         package let ports: [ClosedRange<UInt16>]?
-        /// What they may route to, as the configuration spells it.
-        package let routes: [String]
 
         package init(
             clients: NamePattern, services: [NamePattern]? = nil, exposures: [NamePattern]? = nil,
-            ports: [ClosedRange<UInt16>]? = nil, routes: [String] = []
+            ports: [ClosedRange<UInt16>]? = nil
         ) {
             self.clients = clients
             self.services = services
             self.exposures = exposures
             self.ports = ports
-            self.routes = routes
         }
     }
 
@@ -84,16 +81,6 @@ package struct AccessPolicy: Sendable, Equatable {
                         + "add it to \(Self.key(entry)).exposures")
             }
             return mayMap(port, entry: entry)
-        }
-    }
-
-    /// Whether `client` may claim `route`. Routes are compared as text.
-    package func mayRoute(_ route: String, client: String) -> AccessDecision {
-        decide(for: client) { entry in
-            if entry.routes.contains(route) { return .allowed }
-            return .refuse(
-                "route \(PrintableText.quoted(route)) is not allowed to client \(PrintableText.quoted(client)): "
-                    + "add it to \(Self.key(entry)).routes")
         }
     }
 

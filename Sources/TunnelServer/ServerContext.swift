@@ -126,7 +126,7 @@ struct ServerRules: Sendable {
                 clients: try Identity.NamePattern(policy.pattern.description),
                 services: try policy.services?.map { try Identity.NamePattern($0.description) },
                 exposures: try policy.exposures?.map { try Identity.NamePattern($0.description) },
-                ports: policy.ports?.map { $0.wireRange }, routes: policy.routes.map(\.description))
+                ports: policy.ports?.map { $0.wireRange })
         }
         self.policy = AccessPolicy(entries: entries, ports: settings.exposures.ports?.map { $0.wireRange })
         self.maximumClients = settings.limits.clients

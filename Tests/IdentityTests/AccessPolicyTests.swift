@@ -13,7 +13,7 @@ import Testing
                 .init(
                     clients: try NamePattern("k8s-*"), services: try patterns(["apiserver"]),
                     exposures: try patterns(["kubelet"]),
-                    ports: [20_000...20_999, 80...80], routes: ["10.1.0.0/16"]),
+                    ports: [20_000...20_999, 80...80]),
                 .init(clients: try NamePattern("edge-*")),
             ],
             ports: [30_000...30_009])
@@ -27,7 +27,6 @@ import Testing
         #expect(policy.mayExpose(name: "kubelet", port: .fixed(1024), client: "any").isAllowed)
         #expect(policy.mayExpose(name: "kubelet", port: .fixed(65_535), client: "any").isAllowed)
         #expect(!policy.mayExpose(name: "kubelet", port: .fixed(1023), client: "any").isAllowed)
-        #expect(!policy.mayRoute("10.0.0.0/8", client: "any").isAllowed)
         #expect(policy.pickedPorts(client: "any") == [20_000...20_999])
     }
 
@@ -59,11 +58,8 @@ import Testing
         #expect(try policy().mayExpose(name: name, port: port, client: client).isAllowed == expected)
     }
 
-    @Test func routesAndPickedPorts() throws {
+    @Test func pickedPorts() throws {
         let policy = try policy()
-        #expect(policy.mayRoute("10.1.0.0/16", client: "k8s-1").isAllowed)
-        #expect(!policy.mayRoute("10.2.0.0/16", client: "k8s-1").isAllowed)
-        #expect(!policy.mayRoute("10.1.0.0/16", client: "edge-1").isAllowed)
         #expect(policy.pickedPorts(client: "k8s-1") == [20_000...20_999, 80...80])
         #expect(policy.pickedPorts(client: "k8s-db") == [])
         #expect(policy.pickedPorts(client: "edge-1") == [30_000...30_009])
@@ -85,7 +81,6 @@ import Testing
             (policy.mayExpose(name: "ssh", port: .fixed(81), client: "edge-1"), "server.exposures.ports"),
             (policy.mayExpose(name: "pg-a", port: .picked, client: "k8s-db"), "server.clients.\"k8s-db\".ports"),
             (AccessPolicy().mayExpose(name: "ssh", port: .fixed(81), client: "a"), "server.exposures.ports"),
-            (policy.mayRoute("0.0.0.0/0", client: "edge-1"), "server.clients.\"edge-*\".routes"),
             (policy.mayUse(service: "etcd", client: "stranger"), "under server.clients"),
         ]
         for (decision, key) in cases {
@@ -103,7 +98,7 @@ import Testing
         let policy = AccessPolicy(entries: [.init(clients: try NamePattern(long.dropLast(1) + "*"), services: [], exposures: [])])
         let decisions = [
             policy.mayUse(service: hostile, client: long), policy.mayExpose(name: hostile, port: .fixed(1), client: long),
-            policy.mayRoute(hostile, client: long), policy.mayUse(service: hostile, client: hostile),
+            policy.mayUse(service: hostile, client: hostile),
         ]
         for decision in decisions {
             guard case .refused(let reason) = decision else {

@@ -178,7 +178,7 @@ import Testing
         #expect(client.forwards.map(\.service) == ["apiserver", "apiserver"])
         #expect(client.exposures.map(\.name) == ["kubelet", "ssh"] && client.exposures.map(\.remotePort) == [nil, 20_022])
         #expect(client.addresses.map(\.description) == ["10.1.0.5", "k8s-worker-01"])
-        #expect(client.routes.isEmpty && !client.mirrorAddresses && client.mirrorAllow.map(\.description) == ["10.0.0.0/24"])
+        #expect(client.routes.isEmpty && client.kubernetes == nil)
         #expect(client.heartbeatInterval == .milliseconds(500) && client.heartbeatTimeout == .seconds(2))
         #expect(client.serverPins.map(\.description) == [strongToken] && client.healthCheckInterval == .seconds(60))
         #expect(client.stateDirectory == "/var/lib/gotunnel" && client.admin.socket == "/run/gotunnel/c.sock")

@@ -115,7 +115,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
         WrongLine(
             "remote_port: 65536",
             "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; write remote_port: 20022"),
-        WrongLine("routes: [\"10.0.0.0/8\"]", "3: client.routes: not built yet; write routes: [] or remove it"),
+        WrongLine("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
         WrongLine(
             "mirror_allow: [\"10.0.0.1/8\"]",
             "3: client.mirror_allow[0]: \"10.0.0.1/8\" has bits set after the first 8; write \"10.0.0.0/8\""),
@@ -123,7 +123,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "mirror_allow: [\"10.0.0.1\"]",
             "3: client.mirror_allow[0]: expected a range of addresses, found \"10.0.0.1\"; write \"10.0.0.1/32\""),
         WrongLine(
-            "mirror_addresses: true", "3: client.mirror_addresses: not built yet; write mirror_addresses: false or remove it"),
+            "mirror_addresses: true",
+            "3: client.mirror_addresses: interception has replaced it; remove it and write kubernetes: {}"),
         WrongLine(
             "server_pins: [abcd]",
             "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at its start"
@@ -180,8 +181,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "clients: {\"k8s-*\": {ports: [\"20999-20000\"]}}",
             "3: server.clients.\"k8s-*\".ports[0]: the range \"20999-20000\" ends before it starts; write \"20000-20999\""),
         WrongLine(
-            "clients: {\"k8s-*\": {routes: [\"10.0.0.0/8\"]}}",
-            "3: server.clients.\"k8s-*\".routes: not built yet; write routes: [] or remove it"),
+            "kubernetes: {}",
+            "3: server.kubernetes.kubeconfig: it is missing; write kubeconfig: /etc/gotunnel/kubeconfig"),
         WrongLine(
             "clients: {\"k8s-*\": {service: [a]}}", "3: server.clients.\"k8s-*\".service: unknown key; did you mean services?"),
         WrongLine(
@@ -211,8 +212,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "exposures: {ports: [0]}",
             "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; write \"20000-20999\""),
         WrongLine(
-            "egress: {socket: /run/gotunnel/egress.sock}",
-            "3: server.egress: not built yet; remove it (exposures with a remote_port reach the clients)"),
+            "egress: {}",
+            "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
         WrongLine(
             "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
             "3: server.cluster.engine: not built yet; write engine: embedded"),

@@ -2,7 +2,7 @@
 struct ClientDecoder {
     let section: Section
     let context: DecodingContext
-    private var report: Report { section.report }
+    var report: Report { section.report }
 
     init(_ section: Section, _ context: DecodingContext) {
         self.section = section
@@ -18,6 +18,9 @@ struct ClientDecoder {
         settings.allowWeakToken = section.value("allow_weak_token", .boolean) ?? false
         settings.tls = section.section("tls").map(clientTLS)
         settings.token = token(settings)
+        settings.kubernetes = section.section("kubernetes").map(kubernetes)
+        // With a link to each of the usual three controllers, no apiserver depends on another controller to reach this node.
+        if settings.kubernetes != nil { settings.links = 3 }
         settings.links = section.value("links", .number(1...8, example: "2")) ?? settings.links
         let forwards = self.forwards()
         settings.forwards = forwards.map(\.settings)
@@ -152,15 +155,14 @@ struct ClientDecoder {
         let addresses = section.list("addresses", .host) ?? []
         report.duplicates(addresses, what: "the address", mend: "remove one of the two", same: ==)
         settings.addresses = addresses.map(\.value)
-        settings.routes = section.list("routes", .cidr)?.map(\.value) ?? []
-        if !settings.routes.isEmpty {
-            report.unbuilt(.clientRoutes, line: section.line(of: "routes"), key: section.keyPath("routes"))
+        settings.routes = section.list("routes", .cidr, most: Bounds.claims)?.map(\.value) ?? []
+        // Released files may have these two keys, which never had an effect.
+        if section.value("mirror_addresses", .boolean) == true {
+            report.problem(
+                section.line(of: "mirror_addresses"), section.keyPath("mirror_addresses"), "interception has replaced it",
+                "remove it and write kubernetes: {}")
         }
-        settings.mirrorAddresses = section.value("mirror_addresses", .boolean) ?? false
-        if settings.mirrorAddresses {
-            report.unbuilt(.mirrorAddresses, line: section.line(of: "mirror_addresses"), key: section.keyPath("mirror_addresses"))
-        }
-        settings.mirrorAllow = section.list("mirror_allow", .cidr)?.map(\.value) ?? []
+        _ = section.list("mirror_allow", .cidr)
         let pins = section.list("server_pins", .pin) ?? []
         report.duplicates(pins, what: "the pin", mend: "remove one of the two", same: ==)
         settings.serverPins = pins.map(\.value)
@@ -179,8 +181,18 @@ struct ClientDecoder {
                 timeout.line, timeout.path, "it is not longer than heartbeat_interval, \(DurationText.format(interval))",
                 "write heartbeat_timeout: \(DurationText.format(interval * 4))")
         }
-        let check = self.duration("health_check_interval", .milliseconds(100)...Duration.seconds(86_400), example: "10s")
-        settings.healthCheckInterval = check?.value ?? settings.healthCheckInterval
+        settings.healthCheckInterval = healthCheckInterval() ?? settings.healthCheckInterval
+    }
+
+    /// Zero turns the checks off, except in a file of the original gotunnel, where it means the default.
+    private func healthCheckInterval() -> Duration? {
+        let key = "health_check_interval"
+        if !section.isOriginal(.client), case .text(let text, _)? = section.node(key)?.content,
+            DurationText.parse(text, bareSeconds: true) == .zero
+        {
+            return .zero
+        }
+        return self.duration(key, .milliseconds(100)...Duration.seconds(86_400), example: "10s")?.value
     }
 
     /// A duration that the original had in whole seconds. Its language does not tell 0 from a key that is not there.

@@ -18,6 +18,8 @@ enum Bounds {
     static let services = 200
     /// Exposures of one client: with the longest of names, so many fit into its registration.
     static let exposures = 254
+    /// Routes of one client: so many fit into its ROUTES frame.
+    static let claims = 1_000
     static let dial = Duration.milliseconds(10)...Duration.seconds(300)
     static let replayBuffer = (128 << 10)...(1 << 30)
     static let memoryBudget = (1 << 20)...(1 << 40)

@@ -133,7 +133,7 @@ enum SettingsKeys {
     ]
     private static let both: Set<String> = [
         "name", "token", "token_file", "allow_weak_token", "state_dir", "log_level", "log_format", "log_lang", "tls", "exposures",
-        "admin",
+        "admin", "kubernetes",
         "dial_timeout", "replay_buffer", "low_latency", "resume_window", "limits",
     ]
 

@@ -145,12 +145,17 @@ struct ClusterDecoder {
     private func engine() -> ClusterSettings.Engine {
         guard let node = section.node("engine") else { return .embedded }
         if case .mapping = node.content {
-            report.unbuilt(.etcdEngine, line: node.line, key: section.keyPath("engine"))
+            refuseEtcd(line: node.line)
             return .etcd
         }
         let engine = section.value("engine", .word(ClusterSettings.Engine.self, example: "embedded")) ?? .embedded
-        if engine == .etcd { report.unbuilt(.etcdEngine, line: node.line, key: section.keyPath("engine")) }
+        if engine == .etcd { refuseEtcd(line: node.line) }
         return engine
+    }
+
+    /// Ignoring the key would leave the operator without what was asked for.
+    private func refuseEtcd(line: Int) {
+        section.report.problem(line, section.keyPath("engine"), "not built yet", "write engine: embedded")
     }
 
     private func etcd(_ section: Section) -> EtcdSettings {

@@ -8,7 +8,7 @@ package struct ClientSettings: Sendable, Equatable {
     package var allowWeakToken = false
     /// 1 to 64, in the file's order.
     package var servers: [HostPort]
-    /// How many servers to hold a session with, 1 to 8. Default 2.
+    /// How many servers to hold a session with, 1 to 8. Default 2, and 3 on a Kubernetes node.
     package var links = 2
     /// Listeners here that open streams to services.
     package var forwards: [ForwardSettings] = []
@@ -18,15 +18,13 @@ package struct ClientSettings: Sendable, Equatable {
     package var addresses: [Host] = []
     /// What lies behind this node.
     package var routes: [CIDR] = []
-    /// Put the addresses that services announce on an interface of this node.
-    package var mirrorAddresses = false
-    /// The only ranges that `mirrorAddresses` may take addresses from.
-    package var mirrorAllow: [CIDR] = []
+    /// Nil: this machine is not a Kubernetes node.
+    package var kubernetes: ClientKubernetesSettings?
     /// How often an idle link is probed. Default 1 s.
     package var heartbeatInterval = Duration.seconds(1)
     /// The silence after which a link is closed. Default 4 s.
     package var heartbeatTimeout = Duration.seconds(4)
-    /// How often the targets of exposures are tried. Default 10 s.
+    /// How often the targets of exposures are tried; zero: never. Default 10 s.
     package var healthCheckInterval = Duration.seconds(10)
     /// When not empty, only servers with one of these certificates are trusted.
     package var serverPins: [CertificatePin] = []

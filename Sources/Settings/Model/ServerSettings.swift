@@ -24,6 +24,8 @@ package struct ServerSettings: Sendable, Equatable {
     package var services: [ServiceSettings] = []
     /// Where mapped ports listen, and which there may be.
     package var exposures = MappedPortSettings()
+    /// Nil: the server knows nothing of a Kubernetes cluster.
+    package var kubernetes: ServerKubernetesSettings?
     /// Nil: no egress listener.
     package var egress: EgressSettings?
     /// Where the admin API listens.
@@ -94,6 +96,8 @@ package struct ClientPolicy: Sendable, Equatable {
     package var ports: [PortRange]?
     /// The ranges of addresses they may claim for egress.
     package var routes: [CIDR] = []
+    /// The host names they may claim for egress, besides their own name.
+    package var addresses: [NamePattern] = []
 
     /// A policy with the defaults: any service, any exposure, no routes.
     package init(pattern: NamePattern) {
@@ -118,24 +122,14 @@ package struct MappedPortSettings: Sendable, Equatable {
     package var leaderPorts: [PortRange] { ports ?? [Self.defaultRange] }
 }
 
-/// The listener for kube-apiserver's egress selector.
-package struct EgressSettings: Sendable, Equatable {
-    /// The path of a Unix socket.
-    package var socket: String?
-    /// A TCP address.
-    package var address: HostPort?
-    /// For the TCP address.
-    package var tls: ServerTLSSettings?
-    /// The user ids that may connect to the socket.
-    package var allowUIDs: [Int] = [0]
-}
-
 /// Bounds that keep one client, or all of them, from exhausting the server.
 package struct ServerLimits: Sendable, Equatable {
     /// Clients at a time.
     package var clients = 10_000
     /// Streams of one client at a time.
     package var streamsPerClient = 16_384
+    /// Connections to one target of a service at a time; nil: derived from the range of ephemeral ports.
+    package var streamsPerTarget: Int?
     /// Handshakes at a time.
     package var handshakes = 512
     /// Bytes of all sessions together.

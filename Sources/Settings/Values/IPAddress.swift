@@ -44,6 +44,21 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     /// 127.0.0.0/8 or ::1.
     package var isLoopback: Bool { isIPv6 ? bytes.dropLast().allSatisfy { $0 == 0 } && bytes.last == 1 : bytes.first == 127 }
 
+    /// The IPv4 address of an IPv4-mapped one such as `::ffff:10.0.0.1`, which the kernel dials as IPv4; any other as it is.
+    package var unmapped: IPAddress {
+        bytes.starts(with: [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]) ? IPAddress(bytes: Array(bytes.suffix(4))) : self
+    }
+
+    /// Whether it can stand for one other machine: not unspecified, loopback, link-local, multicast or broadcast.
+    package var isRoutable: Bool {
+        let address = unmapped
+        let (first, second) = (address.bytes[0], address.bytes[1])
+        if address.isAny || address.isLoopback { return false }
+        if address.isIPv6 { return first != 0xff && !(first == 0xfe && second & 0xc0 == 0x80) }
+        return first != 0 && !(224...239).contains(first) && !(first == 169 && second == 254)
+            && !address.bytes.allSatisfy { $0 == 0xff }
+    }
+
     /// The canonical text (RFC 5952).
     package var description: String {
         var text = [CChar](repeating: 0, count: 64)
@@ -80,6 +95,15 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
         network = address
         self.length = length
     }
+
+    /// The range of the first `length` bits of an address.
+    package init(around address: IPAddress, length: Int) {
+        self.length = min(length, address.bytes.count * 8)
+        network = address.masked(to: self.length)
+    }
+
+    /// Whether all of another range lies within.
+    package func contains(_ other: CIDR) -> Bool { other.length >= length && contains(other.network) }
 
     /// Whether an address lies within.
     package func contains(_ address: IPAddress) -> Bool {

@@ -49,8 +49,8 @@ extension Integration {
                 "clients: {\"k8s-*\": {ports: [\"20999-20000\"]}}",
                 "3: server.clients.\"k8s-*\".ports[0]: the range \"20999-20000\" ends before it starts; write \"20000-20999\""),
             .init(
-                "clients: {\"k8s-*\": {routes: [\"10.0.0.0/8\"]}}",
-                "3: server.clients.\"k8s-*\".routes: not built yet; write routes: [] or remove it"),
+                "kubernetes: {}",
+                "3: server.kubernetes.kubeconfig: it is missing; write kubeconfig: /etc/gotunnel/kubeconfig"),
             .init(
                 "clients: {\"k8s-*\": {service: [a]}}", "3: server.clients.\"k8s-*\".service: unknown key; did you mean services?"
             ),
@@ -61,8 +61,8 @@ extension Integration {
                 "exposures: {ports: [0]}",
                 "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; write \"20000-20999\""),
             .init(
-                "egress: {socket: /run/gotunnel/egress.sock}",
-                "3: server.egress: not built yet; remove it (exposures with a remote_port reach the clients)"),
+                "egress: {}",
+                "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
             .init(
                 "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
                 "3: server.cluster.engine: not built yet; write engine: embedded"),
@@ -150,9 +150,10 @@ extension Integration {
                 "server_pins: [abcd]",
                 "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at its start"
             ),
-            .init("routes: [\"10.0.0.0/8\"]", "3: client.routes: not built yet; write routes: [] or remove it"),
+            .init("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
             .init(
-                "mirror_addresses: true", "3: client.mirror_addresses: not built yet; write mirror_addresses: false or remove it"),
+                "mirror_addresses: true",
+                "3: client.mirror_addresses: interception has replaced it; remove it and write kubernetes: {}"),
         ]
 
         @Test(arguments: server)

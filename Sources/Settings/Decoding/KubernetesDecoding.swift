@@ -1,0 +1,83 @@
+/// Decodes `server.kubernetes` and `server.egress`.
+extension ServerDecoder {
+    func kubernetes(_ section: Section) -> ServerKubernetesSettings {
+        let example = "/etc/gotunnel/kubeconfig"
+        let path = section.file("kubeconfig", example, isPrivate: true, context)
+        if !section.has("kubeconfig") {
+            report.problem(section.line, section.keyPath("kubeconfig"), "it is missing", "write kubeconfig: \(example)")
+        }
+        section.finish()
+        return ServerKubernetesSettings(kubeconfig: path ?? "")
+    }
+
+    func egress(_ section: Section) -> (settings: EgressSettings, address: Found<HostPort>?) {
+        var listeners = EgressSettings.Listeners()
+        listeners.socket = section.value("socket", .socketPath)
+        listeners.allowUIDs =
+            section.list("allow_uids", .number(0...4_294_967_294, example: "0"))?.map(\.value) ?? listeners.allowUIDs
+        let address = section.found("addr", .listenAddress("127.0.0.1:17090"))
+        listeners.address = address?.value
+        listeners.tls = section.section("tls").flatMap { serverTLS($0) }
+        listeners.clientNames = section.list("client_names", .certificateName)?.map(\.value) ?? []
+        let direct = section.list("direct", .cidr)?.map(\.value) ?? []
+
+        if !section.has("socket"), !section.has("addr") {
+            report.problem(section.line, section.path, "it has no listener", "write socket: /run/gotunnel-egress/egress.sock")
+        }
+        if section.has("addr") { requireMutualTLS(listeners, section) }
+        section.finish()
+        return (EgressSettings(listeners: listeners, direct: direct), address)
+    }
+
+    /// Whoever may use the egress listener reaches every kubelet and pod, and the cluster's CA signs each kubelet's certificate too.
+    private func requireMutualTLS(_ listeners: EgressSettings.Listeners, _ section: Section) {
+        let tls = section.node("tls")?.keys ?? []
+        if !Set(["certificate", "key", "client_ca"]).isSubset(of: tls) {
+            report.problem(
+                section.line(of: "addr"), section.keyPath("tls"), "addr needs mutual TLS",
+                "write tls: {certificate: FILE, key: FILE, client_ca: FILE}")
+        }
+        if !section.hasItems("client_names") {
+            report.problem(
+                section.line(of: "addr"), section.keyPath("client_names"), "addr needs the name in the apiserver's certificate",
+                "write client_names: [kube-apiserver-egress]")
+        }
+    }
+}
+
+/// Decodes `client.kubernetes`.
+extension ClientDecoder {
+    func kubernetes(_ section: Section) -> ClientKubernetesSettings {
+        var node = ClientKubernetesSettings()
+        node.interceptsApiserver = section.value("intercept_apiserver", .boolean) ?? node.interceptsApiserver
+        node.kubelet = section.value("kubelet", .address("127.0.0.1:10250")) ?? node.kubelet
+        node.interceptPort = section.value("intercept_port", .number(1...65_535, example: "17443")) ?? node.interceptPort
+        node.mark = section.value("mark", .packetMark) ?? node.mark
+        // 253 to 255 are the kernel's own tables.
+        node.routeTable = section.value("route_table", .number(256...2_147_483_647, example: "17000")) ?? node.routeTable
+        node.podCIDRs = section.list("pod_cidrs", .cidr)?.map(\.value) ?? []
+        if section.value("pod_network", .boolean) == true {
+            report.problem(
+                section.line(of: "pod_network"), section.keyPath("pod_network"), "not built yet", "write pod_network: false")
+        }
+        section.finish()
+        return node
+    }
+}
+
+extension ConfigNode {
+    fileprivate var keys: [String] { if case .mapping(let entries) = content { entries.map(\.key) } else { [] } }
+}
+
+extension Rule where Value == String {
+    fileprivate static let certificateName = Rule("the name in a certificate", example: "kube-apiserver-egress") { text in
+        (1...253).contains(text.utf8.count) && text.utf8.allSatisfy { (0x20...0x7e).contains($0) } ? text : nil
+    }
+}
+
+extension Rule where Value == UInt32 {
+    fileprivate static let packetMark = Rule("a packet mark of 32 bits that is not 0", example: "0x1000") { text in
+        let mark = text.hasPrefix("0x") ? UInt32(text.dropFirst(2), radix: 16) : UInt32(text)
+        return mark == 0 ? nil : mark
+    }
+}

@@ -1,0 +1,58 @@
+/// Decodes `server.services`.
+extension ServerDecoder {
+    func services(_ services: Section) -> [ServiceSettings] {
+        guard services.keys.count <= Bounds.services else {
+            report.problem(
+                services.line, services.path, "expected at most \(Bounds.services) services, found \(services.keys.count)",
+                "remove some")
+            return []
+        }
+        var found: [ServiceSettings] = []
+        for (key, entry) in services.named() {
+            let name = Names.label(key.value)
+            if name == nil {
+                report.problem(
+                    key.line, key.path,
+                    "\(PrintableText.quoted(key.value)) is no name (letters, digits and hyphens, at most 63 bytes)",
+                    "write \(Names.suggestion(for: key.value)):")
+            } else if found.contains(where: { $0.name == name }) {
+                report.problem(key.line, key.path, "a service of this name stands above", "choose another name")
+            }
+            found.append(service(name ?? "unnamed", entry))
+        }
+        return found.sorted { $0.name < $1.name }
+    }
+
+    private func service(_ name: String, _ entry: Section) -> ServiceSettings {
+        let targets = entry.list("targets", .address("127.0.0.1:6443"))
+        if !entry.has("targets") || targets?.isEmpty == true && !entry.hasItems("targets") {
+            report.problem(
+                entry.line(of: "targets"), entry.keyPath("targets"), "a service needs a target",
+                "write targets: [\"127.0.0.1:6443\"]")
+        }
+        report.duplicates(targets ?? [], what: "the target", mend: "remove one of the two", same: ==)
+        var service = ServiceSettings(name: name, targets: targets?.map(\.value) ?? [])
+        service.hedgeDial = entry.value("hedge_dial", .boolean) ?? false
+        if let health = entry.section("health") { service.health = self.health(health) }
+        entry.finish()
+        return service
+    }
+
+    private func health(_ section: Section) -> HealthSettings {
+        var health = HealthSettings()
+        health.kind = section.value("type", .word(HealthSettings.Kind.self, example: "https")) ?? health.kind
+        health.path = section.value("path", .httpPath) ?? health.path
+        health.interval =
+            section.value("interval", .duration(.milliseconds(100)...Duration.seconds(3_600), example: "2s")) ?? health.interval
+        health.timeout =
+            section.value("timeout", .duration(.milliseconds(10)...Duration.seconds(60), example: "1s")) ?? health.timeout
+        health.unhealthyAfter = section.value("unhealthy_after", .number(1...100, example: "2")) ?? health.unhealthyAfter
+        health.insecure = section.value("insecure", .boolean) ?? health.insecure
+        if health.kind == .tcp, section.has("path") {
+            report.problem(
+                section.line(of: "path"), section.keyPath("path"), "a tcp check has no path", "write type: https or remove path")
+        }
+        section.finish()
+        return health
+    }
+}
