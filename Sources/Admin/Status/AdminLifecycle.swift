@@ -20,6 +20,10 @@ package struct StopRequest: Codable, Sendable, Equatable {
     /// How many descriptors of any kind; nil: ``spare`` more than connections.
     package var places: Int?
 
+    private enum CodingKeys: String, CodingKey {
+        case store, places
+    }
+
     /// What is left at least for listeners, and for the file that says whose everything is.
     package static let spare = 64
     /// No process has more descriptors, whatever a request says.

@@ -17,6 +17,10 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var process: ProcessStatus
     package var sessions: SessionTotals
 
+    private enum CodingKeys: String, CodingKey {
+        case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
+    }
+
     package init(
         name: String, version: String = Version.current, ready: Bool, reason: String? = nil, draining: Bool = false,
         links: [LinkStatus], streams: Int, forwards: [ForwardStatus], exposures: [ExposureStatus], process: ProcessStatus,
@@ -54,6 +58,10 @@ package struct LinkStatus: Codable, Sendable, Equatable {
     /// Why it is down or suspect; `null` otherwise.
     @OrNull package var reason: String?
 
+    private enum CodingKeys: String, CodingKey {
+        case server, addr, state, rttSeconds, since, reason
+    }
+
     package init(
         server: String?, addr: String, state: State, rttSeconds: Double? = nil, since: Timestamp, reason: String? = nil
     ) {
@@ -76,6 +84,10 @@ package struct ForwardStatus: Codable, Sendable, Equatable {
     /// Why it is not healthy; `null` otherwise.
     @OrNull package var reason: String?
 
+    private enum CodingKeys: String, CodingKey {
+        case listen, service, healthy, reason
+    }
+
     package init(listen: String, service: String, healthy: Bool, reason: String? = nil) {
         self.listen = listen
         self.service = service
@@ -95,6 +107,10 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
     package var healthy: Bool
     /// Why it is not healthy, or what a server has refused; `null` otherwise.
     @OrNull package var reason: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case name, target, port, healthy, reason
+    }
 
     package init(name: String, target: String, port: Int?, healthy: Bool, reason: String? = nil) {
         self.name = name

@@ -25,6 +25,11 @@ package struct ClientRow: Codable, Sendable, Equatable {
     package var bytesIn: Int
     package var bytesOut: Int
 
+    private enum CodingKeys: String, CodingKey {
+        case name, instance, addr, servers, since, streams, exposures, version, linked, rttSeconds, resumes, replayBytes
+        case bytesIn, bytesOut
+    }
+
     package init(
         name: String, instance: String, addr: String, servers: [String], since: Timestamp, streams: Int, exposures: [String],
         version: String? = nil, linked: Bool = true, rttSeconds: Double? = nil, resumes: Int = 0, replayBytes: Int = 0,
@@ -58,6 +63,10 @@ package struct ExposureRow: Codable, Sendable, Equatable {
     package var servers: [String]
     /// Why it is not healthy or has no listener; left out otherwise.
     package var reason: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case client, name, port, healthy, servers, reason
+    }
 
     package init(client: String, name: String, port: Int?, healthy: Bool, servers: [String], reason: String? = nil) {
         self.client = client
@@ -107,6 +116,10 @@ package struct StreamRow: Codable, Sendable, Equatable {
     /// Bytes received from the link and sent to it, as the answering process counts them.
     package var bytesIn: Int
     package var bytesOut: Int
+
+    private enum CodingKeys: String, CodingKey {
+        case id, client, kind, target, source, state, openedBy, since, bytesIn, bytesOut
+    }
 
     package init(
         id: UInt32, client: String, kind: Kind, target: String, source: String?, state: State, openedBy: Opener,

@@ -1,6 +1,7 @@
 /// `GET /v1/status` of a server.
 ///
-/// Times are RFC 3339 UTC, sizes bytes, durations seconds; in JSON the keys are these names in snake_case.
+/// Times are RFC 3339 UTC, sizes bytes, durations seconds; in JSON the keys are the `CodingKeys` in snake_case.
+/// ``AdminJSON`` converts them, so a key that is written in snake_case here would not be found when decoding.
 package struct ServerStatus: Codable, Sendable, Equatable {
     /// What a server is in its cluster.
     package enum Role: String, Codable, Sendable {
@@ -34,6 +35,11 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var services: [ServiceStatus]
     package var process: ProcessStatus
     package var sessions: SessionTotals
+
+    private enum CodingKeys: String, CodingKey {
+        case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
+        case services, process, sessions
+    }
 
     package init(
         name: String, version: String = Version.current, role: Role = .single, term: UInt64 = 0, leader: String? = nil,
@@ -80,6 +86,10 @@ package struct PeerStatus: Codable, Sendable, Equatable {
     /// Why it is not linked yet; `null` otherwise.
     @OrNull package var reason: String?
 
+    private enum CodingKeys: String, CodingKey {
+        case name, addr, state, rttSeconds, version, reason
+    }
+
     package init(
         name: String, addr: String, state: State, rttSeconds: Double? = nil, version: String? = nil, reason: String? = nil
     ) {
@@ -99,6 +109,10 @@ package struct ServiceStatus: Codable, Sendable, Equatable {
     package var healthy: Bool
     package var targets: [Target]
 
+    private enum CodingKeys: String, CodingKey {
+        case name, healthy, targets
+    }
+
     /// One address behind a service.
     package struct Target: Codable, Sendable, Equatable {
         /// `host:port`.
@@ -106,6 +120,10 @@ package struct ServiceStatus: Codable, Sendable, Equatable {
         package var healthy: Bool
         /// What the last failed check said; `null` while healthy.
         @OrNull package var reason: String?
+
+        private enum CodingKeys: String, CodingKey {
+            case addr, healthy, reason
+        }
 
         package init(addr: String, healthy: Bool, reason: String? = nil) {
             self.addr = addr
@@ -136,6 +154,10 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     /// How this process took over from the one before; nil if it began anew.
     package var handoff: HandoffStatus?
 
+    private enum CodingKeys: String, CodingKey {
+        case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff
+    }
+
     package init(
         pid: Int32, startedAt: Timestamp, uptimeSeconds: Double, memoryBytes: Int, memoryBudgetBytes: Int, residentBytes: Int,
         openFds: Int, handoff: HandoffStatus? = nil
@@ -162,6 +184,10 @@ package struct HandoffStatus: Codable, Sendable, Equatable {
     package var pauseSeconds: Double
     package var at: Timestamp
 
+    private enum CodingKeys: String, CodingKey {
+        case carrier, carried, lost, pauseSeconds, at
+    }
+
     package init(carrier: String, carried: Int, lost: Int, pauseSeconds: Double, at: Timestamp) {
         self.carrier = carrier
         self.carried = carried
@@ -186,6 +212,10 @@ package struct SessionTotals: Codable, Sendable, Equatable {
     /// Bytes received from and sent to the other ends of the sessions that there are.
     package var bytesIn: Int
     package var bytesOut: Int
+
+    private enum CodingKeys: String, CodingKey {
+        case linked, waiting, resumes, resumedBytes, replayBytes, bytesIn, bytesOut
+    }
 
     package init(
         linked: Int = 0, waiting: Int = 0, resumes: Int = 0, resumedBytes: Int = 0, replayBytes: Int = 0, bytesIn: Int = 0,

@@ -44,6 +44,10 @@ package struct HandoffHeader: Codable, Sendable, Equatable {
         package var role: String
         package var cookie: UInt64
         package var isActivated: Bool
+
+        private enum CodingKeys: String, CodingKey {
+            case role, cookie, isActivated
+        }
     }
 
     /// `gotunnel-server` or `gotunnel-client`.
@@ -57,6 +61,10 @@ package struct HandoffHeader: Codable, Sendable, Equatable {
     package var frozenAt: Int64
     package var carried: Int
     package var lost: Int
+
+    private enum CodingKeys: String, CodingKey {
+        case program, name, instance, listeners, frozenAt, carried, lost
+    }
 
     package init(
         program: String, name: String, instance: WireID, listeners: [HandoffListener], frozenAt: Int64, carried: Int, lost: Int

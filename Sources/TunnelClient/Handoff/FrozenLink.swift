@@ -25,6 +25,10 @@ struct FrozenLink: Codable, Sendable {
         var name: String
         var isHealthy: Bool
         var mayHedgeDial: Bool
+
+        private enum CodingKeys: String, CodingKey {
+            case name, isHealthy, mayHedgeDial
+        }
     }
 
     /// Where the server was dialled: as configured or learned, and where a name was found to lead.
@@ -35,6 +39,10 @@ struct FrozenLink: Codable, Sendable {
     /// 32 bytes.
     var secret: [UInt8]
     var announced: [Service]
+
+    private enum CodingKeys: String, CodingKey {
+        case entry, address, peer, session, secret, announced
+    }
 
     init(to endpoint: Endpoint, _ peer: ServerIdentity, _ ticket: ResumeTicket, announced: Services?) {
         self.entry = endpoint.entry.description
@@ -66,4 +74,8 @@ struct FrozenLink: Codable, Sendable {
 struct FrozenBoard: Codable, Sendable {
     /// The version of the registration that was sent last.
     var registration: UInt64
+
+    private enum CodingKeys: String, CodingKey {
+        case registration
+    }
 }

@@ -11,6 +11,10 @@ struct LearnedServersDocument: Codable {
     struct Server: Codable {
         var name: String
         var addresses: [String]
+
+        private enum CodingKeys: String, CodingKey {
+            case name, addresses
+        }
     }
 
     struct Announcer: Codable {
@@ -19,11 +23,19 @@ struct LearnedServersDocument: Codable {
         var version: UInt64
         var heard: Int64
         var servers: [Server]
+
+        private enum CodingKeys: String, CodingKey {
+            case name, instance, version, heard, servers
+        }
     }
 
     /// What every format has.
     private struct Header: Decodable {
         var format: Int
+
+        private enum CodingKeys: String, CodingKey {
+            case format
+        }
     }
 
     /// The version of the format that this code reads and writes.
@@ -31,6 +43,10 @@ struct LearnedServersDocument: Codable {
 
     var format: Int
     var announcers: [Announcer]
+
+    private enum CodingKeys: String, CodingKey {
+        case format, announcers
+    }
 
     /// Equal contents give equal bytes. What would exceed `maximumSize` is left out, the longest unheard first.
     static func encode(_ learned: [LearnedServers], maximumSize: Int) -> [UInt8] {

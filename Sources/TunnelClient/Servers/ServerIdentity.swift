@@ -8,6 +8,10 @@ struct ServerIdentity: Codable, Sendable {
     /// Its program and version, for people.
     var software: String
 
+    private enum CodingKeys: String, CodingKey {
+        case name, installation, instance, software
+    }
+
     init(_ hello: Hello) {
         (self.name, self.installation) = (hello.name, hello.installation)
         (self.instance, self.software) = (hello.instance, hello.software)

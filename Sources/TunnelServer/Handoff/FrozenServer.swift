@@ -37,6 +37,10 @@ struct FrozenClient: Codable, Sendable {
         var wantsPort: Bool
         /// When its port was granted, in milliseconds since 1970.
         var claimedAt: UInt64?
+
+        private enum CodingKeys: String, CodingKey {
+            case name, mappedPort, isHealthy, wantsPort, claimedAt
+        }
     }
 
     var session: WireID
@@ -53,6 +57,10 @@ struct FrozenClient: Codable, Sendable {
     /// Of its last registration; nil: it has not registered yet.
     var version: UInt64?
     var exposures: [Exposure]
+
+    private enum CodingKeys: String, CodingKey {
+        case session, name, installation, instance, secret, software, tokenID, address, since, version, exposures
+    }
 }
 
 /// A data session between servers besides its streams.
@@ -64,6 +72,10 @@ struct FrozenPeer: Codable, Sendable {
     var secret: [UInt8]
     /// Of the event loops.
     var loop: Int
+
+    private enum CodingKeys: String, CodingKey {
+        case server, instance, session, secret, loop
+    }
 }
 
 extension HandoffOutput {

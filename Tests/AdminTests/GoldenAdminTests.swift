@@ -1,0 +1,45 @@
+import Testing
+
+@testable import Admin
+
+/// The admin JSON of the release is read completely and written again with every key.
+@Suite struct GoldenAdminTests {
+    private func expectRoundTrip<Value: Codable>(_ type: Value.Type, _ released: [UInt8]) throws {
+        try Golden.expectKept(released, in: AdminJSON.encode(AdminJSON.decode(type, from: released)))
+    }
+
+    @Test(arguments: ["server-status", "client-status"]) func status(name: String) throws {
+        try self.expectRoundTrip(DaemonStatus.self, Golden.bytes("admin/\(name).json"))
+    }
+
+    @Test func rows() throws {
+        try self.expectRoundTrip([PeerStatus].self, Golden.bytes("admin/peers.json"))
+        try self.expectRoundTrip([ClientRow].self, Golden.bytes("admin/clients.json"))
+        try self.expectRoundTrip([ExposureRow].self, Golden.bytes("admin/exposures.json"))
+        try self.expectRoundTrip([StreamRow].self, Golden.bytes("admin/streams.json"))
+    }
+
+    /// The recorded cluster was healthy, and a healthy one leaves this key out.
+    @Test func reasons() throws {
+        func withReason(_ name: String) throws -> [UInt8] {
+            let text = String(decoding: try Golden.bytes("admin/\(name).json"), as: UTF8.self)
+            return Array(text.replacing("{", with: #"{"reason":"draining","#, maxReplacements: 1).utf8)
+        }
+        try self.expectRoundTrip(DaemonStatus.self, withReason("server-status"))
+        try self.expectRoundTrip(DaemonStatus.self, withReason("client-status"))
+        try self.expectRoundTrip([ExposureRow].self, withReason("exposures"))
+    }
+
+    @Test func answers() throws {
+        try self.expectRoundTrip(ActionResult.self, Golden.bytes("admin/action.json"))
+        try self.expectRoundTrip(ErrorBody.self, Golden.bytes("admin/error.json"))
+    }
+
+    /// What a released `gotunnelctl` sends. These keys are optional, so a renamed one would be ignored silently.
+    @Test func requests() throws {
+        try self.expectRoundTrip(StopRequest.self, Array(#"{"places":80,"store":16}"#.utf8))
+        try self.expectRoundTrip(DrainRequest.self, Array(#"{"wait":true}"#.utf8))
+        try self.expectRoundTrip(MoveRequest.self, Array(#"{"peer":"controller-2"}"#.utf8))
+        try self.expectRoundTrip(ServerRequest.self, Array(#"{"server":"controller-2"}"#.utf8))
+    }
+}
