@@ -82,6 +82,8 @@ package struct ResumeRequest: Equatable, Sendable {
 package enum HelloCapability {
     /// From a server that dials: this is a control link, which carries no session.
     package static let controlLink: UInt64 = 1
+    /// The sender understands ROUTES, NODE and DEAD, streams to addresses, and the registry's records of routes.
+    package static let routing: UInt64 = 2
 }
 
 /// The first frame in each direction: who is speaking, and what the proofs that follow are bound to.
@@ -176,6 +178,8 @@ package struct Hello: WirePayload, Equatable {
 
     /// Whether the dialer is a server and wants a control link.
     package var isControlLink: Bool { self.role == .server && self.capabilities & HelloCapability.controlLink != 0 }
+
+    package var supportsRouting: Bool { self.capabilities & HelloCapability.routing != 0 }
 
     /// The version both ends speak, nil when their ranges do not meet.
     package func commonVersion(with other: Hello) -> UInt16? {

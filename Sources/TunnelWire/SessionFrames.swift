@@ -49,6 +49,9 @@ package enum ControlMessage: Equatable, Sendable {
     case resumeWindow(ResumeWindow)
     case peers(Peers)
     case move(Move)
+    case routes(RouteClaims)
+    case node(NodeInfo)
+    case dead(DeadServers)
     /// Between servers alone; from a client it is a violation.
     case gossip(Gossip)
 
@@ -63,6 +66,9 @@ package enum ControlMessage: Equatable, Sendable {
         case .resumeWindow: self = .resumeWindow(try ResumeWindow(reading: &payload))
         case .peers: self = .peers(try Peers(reading: &payload))
         case .move: self = .move(try Move(reading: &payload))
+        case .routes: self = .routes(try RouteClaims(reading: &payload))
+        case .node: self = .node(try NodeInfo(reading: &payload))
+        case .dead: self = .dead(try DeadServers(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
         case .cluster: throw WireError(.unexpected, "a frame of control links inside a session")
         default: return nil
@@ -79,6 +85,9 @@ package enum ControlMessage: Equatable, Sendable {
         case .resumeWindow(let message): message.frame()
         case .peers(let message): message.frame()
         case .move(let message): message.frame()
+        case .routes(let message): message.frame()
+        case .node(let message): message.frame()
+        case .dead(let message): message.frame()
         case .gossip(let message): message.frame()
         }
     }

@@ -9,6 +9,8 @@ package enum Destination: Hashable, Sendable {
     /// A host and port that a client's routes cover; these travel only towards clients.
     case address(host: String, port: UInt16)
 
+    package var isAddress: Bool { if case .address = self { true } else { false } }
+
     package func write(into buffer: inout ByteBuffer) {
         switch self {
         case .service(let name):
@@ -44,24 +46,40 @@ package struct Open: WirePayload, Equatable {
     package var isRelayed: Bool
     /// Who asked, for logs: the address of the local program.
     package var source: String
+    /// For a relayed stream to an address: the client that the first server has routed it to. Two clients may have the same address.
+    package var client: String?
 
-    package init(destination: Destination, isRelayed: Bool = false, source: String) {
+    package init(destination: Destination, isRelayed: Bool = false, source: String, client: String? = nil) {
         self.destination = destination
         self.isRelayed = isRelayed
         self.source = source
+        self.client = client
     }
 
     package func write(into buffer: inout ByteBuffer) {
+        self.writeWithoutClient(into: &buffer)
+        if self.namesClient, let client { buffer.writeWireName(client) }
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        try self.init(readingWithoutClient: &buffer)
+        if self.namesClient { self.client = try? buffer.readWireName("client") }
+    }
+
+    /// As a handoff has it, where other fields follow.
+    package func writeWithoutClient(into buffer: inout ByteBuffer) {
         self.destination.write(into: &buffer)
         buffer.writeInteger(UInt8(self.isRelayed ? 1 : 0))
         buffer.writeWireText(self.source)
     }
 
-    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+    package init(readingWithoutClient buffer: inout ByteBuffer) throws(WireError) {
         self.destination = try Destination(reading: &buffer)
         self.isRelayed = try buffer.readWire(UInt8.self, "relayed flag") != 0
         self.source = try buffer.readWireText("source")
     }
+
+    private var namesClient: Bool { self.isRelayed && self.destination.isAddress }
 }
 
 /// Why an OPEN was not served.

@@ -126,7 +126,7 @@ extension FrozenConnection {
         let flags = FrozenConnectionFlags(rawValue: try entry.readWire(UInt8.self, "flags"))
         let age = Duration.nanoseconds(Int64(clamping: try entry.readWire(UInt64.self, "age")))
         var connection = FrozenConnection(
-            id: id, open: try Open(reading: &entry), isOpenedHere: flags.contains(.isOpenedHere),
+            id: id, open: try Open(readingWithoutClient: &entry), isOpenedHere: flags.contains(.isOpenedHere),
             isOpen: flags.contains(.isOpen), age: age)
         guard flags.contains(.hasSocket) else { return (connection, 0, 0) }
         var numbers: [UInt64] = []

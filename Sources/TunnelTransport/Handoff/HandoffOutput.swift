@@ -137,7 +137,7 @@ extension FrozenConnection {
         entry.writeInteger(self.id)
         entry.writeInteger(self.flags.rawValue)
         entry.writeInteger(UInt64(clamping: self.age.wholeNanoseconds))
-        self.open.write(into: &entry)
+        self.open.writeWithoutClient(into: &entry)
         if let socket {
             for number in [socket.cookie, socket.pair, socket.bytesRead, socket.bytesWritten] { entry.writeInteger(number) }
             entry.writeInteger(UInt32(socket.unsent.readableBytes))

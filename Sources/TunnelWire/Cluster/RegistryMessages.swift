@@ -226,6 +226,10 @@ package struct RegistryDelta: Equatable, Sendable {
     package var parts: [Part]
     /// The sender had more to say than one answer may hold: ask again.
     package var hasMore: Bool
+    /// The sender knows records of routes, so none is missing unless `omitsRoutes` says so.
+    package var knowsRoutes = false
+    /// Records of routes were left out for a receiver that was taken not to know them.
+    package var omitsRoutes = false
 
     package init(parts: [Part], hasMore: Bool = false) {
         self.parts = parts
@@ -233,14 +237,15 @@ package struct RegistryDelta: Equatable, Sendable {
     }
 
     fileprivate func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt8(self.hasMore ? 1 : 0))
+        buffer.writeInteger(UInt8(self.hasMore ? 1 : 0) | UInt8(self.knowsRoutes ? 2 : 0) | UInt8(self.omitsRoutes ? 4 : 0))
         let parts = self.parts.prefix(RegistryLimits.owners)
         buffer.writeInteger(UInt16(parts.count))
         for part in parts { part.write(into: &buffer) }
     }
 
     fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
-        self.hasMore = try buffer.readWire(UInt8.self, "delta flags") & 1 != 0
+        let flags = try buffer.readWire(UInt8.self, "delta flags")
+        (self.hasMore, self.knowsRoutes, self.omitsRoutes) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0)
         let count = try buffer.readRegistryOwnerCount()
         self.parts = []
         for _ in 0..<count { self.parts.append(try Part(reading: &buffer)) }

@@ -9,6 +9,9 @@ package struct RegistryKey: Hashable, Comparable, Sendable {
         case service = 2
         /// The owner itself, the name being its own; its record is a `ServerRecord`.
         case server = 3
+        /// What the owner allows a client of its own to be the way to; its record is a `RouteClaims`. Only servers with
+        /// ``HelloCapability/routing`` can read it.
+        case routes = 4
     }
 
     package var kind: Kind
@@ -40,12 +43,14 @@ package enum RegistryRecord: Equatable, Sendable {
     case client(ClientRecord)
     case service(ServiceRecord)
     case server(ServerRecord)
+    case routes(RouteClaims)
 
     package var kind: RegistryKey.Kind {
         switch self {
         case .client: .client
         case .service: .service
         case .server: .server
+        case .routes: .routes
         }
     }
 
@@ -55,6 +60,7 @@ package enum RegistryRecord: Equatable, Sendable {
         case .client(let record): record.write(into: &buffer)
         case .service(let record): record.write(into: &buffer)
         case .server(let record): record.write(into: &buffer)
+        case .routes(let record): record.write(into: &buffer)
         }
     }
 
@@ -63,6 +69,7 @@ package enum RegistryRecord: Equatable, Sendable {
         case .client: self = .client(try ClientRecord(reading: &buffer))
         case .service: self = .service(try ServiceRecord(reading: &buffer))
         case .server: self = .server(try ServerRecord(reading: &buffer))
+        case .routes: self = .routes(try RouteClaims(reading: &buffer))
         }
     }
 }

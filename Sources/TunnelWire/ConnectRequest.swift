@@ -1,0 +1,53 @@
+import NIOCore
+
+/// An answer to an HTTP CONNECT other than 200. kubectl shows its user the reason phrase and not the body, so that says it all.
+package struct ConnectError: Error, Sendable, Equatable, CustomStringConvertible {
+    package let status: Int
+    /// Printable ASCII on one line.
+    package let reason: String
+
+    package init(_ status: Int, _ reason: String) {
+        self.status = status
+        self.reason = PrintableText.clean(reason, limit: 500)
+    }
+
+    package var description: String { "\(self.status) \(self.reason)" }
+
+    package var response: String { "HTTP/1.1 \(self)\r\nConnection: close\r\nContent-Length: 0\r\n\r\n" }
+}
+
+/// Reads the head of an HTTP CONNECT request (RFC 9110, section 9.3.6), in any cuts. Its header fields mean nothing here.
+package struct ConnectRequestParser: Sendable {
+    package static let longestHead = 4_096
+    /// kube-apiserver fails a connection on which anything follows this before it has sent its own first bytes.
+    package static let success = "HTTP/1.1 200 OK\r\n\r\n"
+
+    private var bytes = ByteBuffer()
+    /// How much of `bytes` is known not to hold the end of the head.
+    private var searched = 0
+
+    package init() {}
+
+    /// Returns the request target and what followed the head, once that is complete.
+    package mutating func feed(_ more: ByteBuffer) throws(ConnectError) -> (target: String, rest: ByteBuffer)? {
+        self.bytes.writeImmutableBuffer(more)
+        let view = self.bytes.readableBytesView.prefix(Self.longestHead)
+        guard view.starts(with: "CONNECT ".utf8.prefix(view.count)) else {
+            throw ConnectError(405, "only HTTP CONNECT is served: write proxyProtocol: HTTPConnect in the egress selector file")
+        }
+        guard let end = view.dropFirst(max(0, self.searched - 3)).firstRange(of: "\r\n\r\n".utf8)?.upperBound else {
+            guard view.count < Self.longestHead else {
+                throw ConnectError(431, "the request is longer than \(Self.longestHead) bytes")
+            }
+            self.searched = view.count
+            return nil
+        }
+        let words = view.prefix { $0 != UInt8(ascii: "\r") }.split(separator: UInt8(ascii: " "))
+        guard words.count == 3, words[2].starts(with: "HTTP/1.".utf8) else {
+            throw ConnectError(400, "expected CONNECT host:port HTTP/1.1")
+        }
+        var rest = self.bytes
+        rest.moveReaderIndex(to: end)
+        return (String(decoding: words[1], as: UTF8.self), rest)
+    }
+}

@@ -1,0 +1,90 @@
+import NIOCore
+
+/// ROUTES: what a client asks to be the way to. It replaces what the client claimed before. The part that its server allows is
+/// also a record of the registry.
+package struct RouteClaims: WirePayload, Equatable {
+    package static let frameType = FrameType.routes
+
+    /// The client is the Kubernetes node of its name.
+    package var isNode: Bool
+    /// Host names, IP addresses and ranges in CIDR notation.
+    package private(set) var destinations: [String]
+
+    /// What does not fit into a registry entry is left out, from the end.
+    package init(isNode: Bool = false, destinations: [String] = []) {
+        var room = 48 << 10
+        self.isNode = isNode
+        self.destinations = Array(
+            destinations.prefix(Limits.listEntries).prefix {
+                room -= $0.utf8.count + 1
+                return room >= 0
+            })
+    }
+
+    package var isEmpty: Bool { !self.isNode && self.destinations.isEmpty }
+
+    package func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(UInt8(self.isNode ? 1 : 0))
+        buffer.writeWireHosts(self.destinations)
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        let flags = try buffer.readWire(UInt8.self, "route flags")
+        self.init(isNode: flags & 1 != 0, destinations: try buffer.readWireHosts("routes"))
+    }
+}
+
+/// NODE: what a server knows of the cluster that a node's client needs. It replaces what the server said before.
+package struct NodeInfo: WirePayload, Equatable {
+    package static let frameType = FrameType.node
+    private static let mostAddresses = 200
+    private static let mostPodCIDRs = 16
+
+    /// Where programs on the node may try to reach the apiserver.
+    package private(set) var apiserver: [PeerAddress]
+    /// Of the client's own Node.
+    package private(set) var podCIDRs: [String]
+
+    package init(apiserver: [PeerAddress], podCIDRs: [String]) {
+        self.apiserver = Array(apiserver.prefix(Self.mostAddresses))
+        self.podCIDRs = Array(podCIDRs.prefix(Self.mostPodCIDRs))
+    }
+
+    package func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(UInt16(self.apiserver.count))
+        for address in self.apiserver { address.write(into: &buffer) }
+        buffer.writeWireHosts(self.podCIDRs)
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        var apiserver: [PeerAddress] = []
+        for _ in 0..<(try buffer.readWireCount("apiserver addresses")) { apiserver.append(try PeerAddress(reading: &buffer)) }
+        self.init(apiserver: apiserver, podCIDRs: try buffer.readWireHosts("pod ranges"))
+    }
+}
+
+/// DEAD: the servers that the sender's cluster has declared dead. It replaces what the sender reported before.
+package struct DeadServers: WirePayload, Equatable {
+    package static let frameType = FrameType.dead
+
+    package private(set) var names: [String]
+
+    package init(_ names: [String]) { self.names = Array(names.prefix(Limits.peerServers)) }
+
+    package func write(into buffer: inout ByteBuffer) { buffer.writeWireHosts(self.names) }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) { self.init(try buffer.readWireHosts("dead servers")) }
+}
+
+extension ByteBuffer {
+    fileprivate mutating func writeWireHosts(_ hosts: [String]) {
+        self.writeInteger(UInt16(hosts.count))
+        for host in hosts { self.writeWireName(host) }
+    }
+
+    fileprivate mutating func readWireHosts(_ what: StaticString) throws(WireError) -> [String] {
+        var hosts: [String] = []
+        for _ in 0..<(try self.readWireCount(what)) { hosts.append(try self.readWireHost(what)) }
+        return hosts
+    }
+}
