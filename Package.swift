@@ -78,6 +78,12 @@ let package = Package(
                 product("HummingbirdCore", "hummingbird"), product("AsyncHTTPClient", "async-http-client"),
                 product("ServiceLifecycle", "swift-service-lifecycle"),
             ], swiftSettings: strict),
+        .target(
+            name: "Kubernetes",
+            dependencies: [
+                "Settings", nioCore, nioSSL, product("Yams", "Yams"), product("AsyncHTTPClient", "async-http-client"),
+            ], swiftSettings: strict),
+        .target(name: "Intercept", dependencies: ["Settings", nioCore], swiftSettings: strict),
         .systemLibrary(name: "CEventFD"),
         .systemLibrary(name: "CMemory"),
         .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
@@ -94,16 +100,17 @@ let package = Package(
         .target(
             name: "TunnelServer",
             dependencies: [
-                "Admin", "CSpawn", "ClusterCore", "Daemon", "Identity", "Settings", "Systemd", "Timing", "TunnelSession",
-                "TunnelTransport", "TunnelWire", nioCore, nioPosix, nioSSL, product("DequeModule", "swift-collections"), logging,
+                "Admin", "CSpawn", "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Systemd", "Timing",
+                "TunnelSession", "TunnelTransport", "TunnelWire", nioCore, nioPosix, nioSSL,
+                product("DequeModule", "swift-collections"), logging,
                 product("AsyncHTTPClient", "async-http-client"),
                 product("ServiceLifecycle", "swift-service-lifecycle"),
             ], swiftSettings: strict),
         .target(
             name: "TunnelClient",
             dependencies: [
-                "Admin", "Daemon", "Identity", "Settings", "Systemd", "Timing", "TunnelSession", "TunnelTransport", "TunnelWire",
-                nioCore, nioPosix, logging, product("ServiceLifecycle", "swift-service-lifecycle"),
+                "Admin", "Daemon", "Identity", "Intercept", "Settings", "Systemd", "Timing", "TunnelSession", "TunnelTransport",
+                "TunnelWire", nioCore, nioPosix, logging, product("ServiceLifecycle", "swift-service-lifecycle"),
             ], swiftSettings: strict),
         .executableTarget(
             name: "gotunnel-server",

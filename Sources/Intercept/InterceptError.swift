@@ -1,0 +1,19 @@
+import Glibc
+
+/// Why interception cannot be set up, with what to do about it.
+package struct InterceptError: Error, Equatable, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) { self.description = description }
+
+    init(_ action: String, errno code: CInt) {
+        let fix =
+            switch code {
+            case EPERM, EACCES, EAFNOSUPPORT:
+                "; interception needs CAP_NET_ADMIN: install the drop-in intercept.conf, or write intercept_apiserver: false"
+            case EADDRINUSE: "; stop the other client that intercepts, or write another intercept_port"
+            default: ""
+            }
+        self.description = "cannot \(action): \(String(cString: strerror(code)))\(fix)"
+    }
+}

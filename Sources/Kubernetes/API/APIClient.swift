@@ -1,0 +1,78 @@
+import AsyncHTTPClient
+import Foundation
+import NIOCore
+import NIOSSL
+import Settings
+
+/// Lists and watches over HTTPS with the credentials of one kubeconfig.
+struct APIClient: Sendable {
+    let config: Kubeconfig
+    private let http: HTTPClient
+    private let baseURL: String
+
+    private static let pageSize = 500
+    private static let largestPage = 256 << 20
+    /// The apiserver ends a watch after this long, so a connection that says nothing for longer is dead.
+    private static let watchSeconds: Int64 = 60
+
+    init(_ config: Kubeconfig, group: any EventLoopGroup) throws {
+        var options = HTTPClient.Configuration(tlsConfiguration: try config.tls(), redirectConfiguration: .disallow)
+        // One connection for each watch: a dead one is then found by its own timeout and not used again.
+        options.httpVersion = .http1Only
+        options.timeout = .init(connect: .seconds(5), read: .seconds(Self.watchSeconds + 15))
+        options.connectionPool.retryConnectionEstablishment = false
+        var authority = config.server.description
+        if let name = config.serverName {
+            options.dnsOverride = [name: config.server.host.description]
+            authority = "\(name):\(config.server.port)"
+        }
+        self.config = config
+        self.baseURL = "https://\(authority)\(config.pathPrefix)"
+        self.http = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: options)
+    }
+
+    func shutdown() async { try? await self.http.shutdown() }
+
+    func list<Object>(continueToken: String?) async throws -> ListPage<Object> {
+        let body = try await self.get(Object.self, [("limit", "\(Self.pageSize)"), ("continue", continueToken)])
+        return try JSONDecoder().decode(
+            ListPage<Object>.self, from: Data(await body.collect(upTo: Self.largestPage).readableBytesView))
+    }
+
+    /// Calls `onOpen` when the apiserver has accepted the watch, and returns when it has ended it.
+    func watch<Object>(
+        from resourceVersion: String, onOpen: () -> Void, onEvent: (WatchEvent<Object>) throws -> Void
+    ) async throws {
+        let body = try await self.get(
+            Object.self,
+            [
+                ("watch", "true"), ("allowWatchBookmarks", "true"), ("resourceVersion", resourceVersion),
+                ("timeoutSeconds", "\(Self.watchSeconds)"),
+            ])
+        onOpen()
+        var lines = LineSplitter()
+        for try await bytes in body {
+            for line in try lines.feed(bytes.readableBytesView) {
+                try onEvent(try JSONDecoder().decode(WatchEvent<Object>.self, from: line))
+            }
+        }
+    }
+
+    private func get<Object: APIObject>(
+        _ type: Object.Type, _ parameters: [(String, String?)]
+    ) async throws -> HTTPClientResponse.Body {
+        let query = (parameters + [("fieldSelector", Object.fieldSelector)]).compactMap { name, value in
+            value?.addingPercentEncoding(withAllowedCharacters: .alphanumerics).map { "\(name)=\($0)" }
+        }
+        var request = HTTPClientRequest(url: "\(self.baseURL)\(Object.path)?\(query.joined(separator: "&"))")
+        request.headers.add(name: "Accept", value: "application/json")
+        request.headers.add(name: "User-Agent", value: "gotunnel")
+        if let token = self.config.token { request.headers.add(name: "Authorization", value: "Bearer \(token.reveal())") }
+        let response = try await self.http.execute(request, timeout: .seconds(Self.watchSeconds))
+        guard response.status == .ok else {
+            let body = (try? await response.body.collect(upTo: 64 << 10)).map { Data($0.readableBytesView) } ?? Data()
+            throw APIError(status: Int(response.status.code), body: body, retryAfterHeader: response.headers["Retry-After"].first)
+        }
+        return response.body
+    }
+}

@@ -1,0 +1,232 @@
+import Settings
+
+/// A kind of object that is listed and watched, reduced to what routing needs.
+package protocol APIObject: Decodable, Sendable, Equatable {
+    /// The collection's path, such as `/api/v1/nodes`.
+    static var path: String { get }
+    static var fieldSelector: String? { get }
+    /// Unique within the collection.
+    var key: String { get }
+}
+
+extension APIObject {
+    package static var fieldSelector: String? { nil }
+    /// The plural name by which RBAC and kubectl know it.
+    package static var resource: String { String(Self.path.split(separator: "/").last ?? "") }
+}
+
+/// The fields of `ObjectMeta` that are used.
+struct ObjectMeta: Decodable {
+    var name: String
+    var namespace: String?
+    var creationTimestamp: String?
+    var labels: [String: String]?
+
+    var key: String { "\(self.namespace ?? "")/\(self.name)" }
+}
+
+package struct Node: Sendable, Equatable {
+    package var name: String
+    /// RFC 3339 in UTC, as the apiserver sets it, so that text order is time order.
+    package var created: String
+    package var isControlPlane: Bool
+    package var podCIDRs: [CIDR]
+    /// Written by the node's own kubelet, and therefore no more than claims. InternalIP addresses come first.
+    package var addresses: [Host]
+    package var kubeletPort: Int
+
+    /// A kubelet decides how long its list is.
+    static let maximumAddresses = 64
+
+    package init(
+        name: String, created: String = "", isControlPlane: Bool = false, podCIDRs: [CIDR] = [], addresses: [Host] = [],
+        kubeletPort: Int = 10_250
+    ) {
+        self.name = name
+        self.created = created
+        self.isControlPlane = isControlPlane
+        self.podCIDRs = podCIDRs
+        self.addresses = addresses
+        self.kubeletPort = kubeletPort
+    }
+
+    /// Where the node is dialled when it is asked for by name.
+    package var primaryAddress: IPAddress? {
+        for case .address(let address) in self.addresses { return address }
+        return nil
+    }
+
+    package func isOlder(than other: Node) -> Bool { (self.created, self.name) < (other.created, other.name) }
+}
+
+extension Node: APIObject {
+    package static let path = "/api/v1/nodes"
+    package var key: String { self.name }
+
+    private struct Document: Decodable {
+        struct Spec: Decodable { var podCIDRs: [String]? }
+        struct Address: Decodable {
+            var type: String
+            var address: String
+        }
+        struct Status: Decodable {
+            var addresses: [Address]?
+            var daemonEndpoints: [String: [String: Int]]?
+        }
+        var metadata: ObjectMeta
+        var spec: Spec?
+        var status: Status?
+    }
+
+    package init(from decoder: any Decoder) throws {
+        let document = try Document(from: decoder)
+        let listed = (document.status?.addresses ?? []).prefix(Self.maximumAddresses)
+        var addresses: [Host] = []
+        for entry in listed.filter({ $0.type == "InternalIP" }) + listed.filter({ $0.type != "InternalIP" }) {
+            if let host = Host(entry.address)?.unmapped, !addresses.contains(host) { addresses.append(host) }
+        }
+        // The NodeRestriction admission plugin keeps a kubelet from setting or removing these labels.
+        let roles = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"]
+        let port = document.status?.daemonEndpoints?["kubeletEndpoint"]?["Port"] ?? 0
+        self.init(
+            name: document.metadata.name, created: document.metadata.creationTimestamp ?? "",
+            isControlPlane: roles.contains { document.metadata.labels?[$0] != nil },
+            podCIDRs: (document.spec?.podCIDRs ?? []).compactMap { CIDR($0) }, addresses: addresses,
+            kubeletPort: port > 0 ? port : 10_250)
+    }
+}
+
+/// A TCP port of a Service or an EndpointSlice. The two are matched by name.
+package struct NamedPort: Sendable, Equatable {
+    package var name: String
+    package var number: Int
+
+    package init(name: String = "", number: Int) {
+        self.name = name
+        self.number = number
+    }
+
+    fileprivate struct Document: Decodable {
+        var name: String?
+        var port: Int?
+        var `protocol`: String?
+
+        var tcp: NamedPort? {
+            guard let port, (1...65_535).contains(port), (self.protocol ?? "TCP") == "TCP" else { return nil }
+            return NamedPort(name: self.name ?? "", number: port)
+        }
+    }
+}
+
+package struct KubernetesService: Sendable, Equatable {
+    /// `namespace/name`.
+    package var key: String
+    /// Empty for a headless Service.
+    package var clusterIPs: [IPAddress]
+    package var ports: [NamedPort]
+
+    package init(key: String, clusterIPs: [IPAddress], ports: [NamedPort]) {
+        self.key = key
+        self.clusterIPs = clusterIPs
+        self.ports = ports
+    }
+}
+
+extension KubernetesService: APIObject {
+    package static let path = "/api/v1/services"
+
+    private struct Document: Decodable {
+        struct Spec: Decodable {
+            var clusterIPs: [String]?
+            var ports: [NamedPort.Document]?
+        }
+        var metadata: ObjectMeta
+        var spec: Spec?
+    }
+
+    package init(from decoder: any Decoder) throws {
+        let document = try Document(from: decoder)
+        self.init(
+            key: document.metadata.key, clusterIPs: (document.spec?.clusterIPs ?? []).compactMap { IPAddress($0) },
+            ports: (document.spec?.ports ?? []).compactMap(\.tcp))
+    }
+}
+
+package struct EndpointSlice: Sendable, Equatable {
+    package struct Endpoint: Sendable, Equatable {
+        package var address: IPAddress
+        package var node: String?
+        package var isReady: Bool
+
+        package init(address: IPAddress, node: String?, isReady: Bool = true) {
+            self.address = address
+            self.node = node
+            self.isReady = isReady
+        }
+    }
+
+    /// `namespace/name`.
+    package var key: String
+    /// The key of its Service.
+    package var service: String
+    package var ports: [NamedPort]
+    package var endpoints: [Endpoint]
+
+    package init(key: String, service: String, ports: [NamedPort], endpoints: [Endpoint]) {
+        self.key = key
+        self.service = service
+        self.ports = ports
+        self.endpoints = endpoints
+    }
+}
+
+extension EndpointSlice: APIObject {
+    package static let path = "/apis/discovery.k8s.io/v1/endpointslices"
+
+    private struct Document: Decodable {
+        struct Conditions: Decodable { var ready: Bool? }
+        struct Entry: Decodable {
+            var addresses: [String]?
+            var conditions: Conditions?
+            var nodeName: String?
+        }
+        var metadata: ObjectMeta
+        var ports: [NamedPort.Document]?
+        var endpoints: [Entry]?
+    }
+
+    package init(from decoder: any Decoder) throws {
+        let document = try Document(from: decoder)
+        let service = document.metadata.labels?["kubernetes.io/service-name"] ?? ""
+        // The API defines no meaning for addresses after the first, and says that unknown readiness counts as ready.
+        let endpoints = (document.endpoints ?? []).compactMap { entry in
+            entry.addresses?.first.flatMap { IPAddress($0) }.map {
+                Endpoint(address: $0.unmapped, node: entry.nodeName, isReady: entry.conditions?.ready ?? true)
+            }
+        }
+        self.init(
+            key: document.metadata.key, service: "\(document.metadata.namespace ?? "")/\(service)",
+            ports: (document.ports ?? []).compactMap(\.tcp), endpoints: endpoints)
+    }
+}
+
+/// The ConfigMap `kube-public/cluster-info`, from which `kubeadm join` takes the control plane endpoint.
+package struct ClusterInfo: APIObject {
+    package static let path = "/api/v1/namespaces/kube-public/configmaps"
+    package static let fieldSelector: String? = "metadata.name=cluster-info"
+    package var key: String { "cluster-info" }
+    package var endpoint: HostPort?
+
+    package init(endpoint: HostPort?) { self.endpoint = endpoint }
+
+    private struct Document: Decodable { var data: [String: String]? }
+
+    package init(from decoder: any Decoder) throws {
+        self.endpoint = try Document(from: decoder).data?["kubeconfig"].flatMap(Kubeconfig.firstServer(in:))
+    }
+}
+
+extension Host {
+    /// With an IPv4-mapped address as the IPv4 address that it stands for.
+    package var unmapped: Host { if case .address(let address) = self { .address(address.unmapped) } else { self } }
+}

@@ -1,0 +1,118 @@
+import NIOCore
+import Settings
+import Synchronization
+
+/// Keeps a ``KubernetesView`` equal to the cluster: the driver of one ``Reflector`` for each collection. While the apiserver
+/// cannot be reached, the last view stays in use.
+package final class KubernetesWatcher: Sendable {
+    package enum Event: Sendable {
+        /// A whole list was loaded.
+        case loaded(resource: String, count: Int)
+        /// A Node or an address of the apiserver has changed.
+        case nodesOrApiserverChanged
+        case failed(resource: String, APIError)
+        /// A watch runs again after a failure.
+        case recovered(resource: String)
+    }
+
+    private let state = Mutex(KubernetesView())
+    private let path: String
+    private let files: any FileAccess
+
+    /// Throws if the kubeconfig cannot be used.
+    package init(kubeconfig path: String, files: any FileAccess) throws(Kubeconfig.Invalid) {
+        _ = try Kubeconfig.load(path: path, files: files)
+        self.path = path
+        self.files = files
+    }
+
+    /// `body` runs under the view's lock and must not keep the view: the next change would have to copy all of it.
+    package func withView<Value: Sendable>(_ body: (KubernetesView) -> Value) -> Value { self.state.withLock { body($0) } }
+
+    /// Runs until it is cancelled.
+    package func run(group: any EventLoopGroup, report: @escaping @Sendable (Event) -> Void) async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.follow(\.nodes, group, report) { _ in true } }
+            tasks.addTask { await self.follow(\.services, group, report) { $0.key == KubernetesView.apiserverService } }
+            tasks.addTask { await self.follow(\.slices, group, report) { $0.service == KubernetesView.apiserverService } }
+            tasks.addTask { await self.follow(\.clusterInfo, group, report) { _ in true } }
+        }
+    }
+
+    private func follow<Index>(
+        _ store: WritableKeyPath<KubernetesView, ObjectStore<Index>>, _ group: any EventLoopGroup, _ report: (Event) -> Void,
+        isNews: (Index.Object) -> Bool
+    ) async {
+        var reflector = Reflector<Index.Object>()
+        var rng = SystemRandomNumberGenerator()
+        var client: APIClient?
+        var isFailing = false
+        let resource = Index.Object.resource
+        while !Task.isCancelled {
+            var wait = Duration.zero
+            do {
+                let api = try await self.refresh(&client, group)
+                switch reflector.next {
+                case .list(let token):
+                    self.apply(try reflector.received(await api.list(continueToken: token)), to: store, report, isNews)
+                case .watch(let version):
+                    let began = ContinuousClock.now
+                    try await api.watch(from: version) {
+                        if isFailing { report(.recovered(resource: resource)) }
+                        isFailing = false
+                    } onEvent: { (event: WatchEvent<Index.Object>) in
+                        self.apply(try reflector.received(event), to: store, report, isNews)
+                    }
+                    wait = reflector.watchEnded(after: .now - began, using: &rng)
+                }
+            } catch {
+                guard !Task.isCancelled else { break }
+                let failure = error as? APIError ?? APIError("\(error)")
+                // An expired version is routine.
+                if failure.status != 410 {
+                    isFailing = true
+                    report(.failed(resource: resource, failure))
+                }
+                wait = reflector.failed(failure, using: &rng)
+            }
+            try? await Task.sleep(for: wait)
+        }
+        await client?.shutdown()
+    }
+
+    /// The kubeconfig is read before each request, so that a renewed certificate or token is used without a reload. One that is
+    /// being rewritten just now leaves the last one in use.
+    private func refresh(_ client: inout APIClient?, _ group: any EventLoopGroup) async throws -> APIClient {
+        let config: Kubeconfig
+        do { config = try Kubeconfig.load(path: self.path, files: self.files) } catch {
+            guard let client else { throw error }
+            return client
+        }
+        if let client, client.config == config { return client }
+        let fresh = try APIClient(config, group: group)
+        await client?.shutdown()
+        client = fresh
+        return fresh
+    }
+
+    private func apply<Index>(
+        _ change: Change<Index.Object>?, to store: WritableKeyPath<KubernetesView, ObjectStore<Index>>, _ report: (Event) -> Void,
+        _ isNews: (Index.Object) -> Bool
+    ) {
+        switch change {
+        case nil: break
+        case .replace(let objects):
+            // Built and freed outside the lock, which the event loops take for each routing decision.
+            var other = ObjectStore<Index>(objects)
+            self.state.withLock { swap(&$0[keyPath: store], &other) }
+            report(.loaded(resource: Index.Object.resource, count: objects.count))
+            report(.nodesOrApiserverChanged)
+        case .upsert(let object):
+            let hasChanged = self.state.withLock { $0[keyPath: store].set(object.key, to: object) }
+            if hasChanged, isNews(object) { report(.nodesOrApiserverChanged) }
+        case .delete(let object):
+            let hasChanged = self.state.withLock { $0[keyPath: store].set(object.key, to: nil) }
+            if hasChanged, isNews(object) { report(.nodesOrApiserverChanged) }
+        }
+    }
+}
