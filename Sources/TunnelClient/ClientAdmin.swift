@@ -72,6 +72,8 @@ struct ClientAdmin: AdminSource {
         }
     }
 
+    func routes() async throws -> [RouteRow] { try await self.client.onLoop { $0.interception?.rows ?? [] } }
+
     func drain(wait: Bool) async throws -> ActionResult {
         throw AdminError.notSupported("a client is drained by stopping it")
     }

@@ -10,13 +10,16 @@ import TunnelWire
 final class ClientWorker: ServerLinksDelegate {
     let links: ServerLinks
     let forwards: ForwardBoard
+    let intercepted: InterceptListeners
     let opener: StreamOpener
+    var destinations: LocalDestinations
+    var interception: Interception?
     /// Called when every server refused this client and none ever took it.
     var onRefusal: ((String) -> Void)?
     private let exposures: ExposureBoard
     private let name: String
     /// The longest a dial to a target may take.
-    var dialTimeout: Duration
+    private var dialTimeout: Duration
     let environment: TransportEnvironment
     private let refusals: RefusalLog
 
@@ -35,6 +38,10 @@ final class ClientWorker: ServerLinksDelegate {
             logger: logger)
         self.forwards = ForwardBoard(
             client: settings.name, environment: environment, logger: logger, opener: self.opener, inherited: inherited)
+        self.intercepted = InterceptListeners(environment: environment, inherited: inherited) { [forwards = self.forwards] in
+            forwards.accepted($0, Open(destination: .service(ServiceSettings.apiserverName), source: $1))
+        }
+        self.destinations = LocalDestinations(settings: settings)
         self.links.delegate = self
         self.opener.onHold = { [weak links = self.links] in links?.hurry() }
     }
@@ -52,24 +59,43 @@ final class ClientWorker: ServerLinksDelegate {
         for connection in self.links.connections { connection.session?.send(.register(self.exposures.registration())) }
     }
 
+    /// A reload: streams to addresses that are no longer in `addresses` or `routes` end.
+    func apply(_ settings: ClientSettings) {
+        let before = self.destinations
+        self.dialTimeout = settings.dialTimeout
+        self.destinations.settings = settings
+        for connection in self.links.connections {
+            connection.session?.resetStreams(.withdrawn) { destination, _ in
+                guard case .address(let host, let port) = destination else { return false }
+                let allows = { (rules: LocalDestinations) in (try? rules.target(host: host, port: port, isOwn: Self.isOwn)) != nil
+                }
+                return allows(before) && !allows(self.destinations)
+            }
+        }
+    }
+
     /// Takes no new streams.
     func drain(deadline: Duration) {
         self.forwards.close()
+        self.intercepted.close()
         self.links.drain(deadline: deadline)
     }
 
     /// Stops listening; what comes now waits in the kernel.
-    func freezeListeners() -> [HandoffListener] { self.forwards.freeze() }
+    func freezeListeners() -> [HandoffListener] { self.forwards.freeze() + self.intercepted.freeze() }
 
     /// Stops everything and hands it over.
     func freeze() -> FrozenWorker {
         let openings = self.opener.freeze()
         let links = self.links.freeze(farewell: Close(.restarting, "another process of this client takes over"))
-        return FrozenWorker(links: links, openings: openings, registration: self.exposures.version)
+        return FrozenWorker(
+            links: links, openings: openings, registration: self.exposures.version,
+            podCIDRs: self.destinations.podCIDRs.map(\.description))
     }
 
     func stop() {
         self.forwards.close()
+        self.intercepted.close()
         self.opener.close()
         self.links.stop()
     }
@@ -84,7 +110,7 @@ final class ClientWorker: ServerLinksDelegate {
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         do throws(Refusal) {
-            let target = try self.exposures.target(of: open, client: self.name)
+            let target = try self.target(of: open)
             guard session.mayDial else { throw Refusal(.busy, "too many connections to targets are being made") }
             session.dial(target, timeout: self.dialTimeout, for: id) { result in
                 switch result {
@@ -95,6 +121,23 @@ final class ClientWorker: ServerLinksDelegate {
         } catch {
             self.refuse(id, error, open, session)
         }
+    }
+
+    private func target(of open: Open) throws(Refusal) -> DialTarget {
+        guard case .address(let host, let port) = open.destination else {
+            return try self.exposures.target(of: open, client: self.name)
+        }
+        let target = try self.destinations.target(host: host, port: port, isOwn: Self.isOwn)
+        return DialTarget(host: target.host.description, port: target.port)
+    }
+
+    private static func isOwn(_ address: IPAddress) -> Bool {
+        ((try? System.enumerateDevices()) ?? []).contains { $0.address?.ipAddress.flatMap { IPAddress($0) } == address }
+    }
+
+    func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort]) {
+        if let cluster { self.destinations.podCIDRs = cluster.podCIDRs }
+        self.interception?.update(announced: cluster?.apiserver, links: links)
     }
 
     private func refuse(_ id: StreamID, _ refusal: Refusal, _ open: Open, _ session: SessionDriver) {

@@ -77,9 +77,6 @@ final class ForwardBoard {
         return listeners
     }
 
-    /// A connection that another process had accepted and that is no stream yet.
-    func thaw(_ socket: StreamSocket, _ open: Open) { self.accepted(socket, open) }
-
     private func bind(_ address: HostPort, service: String) -> EventLoopFuture<String?> {
         let loop = self.environment.eventLoop
         self.table[address] = Entry(listen: address, service: service)
@@ -127,7 +124,8 @@ final class ForwardBoard {
 
     // MARK: Connections
 
-    private func accepted(_ socket: StreamSocket, _ open: Open) {
+    /// A connection to a forward, an intercepted one, or one that another process had accepted.
+    func accepted(_ socket: StreamSocket, _ open: Open) {
         self.opener.open(open, for: socket) { refusal in
             self.refusals.note(refusal, destination: open.destination, source: open.source, client: self.client)
         }

@@ -119,7 +119,9 @@ package final class GotunnelClient: Service {
 
     /// Serves until a graceful shutdown begins, or until it is clear that no server will ever take this client.
     package func run() async throws {
+        let interception = try await self.startInterception()
         try await self.begin()
+        let rules = Task { await interception?.run(on: self.eventLoop) }
         let checks = Task { await self.checkExposures() }
         let refusal = await self.untilEnd()
         self.draining.store(true, ordering: .relaxed)
@@ -127,6 +129,9 @@ package final class GotunnelClient: Service {
         if refusal == nil { await self.drain() }
         try? await self.onLoop { $0.stop() }
         try? await Task.sleep(for: .milliseconds(50))
+        // Not before the resets have left: they are routed by these rules.
+        rules.cancel()
+        await rules.value
         await checks.value
         self.logger.notice("client has stopped")
         if let refusal {
@@ -136,6 +141,23 @@ package final class GotunnelClient: Service {
     }
 
     package func end() async { try? await self.group.shutdownGracefully() }
+
+    private func startInterception() async throws -> Interception? {
+        guard let node = self.settings.withLock({ $0.kubernetes }), node.interceptsApiserver else { return nil }
+        do {
+            let (interception, worker) = (try Interception(node, logger: self.logger), self.worker)
+            try await worker.eventLoop.flatSubmit {
+                worker.value.interception = interception
+                return worker.value.intercepted.listen(port: node.interceptPort, hasIPv6: interception.hasIPv6)
+            }.get()
+            return interception
+        } catch {
+            // A process that has taken connections over does not give them up for this.
+            guard self.handoff != nil else { throw StartupError("client.kubernetes: \(error)", .configuration) }
+            self.logger.error("the apiserver's addresses are not intercepted", metadata: ["reason": "\(error)"])
+            return nil
+        }
+    }
 
     private func begin() async throws {
         let forwards = self.settings.withLock { $0.forwards }
@@ -212,7 +234,7 @@ package final class GotunnelClient: Service {
         let (party, worker) = (self.party, self.worker)
         let problems = try await worker.eventLoop.flatSubmit {
             worker.value.links.apply(settings, dialer: proof.dialer(settings, party: party, eventLoop: worker.eventLoop))
-            worker.value.dialTimeout = settings.dialTimeout
+            worker.value.apply(settings)
             return worker.value.forwards.apply(settings.forwards)
         }.get()
         self.settings.withLock { $0 = settings }
@@ -239,6 +261,8 @@ extension ClientSettings {
         merged.links = self.links
         merged.forwards = self.forwards
         merged.exposures = self.exposures
+        merged.addresses = self.addresses
+        merged.routes = self.routes
         merged.healthCheckInterval = self.healthCheckInterval
         merged.log.level = self.log.level
         merged.dialTimeout = self.dialTimeout

@@ -24,6 +24,7 @@ final class ClientSession: SessionDelegate {
     /// When the handshake of its last link began.
     private(set) var linkedSince = NIODeadline.uptimeNanoseconds(0)
     private let registration: Registration
+    let routing: SessionRouting
     /// When the last PING that the client answered had been sent.
     private(set) var answeredPing: Moment?
     private unowned let loop: ServerLoop
@@ -47,6 +48,7 @@ final class ClientSession: SessionDelegate {
             of: Registration.Client(
                 name: self.name, installation: self.installation, instance: self.instance, address: peer.address),
             since: WallClock.milliseconds, driver: driver, loop: loop)
+        self.routing = SessionRouting(client: self.name, isBoundToName: peer.isBoundToName, driver: driver, context: loop.context)
         driver.delegate = self
     }
 
@@ -67,6 +69,9 @@ final class ClientSession: SessionDelegate {
             of: Registration.Client(
                 name: frozen.name, installation: frozen.installation, instance: frozen.instance, address: frozen.address),
             since: frozen.since, driver: driver, loop: loop)
+        self.routing = SessionRouting(
+            client: frozen.name, isBoundToName: frozen.isNode ?? false, driver: driver, context: loop.context)
+        self.routing.claim(RouteClaims(isNode: frozen.isNode ?? false, destinations: frozen.routes ?? []))
         driver.delegate = self
         self.awaitedUntil = loop.environment.now + Self.absence
         if let version = frozen.version { self.registration.thaw(frozen.exposures, version: version) }
@@ -78,7 +83,8 @@ final class ClientSession: SessionDelegate {
             session: self.id, name: self.name, installation: self.installation, instance: self.instance,
             secret: self.secret.reveal(), software: self.software, tokenID: self.tokenID, address: self.address,
             since: UInt64(clamping: self.since.milliseconds), version: self.registration.frozenVersion,
-            exposures: self.registration.frozenExposures)
+            exposures: self.registration.frozenExposures, isNode: self.routing.allowed.isNode,
+            routes: self.routing.allowed.destinations)
     }
 
     var logMetadata: Logger.Metadata {
@@ -93,10 +99,13 @@ final class ClientSession: SessionDelegate {
     /// How long a client is waited for after its session was taken over.
     private static let absence = Duration.seconds(3)
 
-    /// Whether a link carries it and was heard of lately.
-    var isReachable: Bool {
-        let state = self.driver.snapshot()
-        return state.isAttached && !state.isSuspect
+    /// Whether a stream that another server passes on can be given to this client now.
+    func state(for destination: Destination) -> StreamRouter.ClientState {
+        if case .exposure(_, let exposure) = destination, let reason = self.prohibition(of: exposure) {
+            return .prohibited(reason)
+        }
+        if let until = self.awaitedUntil, until > self.loop.environment.now { return .awaited }
+        return self.driver.isResponsive ? .responsive : .unreachable
     }
 
     /// What it has registered, by name.
@@ -120,6 +129,7 @@ final class ClientSession: SessionDelegate {
         self.linkedSince = peer.since
         self.tokenID = peer.token?.id
         self.awaitedUntil = nil
+        self.routing.resumed(by: peer)
     }
 
     func announceServices() {
@@ -148,11 +158,12 @@ final class ClientSession: SessionDelegate {
                 // Another server offers what is passed on.
                 !(isPassedOn || offered.contains(service)) || !policy.mayUse(service: service, client: self.name).isAllowed
             case .exposure(_, let exposure): self.prohibition(of: exposure) != nil
-            case .address: false
+            case .address(let host, _): self.routing.isWithdrawn(host)
             }
         }
         self.announceServices()
         self.registration.applyAgain()
+        self.routing.applyRules()
     }
 
     /// No new streams: those there are may finish until the deadline.
@@ -166,27 +177,12 @@ final class ClientSession: SessionDelegate {
     // MARK: SessionDelegate
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
-        do throws(Refusal) {
-            // Exposures and addresses travel only towards clients: a client may ask for services alone, and for itself.
-            guard case .service(let service) = open.destination, !open.isRelayed else {
-                throw Refusal(.forbidden, "a client may open services only")
-            }
-            if case .refused(let reason) = self.context.currentRules.policy.mayUse(service: service, client: self.name) {
-                throw Refusal(.forbidden, reason)
-            }
-            try self.loop.serve(service, for: id, of: self.driver, open) { self.refuse(id, $0, open) }
-        } catch {
-            self.refuse(id, error, open)
-        }
-    }
-
-    private func refuse(_ id: StreamID, _ refusal: Refusal, _ open: Open) {
-        self.context.refusals.note(refusal, destination: open.destination, source: open.source, client: self.name)
-        self.driver.refuse(id, refusal)
+        self.loop.dispatcher.serve(id, of: session, open, forClient: self.name)
     }
 
     func session(_ session: SessionDriver, received message: ControlMessage) {
         if case .register(let register) = message { self.registration.apply(register) }
+        if case .routes(let claims) = message { self.routing.received(claims) }
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
@@ -201,6 +197,7 @@ final class ClientSession: SessionDelegate {
 
     func session(_ session: SessionDriver, ended end: SessionEnd) {
         self.registration.close()
+        self.routing.claim(RouteClaims())
         self.loop.forget(self)
         self.context.logger.info("client session ended", metadata: self.logMetadata.merging(["reason": "\(end)"]) { $1 })
     }

@@ -1,4 +1,5 @@
 import Identity
+import Logging
 import Settings
 import TunnelWire
 
@@ -17,6 +18,8 @@ extension GotunnelServer {
     static func examineFiles(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
         try ServerCredentials.examine(settings, surroundings)
         _ = try ServerRules(settings)
+        _ = try EgressListeners(settings.egress, surroundings)
+        _ = try KubernetesSync.table(for: settings, surroundings, logger: Logger(label: "check"))
         var rng = SystemRandomNumberGenerator()
         // A start makes a new id where there is none: then a cluster's state that is there is another installation's.
         let id = try InstallationID.load(directory: settings.stateDirectory)

@@ -26,8 +26,9 @@ package final class GotunnelServer: Service {
     private let loops: [HostedLoop]
     private let links: LinkServer
     private let cluster: ServerCluster
+    let egress: EgressListeners
     private let lock: StateLock
-    private let state = Mutex(Lifecycle())
+    let state = Mutex(Lifecycle())
     /// The tokens in force.
     private let ring: Mutex<TokenRing>
     /// Held while the state of the services is published: what was seen first is said first.
@@ -40,7 +41,7 @@ package final class GotunnelServer: Service {
     /// How long the mapped ports of the process before are kept for clients that have not come back.
     private static let portPatience = TimeAmount.seconds(30)
 
-    private struct Lifecycle {
+    struct Lifecycle {
         var listener: (any Channel)?
         /// The listener's socket is a socket unit's.
         var isActivated = false
@@ -67,13 +68,14 @@ package final class GotunnelServer: Service {
                 .temporary)
         }
         let credentials = try ServerCredentials.load(settings, surroundings, now: Date())
+        let egress = try EgressListeners(settings.egress, surroundings)
         var rng = SystemRandomNumberGenerator()
         let instance = inheritance?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
         let context = ServerContext(
             name: settings.name, instance: instance, logger: logger,
             services: ServiceBoard(settings.services, logger: logger), budget: MemoryBudget(limit: settings.limits.memoryBudget),
             metrics: TransportMetrics(), rules: try ServerRules(settings), servers: settings.announcedServers([]),
-            inherited: inheritance)
+            routing: try KubernetesSync.table(for: settings, surroundings, logger: logger), inherited: inheritance)
         let installation = try InstallationID.loadOrCreate(directory: settings.stateDirectory, using: &rng)
         var party = LocalParty(
             role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? context.instance,
@@ -98,7 +100,8 @@ package final class GotunnelServer: Service {
         plan.announce(logger)
         let made = GotunnelServer(
             loaded: loaded, surroundings: surroundings, context: context, group: group, loops: loops, links: links,
-            cluster: cluster, certificates: CertificateWatch(credentials.expiries, logger: logger), ring: credentials.ring,
+            cluster: cluster, egress: egress, certificates: CertificateWatch(credentials.expiries, logger: logger),
+            ring: credentials.ring,
             lock: lock)
         server.set(made)
         if let handoff = inheritance?.handoff { await ServerThaw(handoff: handoff, context: context, loops: loops).run() }
@@ -118,11 +121,12 @@ package final class GotunnelServer: Service {
     private init(
         loaded: LoadedSettings<ServerSettings>, surroundings: Surroundings, context: ServerContext,
         group: MultiThreadedEventLoopGroup, loops: [HostedLoop], links: LinkServer, cluster: ServerCluster,
-        certificates: CertificateWatch, ring: TokenRing, lock: StateLock
+        egress: EgressListeners, certificates: CertificateWatch, ring: TokenRing, lock: StateLock
     ) {
         self.ring = Mutex(ring)
         self.certificates = certificates
         self.cluster = cluster
+        self.egress = egress
         self.settings = Mutex(loaded.settings)
         self.configuration = loaded.path
         self.surroundings = surroundings
@@ -150,9 +154,11 @@ package final class GotunnelServer: Service {
         self.publishServer()
         // What the process before allowed may be allowed no longer.
         if self.context.inherited?.handoff != nil { await self.enforceRules() }
+        try await self.startEgress()
         try await self.listen()
         let board = self.context.services
         let checks = Task { await board.run(group: self.group) }
+        let kubernetes = Task { await self.watchKubernetes() }
         let inherited = self.context.inherited?.sockets
         self.group.next().scheduleTask(in: Self.portPatience) { inherited?.closeRest() }
         self.context.services.onChange { [weak self] in self?.servicesChanged() }
@@ -161,8 +167,26 @@ package final class GotunnelServer: Service {
         self.state.withLock { $0.isEnding = true }
         _ = await self.drain(wait: true)
         checks.cancel()
+        kubernetes.cancel()
         await self.stop()
         await checks.value
+        await kubernetes.value
+    }
+
+    private func startEgress() async throws {
+        do {
+            try await self.egress.start(context: self.context, hosts: self.loops.map(\.egress), group: self.group)
+        } catch  where self.context.inherited?.handoff != nil {
+            // A process that has taken connections over does not give them up for this.
+            self.context.logger.error("egress does not listen; restart when that is fixed", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func watchKubernetes() async {
+        let sync = KubernetesSync(
+            table: self.context.routing, metrics: self.context.egressMetrics,
+            stateDirectory: self.settings.withLock { $0.stateDirectory }, logger: self.context.logger)
+        await sync.run(group: self.group) { self.eachLoopNow { $0.announceClusterNews() } }
     }
 
     package func end() async {
@@ -178,6 +202,7 @@ package final class GotunnelServer: Service {
             let others = self.context.directory.otherServers
             let servers = self.settings.withLock { $0.announcedServers(others) }
             if self.context.replacePeers(servers) { self.eachLoopNow { $0.announcePeers() } }
+            self.eachLoopNow { $0.announceClusterNews() }
         }
     }
 
@@ -189,7 +214,7 @@ package final class GotunnelServer: Service {
         self.context.logger.notice("cluster", metadata: ["id": "\(cluster)"])
     }
 
-    private func publishServer() {
+    func publishServer() {
         self.context.directory.publish(server: self.settings.withLock { $0.record(isDraining: self.context.isDraining) })
     }
 
@@ -254,13 +279,15 @@ package final class GotunnelServer: Service {
         }
         await self.cluster.stop()
         try? await listener?.close().get()
+        await self.egress.stop()
         await self.eachLoop { loop in
+            loop.egress.stop()
             for session in loop.sessions { session.driver.end(.closedHere(.shutdown, "the server stops")) }
             for session in loop.inbound.values { session.driver.end(.closedHere(.shutdown, "the server stops")) }
             loop.lanes.stop()
             loop.ports.closeAll()
             // Connections that were held for clients.
-            for route in loop.routes.values { route.close() }
+            for route in loop.routes.all { route.close() }
         }
         // The good-byes are on their way; a moment lets them leave before the loops end.
         try? await Task.sleep(for: .milliseconds(50))
@@ -309,105 +336,6 @@ package final class GotunnelServer: Service {
         for loop in self.loops { loop.eventLoop.execute { body(loop.loop.value) } }
     }
 
-    // MARK: Drain
-
-    /// Takes no new streams. Those there are may end by themselves until the deadline; what is left then is reset. Returns
-    /// how many are left: at once, or with `wait` when the drain is over.
-    func drain(wait: Bool) async -> Int {
-        let deadline = self.settings.withLock { $0.drainTimeout }
-        let ending = self.state.withLock { state in
-            let undrains = state.undrains
-            let task =
-                state.draining
-                ?? Task {
-                    let left = await self.finishDrain(within: deadline, undrains: undrains)
-                    // Streams that come later, by other servers, get a drain of their own.
-                    self.state.withLock { if $0.undrains == undrains { $0.draining = nil } }
-                    return left
-                }
-            state.draining = task
-            return task
-        }
-        return wait ? await ending.value : await self.streamCount()
-    }
-
-    /// One server drains at a time: waits until it is this one's turn. A cluster that finds no leader has nobody to say so, and it
-    /// is at once. Throws when whoever asked is gone, when the drain was called off, and when the server ends.
-    func waitForDrainTurn() async throws {
-        guard let cluster = self.settings.withLock({ $0.cluster }) else { return }
-        let undrains = self.state.withLock { $0.undrains }
-        while !self.context.isDraining {
-            // A leader that drains hands over, so that the next to ask may find none for a moment.
-            guard try await self.findsLeader(within: cluster.electionTimeout * 5) else {
-                return self.context.logger.warning("there is no leader to say whose turn it is to drain; draining now")
-            }
-            let isGranted: Bool
-            do {
-                _ = try await self.context.cluster.ask { .requestDrain(id: $0) }
-                isGranted = true
-            } catch is ClusterRuntime.NoAnswerError {
-                isGranted = false
-            }
-            // The answer may have taken a while.
-            try Task.checkCancellation()
-            guard undrains == self.state.withLock({ $0.undrains }) else { throw AdminError(409, "the drain was called off") }
-            if isGranted { return }
-            self.context.logger.notice("another server drains; waiting for it")
-        }
-    }
-
-    private func findsLeader(within patience: Duration) async throws -> Bool {
-        let end = ContinuousClock.now + patience
-        while self.context.directory.leadership?.leader == nil {
-            guard ContinuousClock.now < end else { return false }
-            try await Task.sleep(for: .milliseconds(50))
-        }
-        return true
-    }
-
-    /// - Parameter undrains: how often a drain had been called off when this one began.
-    private func finishDrain(within deadline: Duration, undrains: Int) async -> Int {
-        let isOn = { self.context.isDraining && self.state.withLock { $0.undrains } == undrains }
-        self.context.setDraining(true)
-        self.publishServer()
-        self.context.logger.notice(
-            "server drains", metadata: .event(.drainBegan).with("deadline_seconds", "\(deadline.inSeconds)"))
-        await self.eachLoop { $0.drain(deadline: deadline) }
-        let end = ContinuousClock.now + deadline
-        while ContinuousClock.now < end, isOn() {
-            if await !self.eachLoop({ $0.isBusy }).contains(true) { return 0 }
-            try? await Task.sleep(for: .milliseconds(50))
-        }
-        let left = await self.streamCount()
-        guard left > 0, isOn() else { return left }
-        self.context.logger.warning(
-            "drain deadline reached; the streams left are reset",
-            metadata: .event(.drainCutShort).with("streams", "\(left)"))
-        await self.eachLoop { loop in
-            for driver in loop.drivers { driver.resetStreams(.drained) }
-        }
-        return 0
-    }
-
-    func undrain() async {
-        let before = self.state.withLock { state in
-            defer { state.draining = nil }
-            state.undrains += 1
-            return state.draining
-        }
-        // It ends by itself now. Until then it may have more to tell, which must not come last.
-        _ = await before?.value
-        guard self.state.withLock({ $0.draining == nil }) else { return }
-        self.context.setDraining(false)
-        self.publishServer()
-        await self.eachLoop { $0.undrain() }
-        self.context.logger.notice("server serves again")
-    }
-
-    func streamCount() async -> Int {
-        await self.eachLoop { $0.streamCount }.reduce(0, +)
-    }
-
     /// Whether a new stream or session would be taken.
     var readinessProblem: String? {
         if !self.isServing { return "not listening yet" }
@@ -428,6 +356,7 @@ package final class GotunnelServer: Service {
         let settings = loaded.settings.keeping(old)
         let credentials = try ServerCredentials.load(settings, self.surroundings, now: Date())
         let rules = try ServerRules(settings)
+        self.egress.useCertificates(of: try EgressListeners(settings.egress, self.surroundings))
         self.settings.withLock { $0 = settings }
         self.links.replace(credentials.links)
         self.links.setHandshakeLimit(settings.limits.handshakes)

@@ -10,6 +10,8 @@ struct HostedLoop: Sendable {
     let host: NIOLoopBound<any LinkHost>
     /// Where data sessions of other servers are taken.
     let peers: NIOLoopBound<any PeerHost>
+    /// Where requests to the egress listener are taken.
+    let egress: NIOLoopBound<any ConnectHost>
 
     /// To be made on `eventLoop`.
     private init(_ loop: ServerLoop, on eventLoop: any EventLoop) {
@@ -17,6 +19,7 @@ struct HostedLoop: Sendable {
         self.loop = NIOLoopBound(loop, eventLoop: eventLoop)
         self.host = NIOLoopBound(loop, eventLoop: eventLoop)
         self.peers = NIOLoopBound(PeerDoor(loop), eventLoop: eventLoop)
+        self.egress = NIOLoopBound(loop.egress, eventLoop: eventLoop)
     }
 
     /// One for each loop of the group.

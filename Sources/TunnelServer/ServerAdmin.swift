@@ -70,6 +70,35 @@ package struct ServerAdmin: AdminSource {
         return rows.flatMap { $0 }.sorted { ($0.client, $0.id) < ($1.client, $1.id) }
     }
 
+    package func routes() async throws -> [RouteRow] {
+        let refused = await self.server.eachLoop { loop in
+            loop.sessions.flatMap { session in
+                session.routing.refused.map {
+                    RouteRow(
+                        destination: $0.destination, kind: .route, via: "client \(session.name)", state: .refused,
+                        reason: $0.reason)
+                }
+            }
+        }
+        return RouteRows.of(self.server.context.routing, direct: self.server.context.currentRules.direct) + refused.joined()
+    }
+
+    package func openTest(target text: String) async throws -> ActionResult {
+        guard let target = HostPort(text) else {
+            throw AdminError(400, "\"\(PrintableText.clean(text))\" is not host:port; write it like worker-1:10250")
+        }
+        guard self.server.isServing, let loop = self.server.context.loops.first else {
+            throw AdminError(503, "the server is not serving")
+        }
+        let result = await withCheckedContinuation { continuation in
+            loop.run { $0.egress.test(target) { continuation.resume(returning: $0) } }
+        }
+        switch result {
+        case .success(let path): return ActionResult("\(target): connected to \(path)")
+        case .failure(let error): throw AdminError(502, "\(target): \(error)")
+        }
+    }
+
     package func administer(_ change: ClusterChange) async throws -> ActionResult {
         guard !self.isSingle else {
             throw AdminError.notSupported("this is a single server: configure server.cluster first")
@@ -200,6 +229,8 @@ extension GotunnelServer: DaemonService {
     package func observe(_ metrics: TunnelMetrics) {
         let context = self.context
         let cluster = ClusterMetrics(registry: metrics.registry)
+        context.egressMetrics.observe(
+            metrics.registry, hasEgress: self.settings.withLock { $0.egress != nil }, watcher: context.routing.watcher)
         let counted = Mutex(0)
         metrics.registry.onScrape {
             let (values, changes) = context.cluster.metrics

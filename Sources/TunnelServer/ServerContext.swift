@@ -2,6 +2,7 @@ import Admin
 import ClusterCore
 import Daemon
 import Identity
+import Kubernetes
 import Logging
 import NIOCore
 import Settings
@@ -21,6 +22,8 @@ final class ServerContext: Sendable {
     let directory: ClusterDirectory
     /// The way to the control plane.
     let cluster = ClusterHandle()
+    let routing: RoutingTable
+    let egressMetrics = EgressMetrics()
     let budget: MemoryBudget
     let metrics: TransportMetrics
     let relief = Mutex(MemoryRelief())
@@ -35,7 +38,7 @@ final class ServerContext: Sendable {
 
     init(
         name: String, instance: WireID, logger: Logger, services: ServiceBoard, budget: MemoryBudget, metrics: TransportMetrics,
-        rules: ServerRules, servers: [PeerServer], inherited: Inheritance? = nil
+        rules: ServerRules, servers: [PeerServer], routing: RoutingTable, inherited: Inheritance? = nil
     ) {
         self.inherited = inherited
         self.name = name
@@ -43,6 +46,7 @@ final class ServerContext: Sendable {
         self.logger = logger
         self.refusals = RefusalLog(logger: logger)
         self.services = services
+        self.routing = routing
         self.directory = ClusterDirectory(name: name)
         self.budget = budget
         self.metrics = metrics
@@ -80,6 +84,14 @@ final class ServerContext: Sendable {
         }
     }
 
+    var clusterNews: ClusterNews {
+        let apiserver = self.routing.watcher.flatMap { watcher in
+            let hosts = self.peers.servers.flatMap(\.addresses).compactMap { Host($0.host) }
+            return watcher.withView { $0.isSynced ? $0.apiserverAddresses(publicHosts: hosts) : nil }
+        }
+        return ClusterNews(dead: DeadServers(self.directory.deadServers), apiserver: apiserver?.map(\.peerAddress))
+    }
+
     /// No new sessions and streams.
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }
     func setDraining(_ draining: Bool) { self.draining.store(draining, ordering: .relaxed) }
@@ -103,6 +115,9 @@ final class ServerContext: Sendable {
 /// The part of the configuration that decides about clients, replaced as a whole by a reload.
 struct ServerRules: Sendable {
     var policy: AccessPolicy
+    var claims: ClaimPolicy
+    /// What the egress listener dials itself.
+    var direct: [CIDR]
     var maximumClients: Int
     /// Where mapped ports listen.
     var mappedPortAddress: String
@@ -121,14 +136,9 @@ struct ServerRules: Sendable {
     }
 
     init(_ settings: ServerSettings) throws {
-        let entries = try settings.clients?.map { policy in
-            AccessPolicy.Entry(
-                clients: try Identity.NamePattern(policy.pattern.description),
-                services: try policy.services?.map { try Identity.NamePattern($0.description) },
-                exposures: try policy.exposures?.map { try Identity.NamePattern($0.description) },
-                ports: policy.ports?.map { $0.wireRange })
-        }
-        self.policy = AccessPolicy(entries: entries, ports: settings.exposures.ports?.map { $0.wireRange })
+        self.policy = try AccessPolicy(settings)
+        self.claims = try ClaimPolicy(settings.clients ?? [])
+        self.direct = settings.egress?.direct ?? []
         self.maximumClients = settings.limits.clients
         self.mappedPortAddress = settings.exposures.bind.description
         self.dialTimeout = settings.dialTimeout
@@ -140,10 +150,6 @@ struct ServerRules: Sendable {
         self.session.resumeWindow = settings.resumeWindow.alone
         Faults.apply(to: &self.session)
     }
-}
-
-extension PortRange {
-    fileprivate var wireRange: ClosedRange<UInt16> { UInt16(clamping: self.first)...UInt16(clamping: self.last) }
 }
 
 extension ServerSettings {

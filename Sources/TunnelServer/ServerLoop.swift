@@ -17,12 +17,12 @@ final class ServerLoop: LinkHost {
     let lanes: PeerLanes
     /// Another process takes over: what begins here now would be lost.
     var isFrozen = false
-    var routes: [String: ClientRoute] = [:]
+    let routes: ClientRoutes
+    let dispatcher: StreamDispatcher
+    let egress: EgressService
     var inbound: [WireID: PeerInbound] = [:]
     /// The exposures of clients here that a port leads to, or would if it were theirs.
     private var claimants: [UInt16: Set<PortHolder>] = [:]
-    /// Until when a process that has taken over may not know yet what the other servers offer.
-    let learningUntil: Moment
     private var byName: [String: ClientSession] = [:]
     private var bySession: [WireID: ClientSession] = [:]
 
@@ -38,7 +38,6 @@ final class ServerLoop: LinkHost {
         let environment = TransportEnvironment(
             eventLoop: eventLoop, budget: context.budget, metrics: context.metrics, isHedging: !Faults.isOn(.hedgingOff))
         self.environment = environment
-        self.learningUntil = environment.now + (context.inherited?.handoff == nil ? .zero : .seconds(2))
         let way = WeakLoop()
         self.ports = LoopPorts(
             context: context, environment: environment,
@@ -48,6 +47,9 @@ final class ServerLoop: LinkHost {
                 loop.open(holder, for: socket, source: source)
             })
         self.lanes = PeerLanes(logger: context.logger) { lane(index, $0, $1, environment) }
+        self.routes = ClientRoutes(directory: context.directory, environment: environment, lanes: self.lanes)
+        self.dispatcher = StreamDispatcher(context: context, environment: environment, lanes: self.lanes)
+        self.egress = EgressService(context: context, environment: environment)
         way.loop = self
         self.ports.onVerdict = { [weak self] holder in self?.byName[holder.client]?.portSettled(of: holder.exposure) }
         self.watchLanes()
@@ -68,6 +70,11 @@ final class ServerLoop: LinkHost {
 
     func session(for peer: AuthenticatedPeer) -> SessionDecision {
         if self.isFrozen { return .refuse(Self.farewell) }
+        if !peer.isBoundToName, self.context.routing.isTunnelled(peer.hello.name) {
+            let reason =
+                "\(peer.hello.name) is a Kubernetes node: use a certificate, or a token with clients: [\(peer.hello.name)]"
+            return .refuse(Close(.forbidden, reason))
+        }
         if let resume = peer.hello.resume { return self.resume(resume, peer) }
         let hello = peer.hello
         if self.context.isDraining { return .refuse(Close(.busy, "this server is draining")) }
@@ -82,7 +89,7 @@ final class ServerLoop: LinkHost {
         }
         if let old = self.byName[hello.name] {
             guard peer.since >= old.linkedSince else { return .refuse(Self.overtaken) }
-            guard old.installation == hello.installation || !old.isReachable else {
+            guard old.installation == hello.installation || !old.driver.isResponsive else {
                 return .refuse(Close(.busy, "the name \(hello.name) is in use by another installation at \(old.address)"))
             }
             let isSame = old.instance == hello.instance
@@ -170,20 +177,42 @@ final class ServerLoop: LinkHost {
     /// Of every session, with clients and with servers.
     var drivers: [SessionDriver] { self.sessions.map(\.driver) + self.inbound.values.map(\.driver) + self.lanes.drivers }
 
-    /// The streams of clients, and those of others that come from a mapped port here or lead to a target here. One that is only
-    /// passed on, from session to session, counts once.
-    var streamCount: Int {
-        let ofClients = self.sessions.reduce(0) { $0 + $1.driver.streamCount }
+    /// A connection to a mapped port of a client that lives on this loop.
+    func open(_ holder: PortHolder, for socket: StreamSocket, source: String) {
+        let destination = Destination.exposure(client: holder.client, name: holder.exposure)
+        let refused = { [context] in context.refusals.note($0, destination: destination, source: source, client: holder.client) }
+        if let reason = self.session(named: holder.client)?.prohibition(of: holder.exposure) {
+            socket.abandon()
+            return refused(Refusal(.forbidden, reason))
+        }
+        self.route(to: holder.client).open(destination, for: socket, source: source, onRefusal: refused)
+    }
+
+    func route(to client: String) -> ClientRoute { self.routes.route(to: client, session: self.session(named: client)?.driver) }
+
+    /// The streams of clients, and those of others that begin here or lead to a target here. One that is only passed on, from
+    /// session to session, counts once.
+    func streamCount(includingEgress: Bool) -> Int {
+        let ofClients = self.sessions.reduce(0) { sum, session in
+            sum + session.driver.streamCount { destination, _ in includingEgress || !destination.isAddress }
+        }
         return (self.inbound.values.map(\.driver) + self.lanes.drivers).reduce(ofClients) { sum, driver in
             sum
                 + driver.streamCount { destination, isOpenedHere in
-                    if case .service = destination { !isOpenedHere } else { isOpenedHere }
+                    switch destination {
+                    case .service: !isOpenedHere
+                    case .exposure: isOpenedHere
+                    case .address: isOpenedHere && includingEgress
+                    }
                 }
         }
     }
 
     /// Whether streams would be cut short if the sessions ended now.
-    var isBusy: Bool { self.streamCount > 0 || self.drivers.contains(where: \.isOwing) }
+    func isBusy(includingEgress: Bool) -> Bool {
+        self.streamCount(includingEgress: includingEgress) > 0 || includingEgress && self.egress.connectionCount > 0
+            || self.drivers.contains(where: \.isOwing)
+    }
 
     /// Ends the session that keeps memory from all others, if it is one of this loop. To be called once a second.
     func relieveMemory() {
@@ -236,10 +265,21 @@ final class ServerLoop: LinkHost {
         for session in self.sessions { session.announcePeers() }
     }
 
+    /// Tells the clients what is new of the Kubernetes cluster and of dead servers.
+    func announceClusterNews() {
+        let news = self.context.clusterNews
+        for session in self.byName.values { session.routing.announce(news) }
+    }
+
     /// Tells every client which services it may use and which are healthy.
     func announceServices() {
         for session in self.sessions { session.announceServices() }
     }
+}
+
+extension AuthenticatedPeer {
+    /// Whether its credential vouches for its name: a certificate does, and a token that lists the names that may use it.
+    var isBoundToName: Bool { self.token?.isShared != true }
 }
 
 extension AccessPolicy {

@@ -20,7 +20,9 @@ extension ServerSettings {
             merged.cluster?.secrets = cluster.secrets
         }
         merged.exposures.bind = running.exposures.bind
+        merged.kubernetes = running.kubernetes
         merged.egress = running.egress
+        merged.egress?.direct = self.egress?.direct ?? []
         merged.admin = running.admin
         merged.replayBuffer = running.replayBuffer
         merged.isLowLatency = running.isLowLatency

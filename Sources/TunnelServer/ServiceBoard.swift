@@ -27,15 +27,12 @@ final class ServiceBoard: Sendable {
         var isHealthy: Bool { self.targets.contains { $0.health.isHealthy } }
 
         /// The healthy targets, each time beginning with another.
-        mutating func nextTargets() -> Result<[DialTarget], Refusal> {
+        mutating func nextTargets() -> [DialTarget] {
             let healthy = self.targets.compactMap { $0.health.isHealthy ? $0.dialled : nil }
-            guard !healthy.isEmpty else {
-                let reason = self.targets.first?.health.reason ?? "unknown"
-                return .failure(Refusal(.unhealthy, "no target of service \(self.settings.name) is healthy: \(reason)"))
-            }
+            guard !healthy.isEmpty else { return [] }
             self.turn &+= 1
             let first = self.turn % healthy.count
-            return .success(first == 0 ? healthy : Array(healthy[first...] + healthy[..<first]))
+            return first == 0 ? healthy : Array(healthy[first...] + healthy[..<first])
         }
 
         init(_ settings: ServiceSettings) {
@@ -68,13 +65,15 @@ final class ServiceBoard: Sendable {
 
     func offers(_ name: String) -> Bool { self.services.withLock { $0.keys.contains(name) } }
 
-    /// The targets to try for one stream, best first; a refusal when there are none.
-    func targets(for name: String) throws(Refusal) -> [DialTarget] {
-        guard let found = self.services.withLock({ $0[name]?.nextTargets() }) else {
-            throw Refusal(.unknownDestination, "this server offers no service \(name)")
+    func health(of name: String) -> StreamRouter.ServiceHealth {
+        self.services.withLock { services in
+            guard let service = services[name] else { return .notOffered }
+            return service.isHealthy ? .healthy : .unhealthy(reason: service.targets.first?.health.reason ?? "unknown")
         }
-        return try found.get()
     }
+
+    /// The targets to try for one stream, best first.
+    func targets(for name: String) -> [DialTarget] { self.services.withLock { $0[name]?.nextTargets() ?? [] } }
 
     /// New settings take the place of the old; a service that did not change keeps what is known of it.
     func replace(_ settings: [ServiceSettings]) {

@@ -46,6 +46,11 @@ package struct AdminClient: Sendable {
     package func clients() async throws -> [ClientRow] { try await get("/v1/clients") }
     package func exposures() async throws -> [ExposureRow] { try await get("/v1/exposures") }
     package func streams() async throws -> [StreamRow] { try await get("/v1/streams") }
+    package func routes() async throws -> [RouteRow] { try await get("/v1/routes") }
+
+    package func openTest(target: String) async throws -> ActionResult {
+        try await post("/v1/open-test", OpenTestRequest(target: target), timeout: timeout)
+    }
 
     /// With `wait`, answers when the drain is over, which the daemon's `drain_timeout` bounds; a day is what this side allows.
     package func drain(wait: Bool) async throws -> ActionResult {

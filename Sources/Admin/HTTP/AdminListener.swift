@@ -38,27 +38,8 @@ package struct AdminListener: Sendable {
     ///
     /// - Throws: ``AdminListenerError``; 75 if another process answers at `path`.
     package static func unix(path: String) throws -> AdminListener {
-        guard path.utf8.count <= UnixSocket.longestPath else {
-            throw AdminListenerError(
-                description: "admin.socket: \(SafeText.line(path)) is longer than the \(UnixSocket.longestPath) bytes"
-                    + " a Unix socket's path may have; choose a shorter one", exitCode: 78)
-        }
-        let directory = try SocketDirectory(of: path)
-        defer { directory.unlock() }
-        try clear(path)
-        let descriptor = UnixSocket.make()
-        guard descriptor >= 0 else { throw failure("cannot open a socket for", path, errno) }
-        // On Linux the mode of the socket is that of the file it is bound to, so that the file never exists with more rights than
-        // these.
-        fchmod(descriptor, 0o660)
-        guard UnixSocket.withAddress(path, { bind(descriptor, $0, $1) }) == 0, chmod(path, 0o660) == 0,
-            listen(descriptor, 64) == 0, let file = SocketFile(path: path)
-        else {
-            let code = errno
-            close(descriptor)
-            throw failure("cannot listen at", path, code)
-        }
-        return AdminListener(descriptor: descriptor, place: path, allowsActions: true, file: file)
+        let descriptor = try UnixListener(key: "admin.socket", mode: 0o660, directoryMode: 0o750).listen(at: path)
+        return AdminListener(descriptor: descriptor, place: path, allowsActions: true, file: SocketFile(path: path))
     }
 
     /// Binds a TCP address, `host:port` or `[v6]:port`. It serves what only reads.
@@ -127,23 +108,6 @@ package struct AdminListener: Sendable {
     package func discard() {
         close(descriptor)
         removeFile()
-    }
-
-    /// Makes room at `path`, unless somebody answers there or it is no socket.
-    private static func clear(_ path: String) throws {
-        switch UnixSocket.probe(path) {
-        case .absent: return
-        case .stale: unlink(path)
-        case .live:
-            throw AdminListenerError(
-                description: "another process is serving \(SafeText.line(path)); stop it, or choose another admin.socket",
-                exitCode: 75)
-        case .notASocket:
-            throw AdminListenerError(
-                description: "\(SafeText.line(path)) exists and is not a socket; remove it, or choose another admin.socket",
-                exitCode: 78)
-        case .failed(let code): throw failure("cannot listen at", path, code)
-        }
     }
 
     private static func failure(_ what: String, _ place: String, _ code: CInt) -> AdminListenerError {

@@ -36,6 +36,7 @@ struct AdminRoutes {
         get("/v1/peers", router) { try await source.peers() }
         get("/v1/clients", router) { try await source.clients() }
         get("/v1/exposures", router) { try await source.exposures() }
+        get("/v1/routes", router) { try await source.routes() }
         let (limit, turns) = (limits.answer, Turns())
         router.get("/v1/streams") { _, _ in
             let turn = try turns.take()
@@ -63,6 +64,13 @@ struct AdminRoutes {
                 throw AdminError(400, "say where to: a body {\"peer\": \"NAME\"} is expected")
             }
             return try await withDeadline(limit) { try await source.move(client: name, to: peer) }
+        }
+        // Without a deadline of ours: the daemon bounds the attempt.
+        post("/v1/open-test", router) { request, _ in
+            guard let target = try await body(OpenTestRequest.self, of: request)?.target else {
+                throw AdminError(400, "say where to: a body {\"target\": \"HOST:PORT\"} is expected")
+            }
+            return try await source.openTest(target: target)
         }
         addClusterActions(to: router)
         addLifecycle(to: router)

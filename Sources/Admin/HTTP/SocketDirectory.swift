@@ -9,22 +9,22 @@ import Musl
 struct SocketDirectory {
     private let descriptor: CInt
 
-    /// Makes the directory of `path` if it is missing (0750; its parents 0755), and locks it.
+    /// Makes the directory of `path` if it is missing (its parents with 0755), and locks it.
     ///
     /// - Throws: ``AdminListenerError``; 78 if the directory belongs to somebody else, who could put any socket in our place.
-    init(of path: String) throws {
+    init(of path: String, key: String, mode: mode_t) throws(AdminListenerError) {
         let parts = path.split(separator: "/", omittingEmptySubsequences: true).dropLast()
         let prefix = path.hasPrefix("/") ? "/" : ""
         let directory = parts.isEmpty ? (prefix.isEmpty ? "." : "/") : prefix + parts.joined(separator: "/")
         for count in 1..<max(1, parts.count) { mkdir(prefix + parts.prefix(count).joined(separator: "/"), 0o755) }
-        if mkdir(directory, 0o750) != 0, errno != EEXIST { throw Self.failure("cannot make", directory, errno) }
+        if mkdir(directory, mode) != 0, errno != EEXIST { throw Self.failure(key, "cannot make", directory, errno) }
         descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw Self.failure("cannot open", directory, errno) }
+        guard descriptor >= 0 else { throw Self.failure(key, "cannot open", directory, errno) }
         var status = stat()
         guard fstat(descriptor, &status) == 0, status.st_uid == geteuid() || status.st_uid == 0 else {
             close(descriptor)
             throw AdminListenerError(
-                description: "admin.socket: the directory \(SafeText.line(directory)) belongs to another user;"
+                description: "\(key): the directory \(SafeText.line(directory)) belongs to another user;"
                     + " choose another place", exitCode: 78)
         }
         lock()
@@ -42,9 +42,9 @@ struct SocketDirectory {
         }
     }
 
-    private static func failure(_ what: String, _ directory: String, _ code: CInt) -> AdminListenerError {
+    private static func failure(_ key: String, _ what: String, _ directory: String, _ code: CInt) -> AdminListenerError {
         AdminListenerError(
-            description: "admin.socket: \(what) the directory \(SafeText.line(directory)): \(UnixSocket.text(code))", exitCode: 69
+            description: "\(key): \(what) the directory \(SafeText.line(directory)): \(UnixSocket.text(code))", exitCode: 69
         )
     }
 }

@@ -10,6 +10,10 @@ package protocol AdminSource: Sendable {
     func clients() async throws -> [ClientRow]
     func exposures() async throws -> [ExposureRow]
     func streams() async throws -> [StreamRow]
+    func routes() async throws -> [RouteRow]
+
+    /// Opens a connection to `host:port` as the egress listener would, and says where it went. Throws 502 with the reason if not.
+    func openTest(target: String) async throws -> ActionResult
     /// Stops taking new work and lets the old finish; returns at once, or with `wait` when nothing is left or the deadline has
     /// passed.
     func drain(wait: Bool) async throws -> ActionResult
@@ -36,6 +40,12 @@ package enum ClusterChange: Sendable, Equatable {
 
 extension AdminSource {
     package func peers() async throws -> [PeerStatus] { [] }
+
+    package func routes() async throws -> [RouteRow] { [] }
+
+    package func openTest(target: String) async throws -> ActionResult {
+        throw AdminError.notSupported("only a server opens streams for the apiserver; run this on a controller")
+    }
 
     package func evict(client: String) async throws -> ActionResult {
         throw AdminError.notSupported("this process has no clients to evict")

@@ -64,6 +64,12 @@ package enum Tables {
         return table
     }
 
+    package static func routes(_ rows: [RouteRow]) -> Table {
+        var table = Table([.init("DESTINATION"), .init("KIND"), .init("VIA"), .init("STATE"), .init("REASON")])
+        for row in rows { table.add([row.destination, row.kind.rawValue, row.via ?? "", row.state.rawValue, row.reason ?? ""]) }
+        return table
+    }
+
     package static func links(_ rows: [LinkStatus]) -> Table {
         var table = Table([.init("SERVER"), .init("ADDR"), .init("LINK"), .init("RTT", .right), .init("SINCE"), .init("REASON")])
         for row in rows {

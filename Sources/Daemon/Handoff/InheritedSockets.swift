@@ -21,6 +21,12 @@ package struct SocketRole: RawRepresentable, Hashable, Sendable {
     package static let admin = SocketRole(rawValue: "admin")
     /// The admin API's TCP address.
     package static let adminTCP = SocketRole(rawValue: "admin-tcp")
+    /// The egress listener's Unix socket; `FileDescriptorName=egress`.
+    package static let egress = SocketRole(rawValue: "egress")
+    /// The egress listener's TCP address.
+    package static let egressTCP = SocketRole(rawValue: "egress-tcp")
+    /// A client's transparent listener, by where it listens.
+    package static func intercept(_ address: String) -> SocketRole { SocketRole(rawValue: "intercept-\(address)") }
     /// Mapped ports.
     package static func port(_ number: UInt16) -> SocketRole { SocketRole(rawValue: "port-\(number)") }
     /// A client's forward, by where it listens.
@@ -48,6 +54,7 @@ package final class InheritedSockets: Sendable {
     /// The roles that socket units may name.
     private static let activated: [String: Set<ListenDescriptor.Kind>] = [
         SocketRole.link.rawValue: [.tcpListener], SocketRole.admin.rawValue: [.unixListener],
+        SocketRole.egress.rawValue: [.unixListener],
     ]
 
     /// - Parameter descriptors: those of systemd, without what a handoff has taken.

@@ -37,7 +37,10 @@ struct ClientThaw {
             switch record.kind {
             case .link: links.append((try record.document(FrozenLink.self), try input.readDriver()))
             case .board:
-                self.exposures.thaw(version: try record.document(FrozenBoard.self).registration)
+                let board = try record.document(FrozenBoard.self)
+                self.exposures.thaw(version: board.registration)
+                let (worker, podCIDRs) = (self.worker, (board.podCIDRs ?? []).compactMap { CIDR($0) })
+                worker.eventLoop.execute { worker.value.destinations.podCIDRs = podCIDRs }
                 openings = try input.readConnections()
             default: break
             }
@@ -80,7 +83,7 @@ struct ClientThaw {
         let worker = self.worker
         worker.eventLoop.execute {
             opening.thaw(descriptor, worker.value.environment) { socket in
-                if let socket { worker.value.forwards.thaw(socket, opening.open) }
+                if let socket { worker.value.forwards.accepted(socket, opening.open) }
             }
         }
     }

@@ -17,6 +17,7 @@ struct FrozenWorker: Sendable {
     var openings: [FrozenConnection]
     /// The version of the registration that was sent last.
     var registration: UInt64
+    var podCIDRs: [String]
 }
 
 /// A session with a server besides its streams.
@@ -74,8 +75,10 @@ struct FrozenLink: Codable, Sendable {
 struct FrozenBoard: Codable, Sendable {
     /// The version of the registration that was sent last.
     var registration: UInt64
+    /// Of this machine's Node; absent in the handoff of a version without routing.
+    var podCIDRs: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case registration
+        case registration, podCIDRs
     }
 }

@@ -30,7 +30,7 @@ extension GotunnelClient {
             try output.append(.link, about)
             try output.append(driver)
         }
-        try output.append(.board, FrozenBoard(registration: frozen.registration))
+        try output.append(.board, FrozenBoard(registration: frozen.registration, podCIDRs: frozen.podCIDRs))
         try output.append(frozen.openings)
         try output.finish()
         ConnectionLimit.complain(lost: lost, kept: connections.count, self.log)

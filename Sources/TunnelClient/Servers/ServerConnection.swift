@@ -41,6 +41,13 @@ final class ServerConnection {
     var path: PathID?
     /// What the server announced, nil until it did.
     var announced: Services?
+    /// What the server said last of the Kubernetes cluster, and of its peers.
+    var nodeInfo: NodeInfo?
+    var reportedDead: Set<String>?
+    /// By the HELLO of the last link.
+    private(set) var supportsRouting = false
+    /// Heartbeats go unanswered, or the link was dropped for that and there is no new one.
+    private(set) var isSilent = false
     /// Who answered; nil until somebody has proved himself.
     private(set) var peer: ServerIdentity?
     /// The name of the server whose session is being replaced.
@@ -270,6 +277,7 @@ final class ServerConnection {
         self.failedResumes = 0
         self.peer = ServerIdentity(dialed.peer)
         self.isServerRestarting = false
+        (self.supportsRouting, self.isSilent, self.reportedDead) = (dialed.peer.supportsRouting, false, nil)
         self.downReason = nil
         self.logger.notice(
             event,
@@ -302,11 +310,13 @@ extension ServerConnection: SessionDelegate {
     }
 
     func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
+        self.isSilent = heartbeat.isLate
         self.owner?.connection(self, heartbeat: heartbeat)
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
         self.downReason = cause.description
+        self.isSilent = cause == .silent
         if case .closedByPeer(let close) = cause { self.isServerRestarting = close.code == .restarting }
         self.logger.notice(
             "link lost; resuming the session", metadata: ["server": "\(self.peer?.name ?? "")", "cause": "\(cause.description)"])

@@ -1,6 +1,7 @@
 import Admin
 import Logging
 import NIOCore
+import Settings
 import Timing
 import TunnelSession
 import TunnelTransport
@@ -43,6 +44,7 @@ extension ServerLinks: ServerConnectionOwner {
         self.plan.sessionBegan(
             connection.endpoint, server: peer.installation, name: peer.name, now: self.now, using: &self.rng)
         self.delegate?.sessionBegan(session)
+        self.sendClaims(to: connection)
         let path = self.opener.began(session, rank: self.rng.next())
         connection.path = path
         self.reachedIfWanted(connection)
@@ -68,6 +70,7 @@ extension ServerLinks: ServerConnectionOwner {
 
     func connectionResumed(_ connection: ServerConnection) {
         self.plan.linkBack(connection.endpoint, now: self.now)
+        self.sendClaims(to: connection)
         if let path = connection.path { self.opener.linked(path) }
         self.reachedIfWanted(connection)
         self.linksChanged()
@@ -80,6 +83,7 @@ extension ServerLinks: ServerConnectionOwner {
         self.plan.linkLost(connection.endpoint, now: self.now, using: &self.rng)
         self.linksChanged()
         self.carryOut()
+        self.endSessionsOfDeadServers()
     }
 
     func connection(_ connection: ServerConnection, cannotResume error: HandshakeError) {
@@ -111,7 +115,7 @@ extension ServerLinks: ServerConnectionOwner {
     }
 
     /// A server waits longer than a client that has other links.
-    private func announceEnd(of connection: ServerConnection) {
+    func announceEnd(of connection: ServerConnection) {
         let window = self.settings.resumeWindow
         let hasOthers = self.connections.contains(where: \.isUp)
         let waited = window.length(hasOthers: hasOthers, isRestarting: connection.isServerRestarting)
@@ -128,6 +132,7 @@ extension ServerLinks: ServerConnectionOwner {
         guard let path = connection.path else { return }
         self.opener.heartbeat(path, heartbeat)
         self.reviewUse(of: connection)
+        if heartbeat.isLate { self.endSessionsOfDeadServers() }
     }
 
     // MARK: What follows
@@ -167,7 +172,8 @@ extension ServerLinks: ServerConnectionOwner {
     /// nothing on.
     private func lacksService(_ connection: ServerConnection) -> Bool {
         guard let services = connection.announced?.services else { return false }
-        let forwarded = Set(self.settings.forwards.map(\.service))
+        var forwarded = Set(self.settings.forwards.map(\.service))
+        if self.settings.kubernetes?.interceptsApiserver == true { forwarded.insert(ServiceSettings.apiserverName) }
         return services.contains { !$0.isHealthy && forwarded.contains($0.name) }
     }
 }

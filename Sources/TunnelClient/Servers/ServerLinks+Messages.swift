@@ -26,7 +26,13 @@ extension ServerLinks {
         case .goAway(let goAway): self.drains(connection, goAway)
         case .peers(let peers): self.learn(peers, from: peer)
         case .move(let move): self.asked(move)
-        case .register, .resumeWindow, .gossip: break
+        case .node(let info):
+            connection.nodeInfo = info
+            self.nodeInfoChanged()
+        case .dead(let dead):
+            connection.reportedDead = Set(dead.names)
+            self.endSessionsOfDeadServers()
+        case .register, .routes, .resumeWindow, .gossip: break
         }
     }
 
@@ -135,7 +141,7 @@ extension ServerAnnouncement {
 }
 
 extension HostPort {
-    fileprivate init?(_ address: PeerAddress) {
+    init?(_ address: PeerAddress) {
         guard let host = Host(address.host) else { return nil }
         self.init(host: host, port: Int(address.port))
     }

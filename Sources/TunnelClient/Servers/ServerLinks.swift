@@ -15,6 +15,10 @@ protocol ServerLinksDelegate: AnyObject {
     func sessionEnded(server: String)
     func registered(_ registered: Registered, by server: String)
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open)
+    /// - Parameters:
+    ///   - cluster: the apiserver's addresses and this node's podCIDRs; nil while no server says.
+    ///   - links: the addresses at which servers are dialled.
+    func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort])
     /// Every server refused this client and none ever took it.
     func refusedEverywhere(_ reason: String)
 }
@@ -114,7 +118,10 @@ final class ServerLinks {
         self.directory.replaceConfigured(settings.servers)
         self.plan.setLinks(settings.links)
         self.entriesChanged()
-        for connection in self.connections { self.reviewUse(of: connection) }
+        for connection in self.connections {
+            self.reviewUse(of: connection)
+            self.sendClaims(to: connection)
+        }
     }
 
     /// Takes no new streams from servers.
@@ -149,6 +156,7 @@ final class ServerLinks {
         self.plan.setEntries(
             self.directory.addresses, configured: self.directory.configured.count, now: self.now, using: &self.rng)
         self.forgetOldFailures()
+        self.nodeInfoChanged()
         self.carryOut()
     }
 
@@ -235,6 +243,7 @@ final class ServerLinks {
         guard let connection = self.table.removeValue(forKey: endpoint) else { return }
         if let path = connection.path { self.opener.ended(path) }
         if let server = connection.peer?.name { self.delegate?.sessionEnded(server: server) }
+        if connection.nodeInfo != nil { self.nodeInfoChanged() }
     }
 
     private func planTimer() {

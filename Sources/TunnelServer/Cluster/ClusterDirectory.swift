@@ -20,6 +20,8 @@ final class ClusterDirectory: Sendable {
         var ports: @Sendable ([UInt16]) -> Void = { _ in }
         /// The other servers, or what they say of themselves, have changed.
         var servers: @Sendable () -> Void = {}
+        /// Another server allows a client of its own these routes; nil: none any more.
+        var routes: @Sendable (RouteClaims?, _ client: String, ServerName) -> Void = { _, _, _ in }
     }
 
     private struct State {
@@ -82,6 +84,9 @@ final class ClusterDirectory: Sendable {
                 .map { ($0, state.servers[$0.name]) }
         }
     }
+
+    /// By name.
+    var deadServers: [ServerName] { self.state.withLock { $0.members.values.filter { $0.state == .dead }.map(\.name).sorted() } }
 
     /// Where a server is dialled by its peers.
     func address(of server: ServerName) -> PeerAddress? { self.state.withLock { $0.members[server]?.addresses.first } }
@@ -159,6 +164,10 @@ final class ClusterDirectory: Sendable {
         self.state.withLock { $0.emit }(.set(RegistryKey(.service, service), record.map { .service($0) }))
     }
 
+    func publish(routes claims: RouteClaims?, of client: String) {
+        self.state.withLock { $0.emit }(.set(RegistryKey(.routes, client), claims.map { .routes($0) }))
+    }
+
     func publish(server record: ServerRecord) {
         self.state.withLock { $0.emit }(.set(RegistryKey(.server, self.name), .server(record)))
     }
@@ -192,7 +201,7 @@ final class ClusterDirectory: Sendable {
     }
 
     /// A relayed stream came back from `server`: it does not hold the client, whatever the registry says.
-    func mislead(_ client: String, by server: ServerName) {
+    func markStale(_ client: String, at server: ServerName) {
         self.state.withLock { state in
             guard let record = state.owners[client]?[server] else { return }
             state.stale[client, default: [:]][server] = record
@@ -201,7 +210,7 @@ final class ClusterDirectory: Sendable {
 
     /// Believes the registry again. A server refuses a client also while its link is broken for a moment, and its
     /// registration does not change when the link is back.
-    func forgive(_ client: String, by server: ServerName) {
+    func clearStale(_ client: String, at server: ServerName) {
         self.state.withLock { state in
             state.stale[client]?[server] = nil
             if state.stale[client]?.isEmpty == true { state.stale[client] = nil }
@@ -238,6 +247,8 @@ final class ClusterDirectory: Sendable {
         case (.client, _): self.set(owner, key.name, nil)
         case (.service, .service(let service)?): self.state.withLock { $0.services[key.name, default: [:]][owner] = service }
         case (.service, _): self.state.withLock { $0.services[key.name]?[owner] = nil }
+        case (.routes, .routes(let claims)?): self.state.withLock { $0.listeners.routes }(claims, key.name, owner)
+        case (.routes, _): self.state.withLock { $0.listeners.routes }(nil, key.name, owner)
         case (.server, let record):
             let servers = self.state.withLock { state in
                 if case .server(let server)? = record { state.servers[owner] = server } else { state.servers[owner] = nil }

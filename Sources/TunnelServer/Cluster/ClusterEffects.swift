@@ -38,12 +38,13 @@ final class ClusterEffects: Sendable {
         ClusterDirectory.Listeners(
             client: { [context] client in
                 guard let home = context.home(of: client) else { return }
-                home.eventLoop.execute { home.value.ownersChanged(client) }
+                home.eventLoop.execute { home.value.routes.ownersChanged(client) }
             },
             ports: { [context] ports in
                 for loop in context.loops { loop.eventLoop.execute { loop.value.portsChanged(ports) } }
             },
-            servers: { [weak self] in self?.serversChanged() })
+            servers: { [weak self] in self?.serversChanged() },
+            routes: { [context] claims, client, server in context.routing.set(claims, of: client, at: server) })
     }
 
     func apply(_ action: ClusterAction) {
@@ -79,7 +80,7 @@ final class ClusterEffects: Sendable {
                     bound.value.relieveMemory()
                 }
                 loop.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(10), delay: .seconds(10)) { _ in
-                    bound.value.dropIdleRoutes()
+                    bound.value.routes.dropIdle()
                 }
             }
         }
@@ -97,7 +98,7 @@ final class ClusterEffects: Sendable {
         for loop in self.context.loops {
             loop.eventLoop.execute {
                 loop.value.lanes.set(names)
-                loop.value.allOwnersChanged()
+                loop.value.routes.allOwnersChanged()
             }
         }
         self.orders.announceServers()

@@ -162,7 +162,10 @@ final class ClusterRuntime {
     }
 
     private func send(_ message: ClusterMessage, to name: ServerName) {
-        var buffer = ByteBuffer()
+        var (message, buffer) = (message, ByteBuffer())
+        if case .registry(.delta(let delta)) = message {
+            message = .registry(.delta(delta.prepared(forPeerKnowingRoutes: self.links.supportsRouting(name))))
+        }
         message.write(into: &buffer)
         switch message.lane {
         case .control: self.links.send(buffer, to: name)
@@ -174,7 +177,8 @@ final class ClusterRuntime {
     func received(_ message: ByteBuffer, from name: ServerName) {
         var message = message
         do throws(WireError) {
-            let decoded = try ClusterMessage(reading: &message)
+            var decoded = try ClusterMessage(reading: &message)
+            if case .registry(.delta(let delta)) = decoded { decoded = .registry(.delta(delta.complete(from: name))) }
             self.handle(.received(decoded, from: name))
         } catch {
             self.logger.warning("peer broke the protocol", metadata: ["peer": "\(name)", "reason": "\(error)"])

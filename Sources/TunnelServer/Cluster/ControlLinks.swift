@@ -25,6 +25,8 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     private var standing: [ServerName: [Standing]] = [:]
     /// The worst that is known of how links with a peer ended, until the last one has.
     private var endings: [ServerName: LinkEnding] = [:]
+    /// The peers whose last HELLO had the routing capability. Kept when a link ends: their data sessions may go on.
+    private var routingPeers: Set<ServerName> = []
     private var rng = SystemRandomNumberGenerator()
     private var timer: Scheduled<Void>?
     private var isStopped = false
@@ -155,6 +157,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
 
     private func add(_ new: Standing) {
         let peer = new.link.peer
+        if peer.supportsRouting { self.routingPeers.insert(peer.name) } else { self.routingPeers.remove(peer.name) }
         // Links of an earlier process of that name are links to nobody.
         for old in self.standing[peer.name] ?? [] where old.link.peer.instance != peer.instance {
             self.endings[peer.name] = .broken
@@ -228,6 +231,8 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         for link in links where !link.isLate && link.send(message) { return }
         for link in links where link.isLate && link.send(message) { return }
     }
+
+    func supportsRouting(_ name: ServerName) -> Bool { self.routingPeers.contains(name) }
 
     /// Smoothed; nil while there is no link or no measurement.
     func roundTrip(_ name: ServerName) -> Duration? { self.standing[name]?.compactMap(\.link.roundTrip).min() }

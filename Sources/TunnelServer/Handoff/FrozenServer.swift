@@ -14,6 +14,8 @@ extension HandoffKind {
     static let lane = HandoffKind(rawValue: 0x0304)
     /// Connections to mapped ports that are no streams yet.
     static let openings = HandoffKind(rawValue: 0x0305)
+    /// Connections of the egress listener, each followed by the one it is joined to. Optional: a version without egress resets them.
+    static let splices = HandoffKind(rawValue: 0x8306)
 }
 
 /// What a server's event loop leaves to the next process. Holds descriptors and buffers of this one.
@@ -22,6 +24,7 @@ struct FrozenLoop: Sendable {
     var inbound: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipLane.Frozen)] = []
     var lanes: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipLane.Frozen)] = []
     var openings: [FrozenConnection] = []
+    var splices: [FrozenConnection] = []
     var listeners: [HandoffListener] = []
 
     /// Every session of it.
@@ -57,9 +60,12 @@ struct FrozenClient: Codable, Sendable {
     /// Of its last registration; nil: it has not registered yet.
     var version: UInt64?
     var exposures: [Exposure]
+    /// What it may be the way to; absent in the handoff of a version without routing.
+    var isNode: Bool?
+    var routes: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case session, name, installation, instance, secret, software, tokenID, address, since, version, exposures
+        case session, name, installation, instance, secret, software, tokenID, address, since, version, exposures, isNode, routes
     }
 }
 
@@ -91,8 +97,9 @@ extension HandoffOutput {
                 try self.append(lane)
             }
         }
-        guard !loop.openings.isEmpty else { return }
-        try self.append(HandoffRecord(.openings, ByteBuffer()))
-        try self.append(loop.openings)
+        for (kind, connections) in [(HandoffKind.openings, loop.openings), (.splices, loop.splices)] where !connections.isEmpty {
+            try self.append(HandoffRecord(kind, ByteBuffer()))
+            try self.append(connections)
+        }
     }
 }

@@ -23,8 +23,8 @@ extension GotunnelServer {
         // One of the next process would run beside it.
         await self.hooksToEnd()
         let frozenAt = BootTime.nanoseconds
+        var listeners = await listeners + self.freezeEgress()
         await self.pauseCluster(within: PeerSession.absence)
-        var listeners = listeners
         if let link = await self.freezeListener() { listeners.append(link) }
         listeners += await self.eachLoop { $0.freezePorts() }.flatMap { $0 }
         // Those of clients that have not come back since the last time.
@@ -45,13 +45,25 @@ extension GotunnelServer {
         // Clients first: the next process knows them all before another server asks for one.
         for loop in frozen.loops { try output.append(FrozenLoop(clients: loop.clients)) }
         for loop in frozen.loops {
-            try output.append(FrozenLoop(inbound: loop.inbound, lanes: loop.lanes, openings: loop.openings))
+            try output.append(
+                FrozenLoop(inbound: loop.inbound, lanes: loop.lanes, openings: loop.openings, splices: loop.splices))
         }
         try output.finish()
         ConnectionLimit.complain(lost: lost, kept: connections.count, self.context.logger)
         try? await Task.sleep(for: Self.farewell)
         return Handoff(
             file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)
+    }
+
+    /// A request that is not answered yet cannot be handed over, so those under way get a moment to finish, and links stay up for it.
+    private func freezeEgress() async -> [HandoffListener] {
+        let listeners = await self.egress.freeze()
+        guard !listeners.isEmpty else { return [] }
+        let end = ContinuousClock.now + .seconds(1)
+        repeat {
+            try? await Task.sleep(for: Self.settling)
+        } while await self.eachLoop({ $0.egress.pendingCount > 0 }).contains(true) && ContinuousClock.now < end
+        return listeners
     }
 }
 
@@ -61,7 +73,7 @@ private struct FrozenLoops {
 }
 
 extension FrozenLoops: LimitedConnections {
-    var all: [FrozenConnection] { self.loops.flatMap { $0.drivers.flatMap(\.connections) + $0.openings } }
+    var all: [FrozenConnection] { self.loops.flatMap { $0.drivers.flatMap(\.connections) + $0.openings + $0.splices } }
 
     mutating func drop(where isLost: (FrozenSocket) -> Bool) {
         for index in self.loops.indices { self.loops[index].drop(where: isLost) }
@@ -73,6 +85,10 @@ extension FrozenLoop {
         for index in self.clients.indices { self.clients[index].driver.drop(where: isLost) }
         for index in self.inbound.indices { self.inbound[index].driver.drop(where: isLost) }
         for index in self.lanes.indices { self.lanes[index].driver.drop(where: isLost) }
+        // They come in pairs, so one that is lost keeps its place; the next process then resets the other.
+        for index in self.splices.indices where self.splices[index].socket.map(isLost) == true {
+            self.splices[index].socket = nil
+        }
         self.openings.removeAll { $0.socket.map(isLost) ?? true }
     }
 }

@@ -15,7 +15,8 @@ extension ServerLoop {
         self.isFrozen = true
         var frozen = FrozenLoop()
         // Connections that are no streams yet take back what was asked for in their name.
-        for client in self.routes.keys.sorted() { frozen.openings += self.routes[client]?.freeze() ?? [] }
+        frozen.openings = self.routes.freeze()
+        frozen.splices = self.egress.freeze()
         for session in self.sessions {
             guard let driver = session.driver.freeze(farewell: Self.farewell) else { continue }
             frozen.clients.append((session.frozen, driver))

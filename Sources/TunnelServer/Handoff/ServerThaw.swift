@@ -9,7 +9,7 @@ import TunnelWire
 /// Puts what an earlier process left into a server that does not listen yet.
 struct ServerThaw {
     /// The records of a handoff that it understands.
-    static let kinds: Set<HandoffKind> = [.client, .inbound, .lane, .openings]
+    static let kinds: Set<HandoffKind> = [.client, .inbound, .lane, .openings, .splices]
 
     let handoff: IncomingHandoff
     let context: ServerContext
@@ -41,6 +41,8 @@ struct ServerThaw {
                 await self.thaw(about, driver, lane, isInbound: record.kind == .inbound, pairs)
             case .openings:
                 await self.thaw(try input.readConnections())
+            case .splices:
+                await self.thaw(splices: try input.readConnections(), pairs)
             default: break
             }
             Faults.meet(.crashInThaw)
@@ -83,6 +85,20 @@ struct ServerThaw {
             }
             let sockets = self.handoff.sockets
             try? await home.eventLoop.submit { home.value.thaw(opening, sockets) }.get()
+        }
+    }
+
+    private func thaw(splices connections: [FrozenConnection], _ pairs: SharedPairs) async {
+        for index in 0..<connections.count / 2 {
+            await self.onLoop(self.loops[index % self.loops.count].loop, 2) { loop, sockets, done in
+                Splice.thaw(
+                    connections[2 * index], connections[2 * index + 1], environment: loop.environment, pairs: pairs,
+                    descriptor: { sockets.takeStream($0.cookie) },
+                    completion: { splice in
+                        if let splice { loop.egress.start(splice) }
+                        done(splice == nil ? 2 : 0)
+                    })
+            }
         }
     }
 

@@ -46,17 +46,11 @@ final class PeerInbound: GossipTaker {
 
     var frozenLane: GossipLane.Frozen { self.lane.freeze() }
 
-    /// Whether its link was heard of lately.
-    var isReachable: Bool {
-        let state = self.driver.snapshot()
-        return state.isAttached && !state.isSuspect
-    }
-
     /// A message of the cluster, for a peer that this server cannot reach by itself.
     func send(_ message: ByteBuffer) { _ = self.driver.gossip(message, by: &self.lane) }
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
-        self.loop.serveRelayed(id, of: session, open, from: self.server)
+        self.loop.dispatcher.serve(id, of: session, open, forPeer: self.server)
     }
 
     func session(_ session: SessionDriver, received message: ControlMessage) {
@@ -65,6 +59,10 @@ final class PeerInbound: GossipTaker {
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {}
+
+    func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
+        if heartbeat.isLate, self.loop.context.directory.deadServers.contains(self.server) { session.end(.peerGone) }
+    }
 
     func session(_ session: SessionDriver, ended end: SessionEnd) { self.loop.forget(self) }
 }

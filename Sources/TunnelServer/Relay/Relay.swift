@@ -39,7 +39,7 @@ enum Relay {
         ) {
             let driver = self.driver.value
             // A client that does not answer is not here. Whoever asked can look elsewhere, or wait for it.
-            let isOfClient = if case .exposure = open.destination { true } else { false }
+            let isOfClient = if case .service = open.destination { false } else { true }
             do throws(Refusal) {
                 let socket = try socket.get()
                 let asked = Asked()

@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 
 /// A stream's local connection between two processes: which socket it is, and what the first had not passed on yet.
@@ -26,4 +27,12 @@ package struct FrozenSocket: Sendable {
     package var isPairReset = false
     /// Keeps the number of the pair from being given to another.
     var mark: ResetMark?
+
+    /// The connection is not handed over after all.
+    func reset() {
+        var option = linger(l_onoff: 1, l_linger: 0)
+        setsockopt(self.descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
+        self.mark?.raise()
+        close(self.descriptor)
+    }
 }

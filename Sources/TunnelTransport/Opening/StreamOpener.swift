@@ -14,12 +14,14 @@ package final class StreamOpener {
         let open: Open
         /// Told once if there will be no stream.
         let onRefusal: (Refusal) -> Void
+        let onOpened: ((PathID) -> Void)?
         /// What was asked for, by path.
         var streams: [PathID: StreamID] = [:]
         /// Bytes of the socket that are charged to the memory budget until a session charges them.
         var charged = 0
 
-        init(socket: StreamSocket, open: Open, onRefusal: @escaping (Refusal) -> Void) {
+        init(socket: StreamSocket, open: Open, onOpened: ((PathID) -> Void)?, onRefusal: @escaping (Refusal) -> Void) {
+            self.onOpened = onOpened
             self.socket = socket
             self.open = open
             self.onRefusal = onRefusal
@@ -50,13 +52,16 @@ package final class StreamOpener {
     // MARK: Connections
 
     /// Finds a stream for `socket`; if there is none, the connection is reset and `onRefusal` told why.
-    package func open(_ open: Open, for socket: StreamSocket, onRefusal: @escaping (Refusal) -> Void) {
+    /// - Parameter onOpened: told by which path the stream goes.
+    package func open(
+        _ open: Open, for socket: StreamSocket, onRefusal: @escaping (Refusal) -> Void, onOpened: ((PathID) -> Void)? = nil
+    ) {
         guard self.environment.budget.pressure == .none else {
             socket.abandon()
             return onRefusal(Refusal(.busy, "the memory budget is nearly used up"))
         }
         let id = self.opener.open(open.destination, now: self.environment.now)
-        self.pending[id] = Pending(socket: socket, open: open, onRefusal: onRefusal)
+        self.pending[id] = Pending(socket: socket, open: open, onOpened: onOpened, onRefusal: onRefusal)
         socket.onEarlyEnd = { [weak self] in self?.abandoned(id) }
         socket.onEarlyBytes = { [weak self] in self?.charge($0, to: id) }
         // Most programs speak first; their words are then at hand when the stream is open.
@@ -211,6 +216,7 @@ package final class StreamOpener {
             guard let pending = self.take(id) else { return }
             guard let stream = pending.streams[path], let session = self.sessions[path] else { return pending.socket.abandon() }
             session.adopt(stream, pending.socket)
+            pending.onOpened?(path)
         case .fail(let id, let refusal):
             guard let pending = self.take(id) else { return }
             pending.socket.abandon()

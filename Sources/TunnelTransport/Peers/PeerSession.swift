@@ -87,6 +87,7 @@ package final class PeerSession {
     /// A new session stands; the old one is being ended.
     private var isReplacing = false
     private var isStopped = false
+    private var isDeclaredDead = false
     private var retry: Scheduled<Void>?
 
     /// - Parameter rng: for the waits between dials.
@@ -145,14 +146,17 @@ package final class PeerSession {
     /// False, and dropped, without a session or when too much waits already.
     package func send(_ message: ByteBuffer) -> Bool { self.driver?.gossip(message, by: &self.lane) ?? false }
 
-    /// The cluster says that the peer is dead. A link that carries the session knows better; without one, the session ends.
+    /// The cluster says that the peer is dead. A link on which it still answers knows better; otherwise the session ends, now or as
+    /// soon as that link falls silent.
     package func peerIsDead() {
-        guard let driver = self.driver, !driver.isAttached else { return }
+        self.isDeclaredDead = true
+        guard let driver = self.driver, !driver.isResponsive else { return }
         driver.end(.peerGone)
     }
 
     /// The cluster says that the peer is there: it is dialled soon.
     package func hurry() {
+        self.isDeclaredDead = false
         self.redial.encourage()
         guard self.retry != nil else { return }
         self.after(self.redial.wait(using: &self.rng))
@@ -306,7 +310,9 @@ extension PeerSession: GossipTaker {
     }
 
     package func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
-        if session === self.current { self.owner?.peerSession(self, heartbeat: heartbeat) }
+        guard session === self.current else { return }
+        if heartbeat.isLate, self.isDeclaredDead { return session.end(.peerGone) }
+        self.owner?.peerSession(self, heartbeat: heartbeat)
     }
 }
 

@@ -114,6 +114,8 @@ package final class SessionDriver {
     /// Bytes of sequenced frames received, for a resume.
     package var received: UInt64 { self.session.received }
     package var isAttached: Bool { self.session.isAttached }
+    /// Whether there is a link and heartbeats on it are answered.
+    package var isResponsive: Bool { self.session.isAttached && !self.session.isSuspect(now: self.environment.now) }
     /// Whether there is a link that takes nothing at present.
     var isLinkBlocked: Bool { self.link.map { !$0.isWritable } ?? false }
     package var resumeWindow: Duration { self.session.resumeWindow }

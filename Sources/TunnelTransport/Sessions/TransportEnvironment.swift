@@ -1,6 +1,7 @@
 import NIOCore
 import Timing
 import TunnelSession
+import TunnelWire
 
 /// What all sessions of an event loop share. An object, so that asking it for one thing does not copy the others.
 package final class TransportEnvironment {
@@ -22,6 +23,11 @@ package final class TransportEnvironment {
         self.metrics = metrics
         self.poller = BusyPoller(eventLoop: eventLoop, idleTurns: metrics.idleTurns)
         self.dialer = TargetDialer(eventLoop: eventLoop, allocator: StreamReadAllocator(pool: self.pool, sizing: self.sizing))
+    }
+
+    /// Connects to a target for which there is no session's stream. `completion` is called once, possibly before this returns.
+    package func dial(_ target: DialTarget, timeout: Duration, completion: @escaping (Result<StreamSocket, Refusal>) -> Void) {
+        self.dialer.dial(target, timeout: timeout, completion: completion)?()
     }
 
     /// The monotonic clock of the event loops.

@@ -41,7 +41,7 @@ package enum StreamPair {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try StreamOptions.apply(to: channel, allocator)
-                    try channel.pipeline.syncOperations.addHandler(StreamSocket(mark: mark))
+                    try channel.pipeline.syncOperations.addHandler(StreamSocket(.pair(mark)))
                 }
             }
             .withConnectedSocket(descriptor)

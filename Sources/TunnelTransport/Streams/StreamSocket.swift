@@ -13,7 +13,7 @@ protocol StreamSocketOwner: AnyObject {
     func socketClosed(_ id: StreamID, isClean: Bool)
 }
 
-/// The local connection of one stream: the only handler of its channel.
+/// The local connection of one stream: the last handler of its channel.
 ///
 /// It reads only when told to, passes on what arrives, and reports how much of what it was given the kernel has
 /// taken. Bound to the session's event loop.
@@ -57,23 +57,23 @@ package final class StreamSocket: ChannelInboundHandler {
     /// The session is over; called when the connection is.
     private var onOutlived: (() -> Void)?
 
-    /// For one end of a `StreamPair`: how the two ends tell each other of a reset.
-    private let mark: ResetMark?
+    private let endpoint: StreamEndpoint
+    private var mark: ResetMark? { self.endpoint.mark }
     /// Whether the other end is a stream of another session in this process.
     var isRelay: Bool { self.mark != nil }
 
     /// - Parameter onActive: called once when the connection stands.
-    package convenience init(onActive: ((StreamSocket) -> Void)? = nil) { self.init(mark: nil, onActive: onActive) }
+    package convenience init(onActive: ((StreamSocket) -> Void)? = nil) { self.init(.socket, onActive: onActive) }
 
-    init(mark: ResetMark?, onActive: ((StreamSocket) -> Void)? = nil) {
-        self.mark = mark
+    init(_ endpoint: StreamEndpoint, onActive: ((StreamSocket) -> Void)? = nil) {
+        self.endpoint = endpoint
         self.onActive = onActive
         self.isThawed = false
     }
 
     /// The connection as another process left it.
     init(thawing frozen: FrozenSocket, mark: ResetMark?) {
-        self.mark = mark
+        self.endpoint = StreamEndpoint(mark: mark)
         self.isThawed = true
         self.inherited = frozen.unsent.readableBytes > 0 ? frozen.unsent : nil
         self.arrived = frozen.unread.readableBytes > 0 ? frozen.unread : nil
@@ -87,7 +87,7 @@ package final class StreamSocket: ChannelInboundHandler {
     /// Hands the connection over: a second descriptor of it stays open when this channel is closed, and nothing is said to
     /// either end. Nil when there is nothing to hand over any more; then the connection has been reset.
     package func freeze() -> FrozenSocket? {
-        guard let context = self.context, !self.hasFailed, context.channel.isActive,
+        guard let context = self.context, self.endpoint.isPlain, !self.hasFailed, context.channel.isActive,
             let buffered = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes),
             let descriptor = context.channel.descriptor.flatMap(SocketCookie.duplicate)
         else {
@@ -160,9 +160,10 @@ package final class StreamSocket: ChannelInboundHandler {
         let count = bytes.readableBytes
         self.bytesWritten += UInt64(count)
         self.unreported += count
+        if !self.endpoint.isPlain { self.isBacklogged = true }
         guard self.isBacklogged else { return self.unsent.append(bytes) }
         // A piece that is less than a quarter of its storage is copied: what counts against the budget are the bytes alone.
-        if count * 4 >= bytes.storageCapacity {
+        if count * 4 >= bytes.storageCapacity || !self.endpoint.isPlain {
             self.writeWaiting(context)
             self.unsent.append(bytes)
             context.write(self.wrapOutboundOut(bytes), promise: self.reportingPromise(count, context))
@@ -244,8 +245,7 @@ package final class StreamSocket: ChannelInboundHandler {
         guard let context = self.context else { return }
         context.channel.setResetsOnClose(true)
         self.detach()
-        self.mark?.raise()
-        context.close(promise: nil)
+        self.endpoint.reset(context)
     }
 
     /// RST to the local program, behind what the kernel takes at once of the bytes delivered: they may say why. No FIN goes with them.

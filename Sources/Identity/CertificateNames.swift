@@ -1,0 +1,14 @@
+import X509
+
+/// The names in a certificate that another authority than gotunnel's may have issued.
+package enum CertificateNames {
+    /// Its common names, then its DNS names; none if it cannot be read.
+    package static func of(_ der: [UInt8]) -> [String] {
+        guard let certificate = try? Certificate(derEncoded: der) else { return [] }
+        let common = certificate.subject.joined().filter { $0.type == .RDNAttributeType.commonName }.compactMap {
+            String($0.value)
+        }
+        let alternatives = (try? certificate.extensions.subjectAlternativeNames) ?? SubjectAlternativeNames()
+        return common + alternatives.compactMap { if case .dnsName(let name) = $0 { name } else { nil } }
+    }
+}

@@ -1,0 +1,48 @@
+import Daemon
+import Intercept
+import NIOCore
+import TunnelTransport
+
+/// The transparent listeners to which the kernel diverts connections to the apiserver. Bound to the client's event loop.
+final class InterceptListeners {
+    private let environment: TransportEnvironment
+    private let inherited: InheritedSockets?
+    private let accept: (StreamSocket, _ source: String) -> Void
+    private var listeners: [SocketRole: StreamListener] = [:]
+
+    init(
+        environment: TransportEnvironment, inherited: InheritedSockets?,
+        accept: @escaping (StreamSocket, _ source: String) -> Void
+    ) {
+        self.environment = environment
+        self.inherited = inherited
+        self.accept = accept
+    }
+
+    func listen(port: Int, hasIPv6: Bool) -> EventLoopFuture<Void> {
+        let loop = self.environment.eventLoop
+        let attempts = (hasIPv6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"]).map { host -> EventLoopFuture<Void> in
+            do {
+                let address = try SocketAddress(ipAddress: host, port: port)
+                let role = SocketRole.intercept(address.shortText)
+                let socket = try self.inherited?.take(role)?.descriptor ?? TransparentSocket.bind(address)
+                return StreamListener.bind(address, inherited: socket, environment: self.environment, onAccept: self.accept)
+                    .assumeIsolated().map { self.listeners[role] = $0 }.nonisolated()
+            } catch {
+                return loop.makeFailedFuture(error)
+            }
+        }
+        return EventLoopFuture.andAllSucceed(attempts, on: loop)
+    }
+
+    func close() {
+        for listener in self.listeners.values { _ = listener.close() }
+        self.listeners = [:]
+    }
+
+    /// Listens no more, but what comes now waits in the kernel for the next process.
+    func freeze() -> [HandoffListener] {
+        defer { self.close() }
+        return self.listeners.compactMap { role, listener in listener.duplicate().map { HandoffListener(role, $0) } }
+    }
+}

@@ -1,0 +1,127 @@
+import Admin
+import Daemon
+import Intercept
+import Logging
+import NIOCore
+import NIOPosix
+import Settings
+import Synchronization
+import TunnelTransport
+
+/// Keeps the kernel's rules equal to an `InterceptPlan`: resolves its names, and puts back what somebody else has flushed.
+final class Interception: Sendable {
+    let hasIPv6 = TransparentSocket.hasIPv6
+    private let rules: KernelRules
+    private let logger: Logger
+    private let plan = Mutex(InterceptPlan())
+    /// Why the rules are not in force; nil when they are.
+    private let problem = Mutex<String?>(nil)
+    private let lookupsDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let log = OncePer(interval: .seconds(60))
+
+    private static let checkInterval = Duration.milliseconds(1_500)
+    /// For a name that resolves; one that does not is tried at every check.
+    private static let lookupInterval = Duration.seconds(30)
+
+    /// Throws what this machine lacks. Changes nothing.
+    init(_ settings: ClientKubernetesSettings, logger: Logger) throws(InterceptError) {
+        self.rules = try KernelRules(settings, hasIPv6: self.hasIPv6)
+        self.logger = logger
+    }
+
+    /// - Parameter announced: nil leaves the apiserver's addresses as they are.
+    func update(announced: [HostPort]?, links: [HostPort]) {
+        let hasChanged = self.plan.withLock { plan in
+            let before = plan
+            (plan.announced, plan.links) = (announced ?? plan.announced, links)
+            return plan != before
+        }
+        if hasChanged { self.lookupsDue.continuation.yield() }
+    }
+
+    /// Runs until it is cancelled, and then removes the rules. A process that hands over to another never gets that far.
+    func run(on eventLoop: any EventLoop) async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.resolveNames(on: eventLoop) }
+            tasks.addTask { await self.enforce() }
+            while (try? await Task.sleep(for: Self.checkInterval)) != nil {
+                self.lookupsDue.continuation.yield()
+                self.checksDue.continuation.yield()
+            }
+        }
+        do { try self.rules.remove() } catch {
+            self.logger.error("the interception rules cannot be removed", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    var rows: [RouteRow] {
+        let (plan, problem) = (self.plan.withLock { $0 }, self.problem.withLock { $0 })
+        return (plan.announced ?? []).map { address in
+            switch plan.verdict(on: address) {
+            case .skipped(let reason): RouteRow(destination: "\(address)", kind: .intercept, state: .refused, reason: reason)
+            case .intercepted:
+                RouteRow(
+                    destination: "\(address)", kind: .intercept, via: "service \(ServiceSettings.apiserverName)",
+                    state: problem == nil ? .ok : .offline, reason: problem)
+            }
+        }
+    }
+
+    /// Apart from `enforce`, so that a slow resolver does not keep rules from being put back.
+    private func resolveNames(on eventLoop: any EventLoop) async {
+        var validUntil: [String: ContinuousClock.Instant] = [:]
+        for await _ in self.lookupsDue.stream {
+            let (plan, now) = (self.plan.withLock { $0 }, ContinuousClock.now)
+            validUntil = validUntil.filter { $0.value > now && plan.hasAddresses($0.key) }
+            let lookups = plan.names.filter { validUntil[$0] == nil }.map { name in
+                (name, NameResolver.ofTargets.resolve(host: name, port: 443, on: eventLoop))
+            }
+            for (name, lookup) in lookups {
+                let addresses = ((try? await lookup.get()) ?? []).compactMap {
+                    $0.ipAddress.flatMap { IPAddress($0) }
+                }
+                if Task.isCancelled { return }
+                self.plan.withLock { $0.record(addresses, for: name) }
+                if !addresses.isEmpty {
+                    validUntil[name] = now + Self.lookupInterval
+                } else if !plan.hasAddresses(name), self.log.admit(kind: "name", source: name) != nil {
+                    self.logger.warning(
+                        "a name of the apiserver does not resolve here",
+                        metadata: ["name": "\(name)", "mend": "add it to /etc/hosts with a controller's address"])
+                }
+            }
+            self.checksDue.continuation.yield()
+        }
+    }
+
+    private func enforce() async {
+        var rules = self.rules
+        var inForce: [HostPort]?
+        for await _ in self.checksDue.stream {
+            // Until the list is known, the rules of the process before stay as they are.
+            guard let targets = self.plan.withLock({ $0.isComplete ? $0.targets : nil }) ?? inForce else { continue }
+            do {
+                let wasDamaged: Bool
+                (rules, wasDamaged) = try await NIOThreadPool.singleton.runIfActive { [rules] in
+                    var rules = rules
+                    let wasDamaged = try rules.enforce(targets)
+                    return (rules, wasDamaged)
+                }
+                self.problem.withLock { $0 = nil }
+                if wasDamaged, self.log.admit(kind: "restored", source: "") != nil {
+                    self.logger.warning("the interception rules were removed by something else, and are put back")
+                }
+                if targets != inForce {
+                    let list = targets.map(\.description).joined(separator: " ")
+                    self.logger.notice("intercepting the apiserver's addresses", metadata: ["addresses": "\(list)"])
+                }
+                inForce = targets
+            } catch {
+                self.problem.withLock { $0 = "\(error)" }
+                guard !Task.isCancelled, self.log.admit(kind: "install", source: "") != nil else { continue }
+                self.logger.error("the interception rules cannot be installed", metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+}

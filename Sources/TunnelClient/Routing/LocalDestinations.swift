@@ -1,0 +1,43 @@
+import Settings
+import TunnelWire
+
+/// What a client dials when a server asks for an address: its kubelet, its own addresses and pods, and its `routes`. Pure.
+///
+/// The server has routed by what Kubernetes objects say, which many may write. This check keeps the rest of the worker's network,
+/// and whatever listens on its loopback, out of their reach.
+struct LocalDestinations {
+    var settings: ClientSettings
+    /// Of this machine's Node, as the servers report it.
+    var podCIDRs: [CIDR] = []
+
+    /// - Parameter isOwn: whether an interface of this machine has the address.
+    func target(host text: String, port: UInt16, isOwn: (IPAddress) -> Bool) throws(Refusal) -> HostPort {
+        guard let host = Host(text), let target = HostPort(host: host, port: Int(port)) else {
+            throw Refusal(.unknownDestination, "\(text):\(port) is not an address")
+        }
+        let isListed = self.settings.addresses.contains(host)
+        if let node = self.settings.kubernetes, host == .name(self.settings.name), !isListed || target.port == node.kubelet.port {
+            return node.kubelet
+        }
+        if isListed { return target }
+        guard case .address(let address) = host, address.isRoutable else {
+            throw Refusal(.forbidden, "\(host) is not in client.addresses")
+        }
+        if self.settings.routes.contains(where: { $0.contains(address) }) { return target }
+        guard let node = self.settings.kubernetes else { throw Refusal(.forbidden, "\(host) is not in client.routes") }
+        guard (self.podCIDRs + node.podCIDRs).contains(where: { $0.contains(address) }) || isOwn(address) else {
+            throw Refusal(
+                .forbidden,
+                "\(host) is neither this node nor in its podCIDR; if the CNI has its own pools, write client.kubernetes.pod_cidrs"
+            )
+        }
+        return target
+    }
+}
+
+extension ClientSettings {
+    var routeClaims: RouteClaims {
+        RouteClaims(
+            isNode: self.kubernetes != nil, destinations: self.addresses.map(\.description) + self.routes.map(\.description))
+    }
+}

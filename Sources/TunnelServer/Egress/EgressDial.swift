@@ -1,0 +1,167 @@
+import NIOCore
+import Settings
+import Timing
+import TunnelTransport
+import TunnelWire
+
+/// Gets a connection to the target of one CONNECT request: the driver of `AddressRouter`. Bound to the event loop.
+///
+/// The way to a client is a pair of sockets whose other end is opened on the client's own event loop. So the caller always gets
+/// a plain local connection, whatever the route, and can answer its request before the first byte is passed on.
+final class EgressDial {
+    struct Connected {
+        let socket: StreamSocket
+        /// For people: `10.244.1.5:443 through client w1, relayed by c2`.
+        let path: String
+    }
+
+    /// How long a node that is offline, or a view that is not loaded, is waited for: long enough for a client to link again.
+    private static let holdTime = Duration.seconds(2)
+    private static let retryInterval = TimeAmount.milliseconds(50)
+    private static let timeout = TimeAmount.seconds(15)
+
+    private let target: HostPort
+    private let source: String
+    private let context: ServerContext
+    private let environment: TransportEnvironment
+    private let holdUntil: Moment
+    private var completion: ((Result<Connected, ConnectError>) -> Void)?
+    private var deadline: Scheduled<Void>?
+    private var remaining: ArraySlice<AddressRouter.Route> = []
+
+    /// - Parameter completion: called once, possibly before this returns.
+    static func connect(
+        to target: HostPort, source: String, context: ServerContext, environment: TransportEnvironment,
+        completion: @escaping (Result<Connected, ConnectError>) -> Void
+    ) {
+        let dial = EgressDial(target, source, context, environment, completion)
+        dial.deadline = environment.eventLoop.assumeIsolated().scheduleTask(in: Self.timeout) {
+            dial.finish(.failure(ConnectError(504, "\(target): no answer within 15 s")))
+        }
+        dial.route()
+    }
+
+    private init(
+        _ target: HostPort, _ source: String, _ context: ServerContext, _ environment: TransportEnvironment,
+        _ completion: @escaping (Result<Connected, ConnectError>) -> Void
+    ) {
+        (self.target, self.source, self.context, self.environment) = (target, source, context, environment)
+        self.holdUntil = environment.now + Self.holdTime
+        self.completion = completion
+    }
+
+    private func route() {
+        switch self.context.routing.routes(to: self.target, direct: self.context.currentRules.direct) {
+        case .success(let routes):
+            self.remaining = routes[...]
+            self.tryNext()
+        case .failure(.unavailable) where self.environment.now < self.holdUntil:
+            self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.retryInterval) { self.route() }
+        case .failure(.unavailable(let reason)): self.finish(.failure(ConnectError(503, reason)))
+        case .failure(.ambiguous(let reason)): self.finish(.failure(ConnectError(409, reason)))
+        case .failure(.forbidden(let reason)): self.finish(.failure(ConnectError(403, reason)))
+        }
+    }
+
+    private func tryNext() {
+        switch self.remaining.popFirst() {
+        case .dial(let target)?:
+            let address = DialTarget(host: target.host.description, port: target.port)
+            self.environment.dial(address, timeout: self.context.currentRules.dialTimeout) { result in
+                self.attempted(result.map { Connected(socket: $0, path: "\(target) directly") }, by: "the server")
+            }
+        case .client(let client, let target)?: self.openStream(to: target, of: client)
+        case nil: break
+        }
+    }
+
+    private func attempted(_ result: Result<Connected, Refusal>, by dialler: String) {
+        switch result {
+        case .success(let connected): self.finish(.success(connected))
+        case .failure where !self.remaining.isEmpty && self.completion != nil: self.tryNext()
+        case .failure(let refusal): self.finish(.failure(ConnectError(refusal.code.httpStatus, "\(dialler): \(refusal.reason)")))
+        }
+    }
+
+    private func finish(_ result: Result<Connected, ConnectError>) {
+        self.deadline?.cancel()
+        self.deadline = nil
+        guard let completion = self.completion else { return (try? result.get())?.socket.abandon() ?? () }
+        self.completion = nil
+        completion(result)
+    }
+
+    private func openStream(to target: HostPort, of client: String) {
+        guard let home = self.context.home(of: client) else {
+            return self.attempted(.failure(Refusal(.notHere, "it is still starting")), by: "the server")
+        }
+        let loop = self.environment.eventLoop
+        let near = NearEnd { result in
+            let connected = result.map { socket, relay in
+                Connected(socket: socket, path: "\(target) through client \(client)\(relay.map { ", relayed by \($0)" } ?? "")")
+            }
+            self.attempted(connected, by: "client \(client)")
+        }
+        let (end, environment) = (NIOLoopBound(near, eventLoop: loop), NIOLoopBound(self.environment, eventLoop: loop))
+        let (destination, source) = (Destination.address(host: "\(target.host)", port: UInt16(target.port)), self.source)
+        home.run { home in
+            StreamPair.make(near: home.environment, far: environment) { result in
+                guard case .success(let socket) = result else { return }
+                home.route(to: client).open(destination, for: socket, source: source) { refusal in
+                    end.run { $0.set(stream: .failure(refusal)) }
+                } onOpened: { relay in
+                    end.run { $0.set(stream: .success(relay)) }
+                }
+            } onFar: { result in
+                end.value.set(socket: result)
+            }
+        }
+    }
+
+    /// Waits for both this loop's end of the pair and the client's answer, which come in either order.
+    private final class NearEnd {
+        private var socket: StreamSocket?
+        private var stream: Result<ServerName?, Refusal>?
+        private var completion: ((Result<(StreamSocket, ServerName?), Refusal>) -> Void)?
+
+        init(completion: @escaping (Result<(StreamSocket, ServerName?), Refusal>) -> Void) { self.completion = completion }
+
+        func set(socket: Result<StreamSocket, Refusal>) {
+            switch socket {
+            case .success(let socket): self.socket = socket
+            case .failure(let refusal): self.stream = .failure(refusal)
+            }
+            self.settle()
+        }
+
+        func set(stream: Result<ServerName?, Refusal>) {
+            self.stream = self.stream ?? stream
+            self.settle()
+        }
+
+        private func settle() {
+            let completion = self.completion
+            switch (self.stream, self.socket) {
+            case (.failure(let refusal)?, let socket):
+                self.completion = nil
+                socket?.abandon()
+                completion?(.failure(refusal))
+            case (.success(let relay)?, let socket?):
+                self.completion = nil
+                completion?(.success((socket, relay)))
+            default: break
+            }
+        }
+    }
+}
+
+extension RefusalCode {
+    fileprivate var httpStatus: Int {
+        switch self {
+        case .forbidden, .unknownDestination: 403
+        case .connectionRefused, .unreachable, .other: 502
+        case .busy, .draining, .unhealthy, .notHere: 503
+        case .timedOut: 504
+        }
+    }
+}

@@ -1,0 +1,88 @@
+import Admin
+import Daemon
+import Logging
+import NIOCore
+import Settings
+import TunnelTransport
+import TunnelWire
+
+/// The egress listener's connections on one event loop. It goes on serving while the server drains, because every webhook call of
+/// this controller's apiserver depends on it. Bound to the loop.
+final class EgressService: ConnectHost {
+    let environment: TransportEnvironment
+    private let context: ServerContext
+    private var splices: [ObjectIdentifier: Splice] = [:]
+    /// Requests that are not answered yet.
+    private(set) var pendingCount = 0
+    private let failureLog = OncePer(interval: .seconds(60))
+
+    init(context: ServerContext, environment: TransportEnvironment) {
+        self.context = context
+        self.environment = environment
+    }
+
+    var connectionCount: Int { self.splices.count + self.pendingCount }
+
+    func connect(to text: String, for request: ConnectHandler) {
+        guard let target = HostPort(text) else {
+            return self.reject(request, target: text, ConnectError(400, "the target is not host:port"))
+        }
+        guard self.environment.budget.pressure == .none else {
+            return self.reject(request, target: text, ConnectError(503, "the server's memory budget is nearly used up"))
+        }
+        self.pendingCount += 1
+        EgressDial.connect(to: target, source: request.source, context: self.context, environment: self.environment) { result in
+            self.pendingCount -= 1
+            switch result {
+            case .failure(let error): self.reject(request, target: text, error)
+            case .success(let connected):
+                guard let caller = request.accept() else { return connected.socket.abandon() }
+                self.context.egressMetrics.countRequest(status: 200)
+                let open = Open(destination: .address(host: "\(target.host)", port: UInt16(target.port)), source: request.source)
+                self.start(Splice(caller, connected.socket, for: open, environment: self.environment))
+            }
+        }
+    }
+
+    /// Opens a connection as a request would and closes it again. `completion` is told the path that it took.
+    func test(_ target: HostPort, completion: @escaping (Result<String, ConnectError>) -> Void) {
+        EgressDial.connect(to: target, source: "open-test", context: self.context, environment: self.environment) { result in
+            (try? result.get())?.socket.abandon()
+            completion(result.map(\.path))
+        }
+    }
+
+    func start(_ splice: Splice) {
+        self.splices[ObjectIdentifier(splice)] = splice
+        self.context.egressMetrics.connections.add(1, ordering: .relaxed)
+        splice.start { splice in
+            self.splices[ObjectIdentifier(splice)] = nil
+            self.context.egressMetrics.connections.subtract(1, ordering: .relaxed)
+        }
+    }
+
+    /// Hands the connections over, two for each request.
+    func freeze() -> [FrozenConnection] { Array(self.splices.values).flatMap { $0.freeze() } }
+
+    func stop() {
+        for splice in Array(self.splices.values) { splice.abort() }
+    }
+
+    func rejected(_ error: ConnectError, source: String) { self.note(error, target: "none", source: source) }
+
+    private func reject(_ request: ConnectHandler, target: String, _ error: ConnectError) {
+        self.note(error, target: TunnelWire.PrintableText.clean(target), source: request.source)
+        request.reject(error)
+    }
+
+    private func note(_ error: ConnectError, target: String, source: String) {
+        self.context.egressMetrics.countRequest(status: error.status)
+        guard let suppressed = self.failureLog.admit(kind: "\(error.status)", source: target) else { return }
+        self.context.logger.warning(
+            "egress request failed",
+            metadata: [
+                "target": "\(target)", "source": "\(source)", "code": "\(error.status)", "reason": "\(error.reason)",
+                "suppressed": "\(suppressed)",
+            ])
+    }
+}

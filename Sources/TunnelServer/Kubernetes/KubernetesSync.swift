@@ -1,0 +1,88 @@
+import Admin
+import Daemon
+import Kubernetes
+import Logging
+import NIOCore
+import NIOPosix
+import Settings
+import TunnelWire
+
+/// Runs the watch of `server.kubernetes` and keeps the tunnelled Nodes on disk.
+struct KubernetesSync: Sendable {
+    let table: RoutingTable
+    let metrics: EgressMetrics
+    let stateDirectory: String
+    let logger: Logger
+    private let errorLog = OncePer(interval: .seconds(60))
+
+    init(table: RoutingTable, metrics: EgressMetrics, stateDirectory: String, logger: Logger) {
+        self.table = table
+        self.metrics = metrics
+        self.stateDirectory = stateDirectory
+        self.logger = logger
+    }
+
+    /// The routing table for these settings. Throws what is wrong with the kubeconfig or the state file; writes nothing.
+    static func table(for settings: ServerSettings, _ surroundings: Surroundings, logger: Logger) throws -> RoutingTable {
+        guard let kubernetes = settings.kubernetes else { return RoutingTable(logger: logger) }
+        let watcher = try StartupError.naming("server.kubernetes.kubeconfig") {
+            try KubernetesWatcher(kubeconfig: kubernetes.kubeconfig, files: surroundings.files)
+        }
+        return RoutingTable(
+            watcher: watcher, tunnelled: try TunnelledNodesFile(directory: settings.stateDirectory).load(), logger: logger)
+    }
+
+    /// Runs until it is cancelled.
+    /// - Parameter onNews: called when the clients of nodes may have to be told something.
+    func run(group: any EventLoopGroup, onNews: @escaping @Sendable () -> Void) async {
+        guard let watcher = self.table.watcher else { return }
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await watcher.run(group: group) { self.handle($0) } }
+            tasks.addTask { await self.followChanges(onNews) }
+        }
+    }
+
+    private func handle(_ event: KubernetesWatcher.Event) {
+        switch event {
+        case .loaded(let resource, let count):
+            self.logger.info("Kubernetes objects are loaded", metadata: ["resource": "\(resource)", "count": "\(count)"])
+        case .nodesOrApiserverChanged: self.table.changes.continuation.yield()
+        case .recovered(let resource):
+            self.logger.notice("Kubernetes is watched again", metadata: ["resource": "\(resource)"])
+        case .failed(let resource, let error):
+            self.metrics.countAPIError()
+            guard let suppressed = self.errorLog.admit(kind: "\(error.status ?? 0)", source: resource) else { return }
+            var metadata: Logger.Metadata = [
+                "resource": "\(resource)", "reason": "\(TunnelWire.PrintableText.clean("\(error)", limit: 400))",
+                "suppressed": "\(suppressed)",
+            ]
+            if error.status == 401 { metadata["mend"] = "renew the credentials in server.kubernetes.kubeconfig" }
+            if error.status == 403 { metadata["mend"] = "apply rbac.yaml, see docs/kubernetes.md" }
+            self.logger.warning("cannot list or watch Kubernetes; the last view stays in use", metadata: metadata)
+        }
+    }
+
+    /// Changes that come in a burst are handled together.
+    private func followChanges(_ onNews: () -> Void) async {
+        let file = TunnelledNodesFile(directory: self.stateDirectory)
+        var saved = try? file.load()
+        for await _ in self.table.changes.stream {
+            onNews()
+            let nodes = self.table.pruneTunnelled()
+            var pause = Duration.milliseconds(100)
+            if nodes != saved {
+                do {
+                    try await NIOThreadPool.singleton.runIfActive { try file.save(nodes) }
+                    saved = nodes
+                } catch {
+                    if !Task.isCancelled, self.errorLog.admit(kind: "save", source: file.path) != nil {
+                        self.logger.error("the tunnelled nodes cannot be saved", metadata: ["reason": "\(error)"])
+                    }
+                    pause = .seconds(1)
+                    self.table.changes.continuation.yield()
+                }
+            }
+            guard (try? await Task.sleep(for: pause)) != nil else { return }
+        }
+    }
+}

@@ -1,0 +1,129 @@
+import Identity
+import Kubernetes
+import Settings
+import TunnelWire
+
+/// One entry of `client.addresses` or `client.routes`.
+enum Claim: Hashable {
+    case name(String)
+    /// A single address is a range of one.
+    case range(CIDR)
+
+    init?(_ text: String) {
+        if let range = CIDR(text) {
+            self = .range(range)
+            return
+        }
+        switch Host(text)?.unmapped {
+        case .name(let name)?: self = .name(name)
+        case .address(let address)?: self = .range(CIDR(around: address, length: 128))
+        case nil: return nil
+        }
+    }
+}
+
+extension RouteClaims {
+    var parsed: Set<Claim> { Set(self.destinations.compactMap(Claim.init)) }
+
+    func covers(_ host: Host) -> Bool {
+        self.parsed.contains { claim in
+            switch (claim, host) {
+            case (.name(let name), .name(let asked)): name == asked
+            case (.range(let range), .address(let address)): range.contains(address)
+            default: false
+            }
+        }
+    }
+}
+
+/// Which of a client's claims `server.clients` allows.
+struct ClaimPolicy: Sendable {
+    struct Refused: Sendable, Equatable {
+        var destination: String
+        var reason: String
+    }
+
+    private struct Entry {
+        var clients: Identity.NamePattern
+        var routes: [CIDR]
+        var names: [Identity.NamePattern]
+    }
+
+    /// The most specific first, as in `AccessPolicy`.
+    private let entries: [Entry]
+
+    init(_ policies: [ClientPolicy]) throws {
+        self.entries = try policies.map { policy in
+            Entry(
+                clients: try Identity.NamePattern(policy.pattern.text), routes: policy.routes,
+                names: try policy.addresses.map { try Identity.NamePattern($0.text) })
+        }
+    }
+
+    func review(_ claims: RouteClaims, of client: String, isBoundToName: Bool) -> (allowed: RouteClaims, refused: [Refused]) {
+        var allowed: [String] = []
+        var refused: [Refused] = []
+        if claims.isNode, !isBoundToName {
+            let reason = "a shared token does not prove a node's name: use a certificate, or a token with clients: [\(client)]"
+            refused.append(Refused(destination: client, reason: reason))
+        }
+        let entry = self.entries.first { $0.clients.matches(client) }
+        let key = "server.clients.\"\(entry?.clients.description ?? client)\""
+        for destination in claims.destinations {
+            let reason: String? =
+                switch Claim(destination) {
+                case .name(client)?: nil
+                case .name(let name)?:
+                    entry?.names.contains { $0.matches(name) } == true ? nil : "not allowed: add it to \(key).addresses"
+                case .range(let range)?:
+                    entry?.routes.contains { $0.contains(range) } == true ? nil : "not allowed: add it to \(key).routes"
+                case nil: "it is not a name, an address or a range"
+                }
+            if let reason {
+                refused.append(Refused(destination: destination, reason: reason))
+            } else {
+                allowed.append(destination)
+            }
+        }
+        return (RouteClaims(isNode: claims.isNode && isBoundToName, destinations: allowed), refused)
+    }
+}
+
+/// The allowed claims of all clients that have a session with any server.
+struct ClaimTable: Sendable {
+    private var records: [String: [ServerName: RouteClaims]] = [:]
+    private var names = MultiMap<String>()
+    private var ranges = PrefixTable()
+
+    /// - Parameter claims: nil when that server's session with the client is over.
+    mutating func set(_ claims: RouteClaims?, of client: String, at server: ServerName) {
+        for claim in self.records[client]?[server]?.parsed ?? [] {
+            switch claim {
+            case .name(let name): self.names.remove(client, at: name)
+            case .range(let range): self.ranges.remove(client, at: range)
+            }
+        }
+        for claim in claims?.parsed ?? [] {
+            switch claim {
+            case .name(let name): self.names.insert(client, at: name)
+            case .range(let range): self.ranges.insert(client, at: range)
+            }
+        }
+        self.records[client, default: [:]][server] = claims
+        if self.records[client]?.isEmpty == true { self.records[client] = nil }
+    }
+
+    /// Whether the client of this Node has a session with some server.
+    func isOnline(node: String) -> Bool { self.records[node]?.values.contains(where: \.isNode) ?? false }
+
+    /// The clients that claim a name, or the narrowest range around an address.
+    func claimants(of host: Host) -> [String] {
+        switch host {
+        case .name(let name): self.names[name]
+        case .address(let address): self.ranges.matches(address).first ?? []
+        }
+    }
+
+    /// Each once, sorted.
+    var destinations: [String] { Set(self.records.values.flatMap { $0.values.flatMap(\.destinations) }).sorted() }
+}

@@ -1,0 +1,78 @@
+import Admin
+import Kubernetes
+import Logging
+import Settings
+import Synchronization
+import TunnelWire
+
+/// What `AddressRouter` decides by, shared by all event loops: the view of Kubernetes, the clients' claims, the tunnelled Nodes.
+final class RoutingTable: Sendable {
+    private struct State {
+        var claims = ClaimTable()
+        var tunnelled: Set<String>
+        var turn = 0
+    }
+
+    /// Nil without `server.kubernetes`.
+    let watcher: KubernetesWatcher?
+    /// Yields when the tunnelled Nodes may have changed.
+    let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    /// Taken inside the watcher's lock, never around it.
+    private let state: Mutex<State>
+    private let logger: Logger
+    private let refusalLog = OncePer(interval: .seconds(60))
+
+    init(watcher: KubernetesWatcher? = nil, tunnelled: Set<String> = [], logger: Logger) {
+        self.watcher = watcher
+        self.state = Mutex(State(tunnelled: tunnelled))
+        self.logger = logger
+    }
+
+    func routes(to target: HostPort, direct: [CIDR]) -> Result<[AddressRouter.Route], AddressRouter.Failure> {
+        func decide(_ view: KubernetesView?) -> Result<[AddressRouter.Route], AddressRouter.Failure> {
+            self.state.withLock { state in
+                state.turn = (state.turn + 1) % Int(Int32.max)
+                let router = AddressRouter(view: view, claims: state.claims, tunnelled: state.tunnelled, direct: direct)
+                do throws(AddressRouter.Failure) { return .success(try router.routes(to: target, turn: state.turn)) } catch {
+                    return .failure(error)
+                }
+            }
+        }
+        return self.watcher?.withView { decide($0) } ?? decide(nil)
+    }
+
+    /// - Parameter claims: nil when that server's session with the client is over.
+    func set(_ claims: RouteClaims?, of client: String, at server: ServerName) {
+        let isNew = self.state.withLock { state in
+            state.claims.set(claims, of: client, at: server)
+            return self.watcher != nil && claims?.isNode == true && state.tunnelled.insert(client).inserted
+        }
+        if isNew { self.logger.notice("node is reached through its client from now on", metadata: ["client": "\(client)"]) }
+        if isNew || claims == nil { self.changes.continuation.yield() }
+    }
+
+    func isTunnelled(_ name: String) -> Bool { self.state.withLock { $0.tunnelled.contains(name) } }
+
+    /// Forgets the names that have neither a Node nor a client, so that they can be used again. Returns the rest.
+    func pruneTunnelled() -> Set<String> {
+        self.watcher?.withView { view in
+            self.state.withLock { state in
+                guard view.nodes.isLoaded else { return state.tunnelled }
+                let gone = state.tunnelled.filter { view.node(named: $0) == nil && !state.claims.isOnline(node: $0) }
+                state.tunnelled.subtract(gone)
+                return state.tunnelled
+            }
+        } ?? []
+    }
+
+    func podCIDRs(of node: String) -> [CIDR] { self.watcher?.withView { $0.node(named: node)?.podCIDRs ?? [] } ?? [] }
+
+    var claimedDestinations: [String] { self.state.withLock { $0.claims.destinations } }
+
+    func noteRefusal(_ refused: ClaimPolicy.Refused, of client: String) {
+        guard self.refusalLog.admit(kind: "route", source: client) != nil else { return }
+        self.logger.warning(
+            "route refused",
+            metadata: ["client": "\(client)", "destination": "\(refused.destination)", "reason": "\(refused.reason)"])
+    }
+}

@@ -1,0 +1,88 @@
+import Identity
+import Settings
+import TunnelTransport
+import TunnelWire
+
+/// What every client with the routing capability is told when it changes.
+struct ClusterNews: Sendable {
+    var dead: DeadServers
+    /// Nil while the server does not know them, which must not make a node drop the rules that it has.
+    var apiserver: [PeerAddress]?
+}
+
+/// The routes that one client claims, and what it is told of the cluster in return. Bound to the client's event loop.
+final class SessionRouting {
+    private let client: String
+    private let driver: SessionDriver
+    private let context: ServerContext
+    private var isBoundToName: Bool
+    private var claimed = RouteClaims()
+    private(set) var allowed = RouteClaims()
+    private(set) var refused: [ClaimPolicy.Refused] = []
+    /// The client has sent ROUTES on its present link, and so understands NODE and DEAD.
+    private var isListening = false
+    private var lastDead: DeadServers?
+    private var lastInfo: NodeInfo?
+
+    init(client: String, isBoundToName: Bool, driver: SessionDriver, context: ServerContext) {
+        self.client = client
+        self.isBoundToName = isBoundToName
+        self.driver = driver
+        self.context = context
+    }
+
+    /// A client sends ROUTES on each new link. Either end may be a new process by then, so everything is announced again.
+    func received(_ claims: RouteClaims) {
+        self.claim(claims)
+        (self.isListening, self.lastDead, self.lastInfo) = (true, nil, nil)
+        self.announce(self.context.clusterNews)
+    }
+
+    func resumed(by peer: AuthenticatedPeer) {
+        self.isBoundToName = peer.isBoundToName
+        // It may have been downgraded in place.
+        self.isListening = false
+        self.claim(peer.hello.supportsRouting ? self.claimed : RouteClaims())
+    }
+
+    func claim(_ claims: RouteClaims) {
+        self.claimed = claims
+        self.applyRules()
+    }
+
+    /// Publishes the claims that the rules in force allow.
+    func applyRules() {
+        let (allowed, refused) = self.review()
+        if let first = refused.first, refused != self.refused { self.context.routing.noteRefusal(first, of: self.client) }
+        self.refused = refused
+        guard allowed != self.allowed else { return }
+        self.allowed = allowed
+        let record = allowed.isEmpty ? nil : allowed
+        self.context.routing.set(record, of: self.client, at: self.context.name)
+        self.context.directory.publish(routes: record, of: self.client)
+    }
+
+    /// Whether a host was covered by a route that the rules no longer allow. To be asked before `applyRules`.
+    func isWithdrawn(_ host: String) -> Bool {
+        guard let host = Host(host) else { return false }
+        return self.allowed.covers(host) && !self.review().allowed.covers(host)
+    }
+
+    private func review() -> (allowed: RouteClaims, refused: [ClaimPolicy.Refused]) {
+        guard !self.claimed.isEmpty else { return (self.claimed, []) }
+        return self.context.currentRules.claims.review(self.claimed, of: self.client, isBoundToName: self.isBoundToName)
+    }
+
+    func announce(_ news: ClusterNews) {
+        guard self.isListening else { return }
+        if news.dead != self.lastDead { self.driver.send(.dead(news.dead)) }
+        self.lastDead = news.dead
+        guard self.claimed.isNode, let apiserver = news.apiserver else { return }
+        let mayUseApiserver = self.context.currentRules.policy.mayUse(service: ServiceSettings.apiserverName, client: self.client)
+        let info = NodeInfo(
+            apiserver: mayUseApiserver.isAllowed ? apiserver : [],
+            podCIDRs: self.allowed.isNode ? self.context.routing.podCIDRs(of: self.client).map(\.description) : [])
+        if info != self.lastInfo { self.driver.send(.node(info)) }
+        self.lastInfo = info
+    }
+}

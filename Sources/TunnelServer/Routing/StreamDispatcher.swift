@@ -1,0 +1,151 @@
+import Identity
+import NIOCore
+import Timing
+import TunnelSession
+import TunnelTransport
+import TunnelWire
+
+/// Serves the streams that clients and other servers ask for on one event loop: the driver of `StreamRouter`. Bound to the loop.
+final class StreamDispatcher {
+    /// A stream that was asked for and is not answered yet.
+    private final class Request {
+        let id: StreamID
+        let driver: SessionDriver
+        let open: Open
+        let origin: StreamRouter.Origin
+        /// The client or server that asked, for the log.
+        let asker: String
+        let dispatcher: StreamDispatcher
+
+        init(
+            _ id: StreamID, _ driver: SessionDriver, _ open: Open, _ origin: StreamRouter.Origin, _ asker: String,
+            _ dispatcher: StreamDispatcher
+        ) {
+            (self.id, self.driver, self.open) = (id, driver, open)
+            (self.origin, self.asker, self.dispatcher) = (origin, asker, dispatcher)
+        }
+    }
+
+    private static let retryInterval = TimeAmount.milliseconds(10)
+
+    private let context: ServerContext
+    private let environment: TransportEnvironment
+    private let lanes: PeerLanes
+    private let learningUntil: Moment
+
+    init(context: ServerContext, environment: TransportEnvironment, lanes: PeerLanes) {
+        self.context = context
+        self.environment = environment
+        self.lanes = lanes
+        self.learningUntil = environment.now + (context.inherited?.handoff == nil ? .zero : .seconds(2))
+    }
+
+    func serve(_ id: StreamID, of driver: SessionDriver, _ open: Open, forClient client: String) {
+        self.dispatch(Request(id, driver, open, .client(client), client, self))
+    }
+
+    func serve(_ id: StreamID, of driver: SessionDriver, _ open: Open, forPeer server: ServerName) {
+        self.dispatch(Request(id, driver, open, .peer, server, self))
+    }
+
+    private func dispatch(_ request: Request) {
+        guard request.driver.isWanted(request.id) else { return }
+        switch StreamRouter.route(request.open, from: request.origin, self) {
+        case .dial(let service): self.dial(self.context.services.targets(for: service)[...], of: service, request)
+        case .relayToPeers(let servers): self.relay(request, to: servers[...])
+        case .relayToClient(let client): self.relay(request, toClient: client)
+        case .wait: self.retry(request)
+        case .refuse(let refusal): self.refuse(request, refusal)
+        }
+    }
+
+    private func retry(_ request: Request) {
+        self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.retryInterval) { self.dispatch(request) }
+    }
+
+    private func refuse(_ request: Request, _ refusal: Refusal) {
+        // The server that asked looks elsewhere then; that is routine.
+        if refusal.code != .notHere {
+            self.context.refusals.note(
+                refusal, destination: request.open.destination, source: request.open.source, client: request.asker)
+        }
+        request.driver.refuse(request.id, refusal)
+    }
+
+    /// Whether to make another attempt: whoever asked may have lost interest, or asks faster than targets answer.
+    private func mayAttempt(_ request: Request) -> Bool {
+        guard request.driver.isWanted(request.id) else { return false }
+        if request.driver.mayDial { return true }
+        self.refuse(request, Refusal(.busy, "too many connections to targets are being made"))
+        return false
+    }
+
+    /// Tries one target after the other, each within the dial timeout.
+    private func dial(_ targets: ArraySlice<DialTarget>, of service: String, _ request: Request, after failure: Refusal? = nil) {
+        let removed = { Refusal(.unknownDestination, "this server offers no service \(service) any more") }
+        guard let target = targets.first else { return self.refuse(request, failure ?? removed()) }
+        guard self.mayAttempt(request) else { return }
+        request.driver.dial(target, timeout: self.context.currentRules.dialTimeout, for: request.id) { result in
+            switch result {
+            case .success(let socket) where self.context.services.offers(service): request.driver.serve(request.id, with: socket)
+            // A reload has reset the streams of a service that it removed, but not this one, which was not open yet.
+            case .success(let socket):
+                socket.abandon()
+                self.refuse(request, removed())
+            case .failure(let refusal): self.dial(targets.dropFirst(), of: service, request, after: refusal)
+            }
+        }
+    }
+
+    private func relay(_ request: Request, to servers: ArraySlice<ServerName>, after failure: Refusal? = nil) {
+        guard let server = servers.first else {
+            return self.refuse(request, failure ?? Refusal(.unreachable, "no other server can be asked"))
+        }
+        guard let peer = self.lanes.driver(server) else { return self.relay(request, to: servers.dropFirst(), after: failure) }
+        guard self.mayAttempt(request) else { return }
+        var relayed = request.open
+        relayed.isRelayed = true
+        Relay.join(request.id, of: request.driver, to: Relay.FarSession(peer), as: relayed) { [weak self] refusal in
+            self?.relay(request, to: servers.dropFirst(), after: refusal)
+        }
+    }
+
+    private func relay(_ request: Request, toClient client: String) {
+        guard let home = self.context.home(of: client) else {
+            return self.refuse(request, Refusal(.notHere, "this server is still starting"))
+        }
+        // The client may live on another event loop; what is found there comes back to this one.
+        let (bound, destination) = (NIOLoopBound(request, eventLoop: self.environment.eventLoop), request.open.destination)
+        home.run { loop in
+            // The next process answers.
+            if loop.isFrozen { return }
+            let session = loop.session(named: client)
+            let delivery = StreamRouter.delivery(to: client, in: session?.state(for: destination) ?? .unreachable)
+            let far = session.map { Relay.FarSession($0.driver) }
+            bound.run { $0.dispatcher.deliver($0, delivery, to: far) }
+        }
+    }
+
+    private func deliver(_ request: Request, _ delivery: StreamRouter.Delivery, to far: Relay.FarSession?) {
+        switch (delivery, far) {
+        case (.refuse(let refusal), _): self.refuse(request, refusal)
+        case (.deliver, let far?):
+            Relay.join(request.id, of: request.driver, to: far, as: request.open) { self.refuse(request, $0) }
+        case (.wait, _), (.deliver, nil): self.retry(request)
+        }
+    }
+}
+
+extension StreamDispatcher: RoutingFacts {
+    func access(to service: String, for client: String) -> AccessDecision {
+        self.context.currentRules.policy.mayUse(service: service, client: client)
+    }
+
+    func health(of service: String) -> StreamRouter.ServiceHealth { self.context.services.health(of: service) }
+
+    func peers(offering service: String) -> [ServerName] {
+        self.context.directory.servers(offering: service).filter { self.lanes.driver($0) != nil }
+    }
+
+    var isLearning: Bool { self.environment.now < self.learningUntil }
+}

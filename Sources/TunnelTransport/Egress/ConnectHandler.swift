@@ -1,0 +1,128 @@
+import NIOCore
+import NIOSSL
+import TunnelWire
+
+/// Who answers CONNECT requests. Bound to one event loop.
+package protocol ConnectHost: AnyObject {
+    var environment: TransportEnvironment { get }
+    /// A request is complete: call `accept` or `reject`, once.
+    func connect(to target: String, for request: ConnectHandler)
+    /// A connection was turned away before it had made a request.
+    func rejected(_ error: ConnectError, source: String)
+}
+
+/// A connection to the egress listener until its CONNECT request is answered.
+package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandler {
+    package typealias InboundIn = ByteBuffer
+    package typealias OutboundOut = ByteBuffer
+
+    private enum State {
+        case reading(ConnectRequestParser)
+        /// Holds what came behind the request.
+        case waiting(ByteBuffer)
+        case done
+    }
+
+    /// For the TLS handshake and the request together.
+    private static let timeout = TimeAmount.seconds(5)
+
+    /// Who connected, for logs.
+    package let source: String
+    private let host: any ConnectHost
+    private let access: ConnectListener.Access
+    private var state = State.reading(ConnectRequestParser())
+    private var context: ChannelHandlerContext?
+    private var deadline: Scheduled<Void>?
+    private var sawEnd = false
+
+    init(source: String, access: ConnectListener.Access, host: any ConnectHost) {
+        self.source = source
+        self.access = access
+        self.host = host
+    }
+
+    /// Answers 200 and returns the connection, which carries the tunnelled bytes from here on; nil if it is gone.
+    package func accept() -> StreamSocket? {
+        guard let context = self.context, case .waiting(let early) = self.state else { return nil }
+        self.state = .done
+        // The first write to a socket is taken whole and at once, so the stream's direct writes cannot overtake it.
+        context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: ConnectRequestParser.success)), promise: nil)
+        let pipeline = context.pipeline.syncOperations
+        let socket = StreamSocket((try? pipeline.context(handlerType: NIOSSLServerHandler.self)).map { .tls($0) } ?? .socket)
+        guard context.channel.isActive, (try? pipeline.addHandler(socket)) != nil else { return nil }
+        if early.readableBytes > 0 { context.fireChannelRead(NIOAny(early)) }
+        if self.sawEnd { context.fireUserInboundEventTriggered(ChannelEvent.inputClosed) }
+        pipeline.removeHandler(context: context, promise: nil)
+        return socket
+    }
+
+    package func reject(_ error: ConnectError) {
+        self.state = .done
+        guard let context = self.context else { return }
+        context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: error.response)), promise: nil)
+        context.close(promise: nil)
+    }
+
+    private func turnAway(_ error: ConnectError) {
+        guard case .reading = self.state else { return }
+        self.host.rejected(error, source: self.source)
+        self.reject(error)
+    }
+
+    package func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: Self.timeout) {
+            self.turnAway(ConnectError(408, "no request within 5 s"))
+        }
+    }
+
+    package func handlerRemoved(context: ChannelHandlerContext) {
+        self.context = nil
+        self.deadline?.cancel()
+    }
+
+    package func channelActive(context: ChannelHandlerContext) { context.read() }
+
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let bytes = self.unwrapInboundIn(data)
+        switch self.state {
+        case .reading(var parser):
+            do throws(ConnectError) {
+                guard let (target, rest) = try parser.feed(bytes) else {
+                    self.state = .reading(parser)
+                    return
+                }
+                // Only now, so that the caller is not still writing when it is closed, and reads why.
+                try self.access.check(context.channel)
+                self.deadline?.cancel()
+                self.state = .waiting(rest)
+                // NIO and the TLS handler may have more to deliver in this turn.
+                context.eventLoop.assumeIsolated().execute { self.host.connect(to: target, for: self) }
+            } catch {
+                self.turnAway(error)
+            }
+        case .waiting(var early):
+            early.writeImmutableBuffer(bytes)
+            self.state = .waiting(early)
+        case .done: break
+        }
+    }
+
+    package func channelReadComplete(context: ChannelHandlerContext) {
+        if case .reading = self.state { context.read() }
+    }
+
+    package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard case .inputClosed = event as? ChannelEvent else { return }
+        self.sawEnd = true
+        if case .reading = self.state { context.close(promise: nil) }
+    }
+
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if case NIOSSLError.handshakeFailed(let cause) = error {
+            self.host.rejected(ConnectError(403, "TLS handshake failed: \(cause)"), source: self.source)
+        }
+        self.state = .done
+        context.close(promise: nil)
+    }
+}

@@ -1,0 +1,33 @@
+import Admin
+import ArgumentParser
+
+/// `gotunnelctl routes`.
+struct Routes: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Where the apiserver's connections go; on a client, what is intercepted.")
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var output: Output
+
+    func run() async throws {
+        let client = connection.client
+        if output.json { return Console.write(try await client.raw("/v1/routes")) }
+        show(Tables.routes(try await client.routes()), empty: "no routes")
+    }
+}
+
+/// `gotunnelctl open-test`.
+struct OpenTest: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "open-test", abstract: "Open a connection as the apiserver would, and say where it went or why not.",
+        discussion: "Nothing is sent on it. Exits 69 if it cannot be opened.")
+
+    @OptionGroup var connection: Connection
+
+    @Argument(help: ArgumentHelp("Such as worker-1:10250, or a pod's or Service's address and port.", valueName: "host:port"))
+    var target: String
+
+    func run() async throws {
+        report(try await connection.client.openTest(target: target))
+    }
+}
