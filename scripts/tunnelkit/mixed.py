@@ -37,8 +37,9 @@ class Echo(socketserver.ThreadingTCPServer):
             except OSError:
                 pass  # Health checks connect and close without reading.
 
-    def __init__(self, name: str) -> None:
-        super().__init__((LOOPBACK, 0), Echo.Handler)
+    def __init__(self, name: str, host: str = LOOPBACK, port: int = 0) -> None:
+        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        super().__init__((host, port), Echo.Handler)
         self.name = name
         self.port = self.server_address[1]
         threading.Thread(target=self.serve_forever, daemon=True).start()
