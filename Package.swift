@@ -180,6 +180,8 @@ let package = Package(
                 product("NIOHTTP1", "swift-nio"),
             ], swiftSettings: strict),
         .testTarget(name: "SystemdTests", dependencies: ["CSystemd", "Systemd", "Timing", logging], swiftSettings: strict),
+        .testTarget(name: "KubernetesTests", dependencies: ["Kubernetes", "Settings"], swiftSettings: strict),
+        .testTarget(name: "InterceptTests", dependencies: ["Intercept", "Settings"], swiftSettings: strict),
         .testTarget(name: "SettingsTests", dependencies: ["Settings"], swiftSettings: strict),
         .testTarget(
             name: "AdminTests", dependencies: ["Admin", logging, product("CoreMetrics", "swift-metrics"), nioCore, nioPosix],
@@ -204,7 +206,8 @@ let package = Package(
         .testTarget(
             name: "TunnelServerTests",
             dependencies: [
-                "ClusterCore", "Daemon", "Identity", "Settings", "Systemd", "Timing", "TunnelServer", "TunnelSession",
+                "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Systemd", "Timing", "TunnelServer",
+                "TunnelSession",
                 "TunnelWire", logging,
             ], swiftSettings: strict),
     ]

@@ -142,23 +142,6 @@ package final class GotunnelClient: Service {
 
     package func end() async { try? await self.group.shutdownGracefully() }
 
-    private func startInterception() async throws -> Interception? {
-        guard let node = self.settings.withLock({ $0.kubernetes }), node.interceptsApiserver else { return nil }
-        do {
-            let (interception, worker) = (try Interception(node, logger: self.logger), self.worker)
-            try await worker.eventLoop.flatSubmit {
-                worker.value.interception = interception
-                return worker.value.intercepted.listen(port: node.interceptPort, hasIPv6: interception.hasIPv6)
-            }.get()
-            return interception
-        } catch {
-            // A process that has taken connections over does not give them up for this.
-            guard self.handoff != nil else { throw StartupError("client.kubernetes: \(error)", .configuration) }
-            self.logger.error("the apiserver's addresses are not intercepted", metadata: ["reason": "\(error)"])
-            return nil
-        }
-    }
-
     private func begin() async throws {
         let forwards = self.settings.withLock { $0.forwards }
         let continuation = self.ending.continuation

@@ -253,7 +253,7 @@ import TunnelWire
     }
 
     @Test func framesThatAreNotSessionControl() throws {
-        for type in [FrameType.open, .data, .ack, .hello, FrameType(rawValue: 0x99)] {
+        for type in [FrameType.open, .data, .ack, .hello, FrameType(rawValue: 0xA9)] {
             #expect(try ControlMessage(type, payload: ByteBuffer()) == nil)
         }
     }

@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 14) {
+        switch Self.choose(input, of: 18) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -31,8 +31,28 @@ package enum MessageChecks {
         case 10: Self.roundTrip(Move.self, input, names: { [$0.server] }) ?? Self.controlMessage(.move, input)
         case 11: Self.roundTrip(Gossip.self, input) ?? Self.controlMessage(.gossip, input)
         case 12: Self.roundTrip(ClusterFrame.self, input)
+        case 14: Self.roundTrip(RouteClaims.self, input, hosts: \.destinations) ?? Self.controlMessage(.routes, input)
+        case 15: Self.roundTrip(NodeInfo.self, input, hosts: \.podCIDRs) ?? Self.controlMessage(.node, input)
+        case 16: Self.roundTrip(DeadServers.self, input, hosts: \.names) ?? Self.controlMessage(.dead, input)
+        case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }
+    }
+
+    /// A request that comes byte by byte is read as one that comes whole.
+    private static func connectRequest(_ input: [UInt8]) -> String? {
+        func target(of pieces: [ByteBuffer]) -> String? {
+            var parser = ConnectRequestParser()
+            do {
+                for piece in pieces { if let request = try parser.feed(piece) { return request.target } }
+                return nil
+            } catch {
+                return "\(error.status)"
+            }
+        }
+        let bytes = input.dropFirst().prefix(2 * ConnectRequestParser.longestHead)
+        let isSame = target(of: [ByteBuffer(bytes: bytes)]) == target(of: bytes.map { ByteBuffer(bytes: [$0]) })
+        return isSame ? nil : "a CONNECT request depends on how it is cut"
     }
 
     /// Fragments as a peer might send them: each begins with two octets, its length and whether more follows.

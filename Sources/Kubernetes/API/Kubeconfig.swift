@@ -1,4 +1,5 @@
 import Foundation
+import NIOCore
 import NIOSSL
 import Settings
 import Yams
@@ -57,6 +58,8 @@ package struct Kubeconfig: Sendable, Equatable {
     func tls() throws -> TLSConfiguration {
         var tls = TLSConfiguration.makeClientConfiguration()
         tls.minimumTLSVersion = .tlsv12
+        // The end of the process waits for this.
+        tls.shutdownTimeout = .milliseconds(200)
         if let authority { tls.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(authority)) }
         if let certificate, let key {
             tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(certificate).map { .certificate($0) }

@@ -29,7 +29,7 @@ package struct ClientKubernetesSettings: Sendable, Equatable {
     package var interceptsApiserver = true
     /// Where streams to this node's kubelet are connected.
     package var kubelet = HostPort(unchecked: .address(.loopback), port: 10_250)
-    /// The loopback port of the transparent listener. Fixed, so that the rules stay valid from one process to the next.
+    /// The port of the transparent listener. Fixed, so that the rules stay valid from one process to the next.
     package var interceptPort = 17_443
     /// The packet mark of intercepted traffic. The default avoids the bits of kube-proxy (0xC000), Calico (0xFFFF0000), Cilium
     /// (0x0F00) and the portmap plugin (0x2000).

@@ -21,7 +21,8 @@ final class InterceptListeners {
 
     func listen(port: Int, hasIPv6: Bool) -> EventLoopFuture<Void> {
         let loop = self.environment.eventLoop
-        let attempts = (hasIPv6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"]).map { host -> EventLoopFuture<Void> in
+        let hosts = InterceptRules.listenerHosts
+        let attempts = (hasIPv6 ? [hosts.ipv4, hosts.ipv6] : [hosts.ipv4]).map { host -> EventLoopFuture<Void> in
             do {
                 let address = try SocketAddress(ipAddress: host, port: port)
                 let role = SocketRole.intercept(address.shortText)

@@ -12,6 +12,7 @@ import TunnelTransport
 final class Interception: Sendable {
     let hasIPv6 = TransparentSocket.hasIPv6
     private let rules: KernelRules
+    private let marker: InterceptMarker
     private let logger: Logger
     private let plan = Mutex(InterceptPlan())
     /// Why the rules are not in force; nil when they are.
@@ -25,7 +26,8 @@ final class Interception: Sendable {
     private static let lookupInterval = Duration.seconds(30)
 
     /// Throws what this machine lacks. Changes nothing.
-    init(_ settings: ClientKubernetesSettings, logger: Logger) throws(InterceptError) {
+    init(_ settings: ClientKubernetesSettings, marker: InterceptMarker, logger: Logger) throws(InterceptError) {
+        self.marker = marker
         self.rules = try KernelRules(settings, hasIPv6: self.hasIPv6)
         self.logger = logger
     }
@@ -50,7 +52,10 @@ final class Interception: Sendable {
                 self.checksDue.continuation.yield()
             }
         }
-        do { try self.rules.remove() } catch {
+        do {
+            try self.rules.remove()
+            self.marker.clear()
+        } catch {
             self.logger.error("the interception rules cannot be removed", metadata: ["reason": "\(error)"])
         }
     }

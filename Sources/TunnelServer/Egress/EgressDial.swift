@@ -15,8 +15,10 @@ final class EgressDial {
         let path: String
     }
 
-    /// How long a node that is offline, or a view that is not loaded, is waited for: long enough for a client to link again.
+    /// How long a node that is offline is waited for: long enough for its client to link again.
     private static let holdTime = Duration.seconds(2)
+    /// How long the view is waited for, which a new process has to load first.
+    private static let loadTime = Duration.seconds(10)
     private static let retryInterval = TimeAmount.milliseconds(50)
     private static let timeout = TimeAmount.seconds(15)
 
@@ -46,7 +48,7 @@ final class EgressDial {
         _ completion: @escaping (Result<Connected, ConnectError>) -> Void
     ) {
         (self.target, self.source, self.context, self.environment) = (target, source, context, environment)
-        self.holdUntil = environment.now + Self.holdTime
+        self.holdUntil = environment.now + (context.routing.isLoading ? Self.loadTime : Self.holdTime)
         self.completion = completion
     }
 

@@ -83,7 +83,9 @@ final class EgressListeners: Sendable {
                 .listen(at: path)
             return InheritedSockets.Entry(descriptor: descriptor, isActivated: false)
         } catch {
-            let fix = error.exitCode == 69 ? "; under systemd, run systemctl enable --now gotunnel-server-egress.socket" : ""
+            let fix =
+                error.exitCode == 69
+                ? "; under systemd, run systemctl enable gotunnel-server-egress.socket and restart the server" : ""
             throw StartupError(error.description + fix, StartupError.Code(rawValue: error.exitCode) ?? .unavailable)
         }
     }

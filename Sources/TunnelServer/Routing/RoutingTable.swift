@@ -51,6 +51,8 @@ final class RoutingTable: Sendable {
         if isNew || claims == nil { self.changes.continuation.yield() }
     }
 
+    var isLoading: Bool { self.watcher?.withView { !$0.isSynced } ?? false }
+
     func isTunnelled(_ name: String) -> Bool { self.state.withLock { $0.tunnelled.contains(name) } }
 
     /// Forgets the names that have neither a Node nor a client, so that they can be used again. Returns the rest.

@@ -1,0 +1,106 @@
+import Kubernetes
+import Settings
+import Testing
+
+@Suite struct ViewTests {
+    private static let service = """
+        {"metadata": {"name": "kubernetes", "namespace": "default"},
+         "spec": {"clusterIPs": ["10.96.0.1"], "ports": [{"name": "https", "port": 443}, {"port": 53, "protocol": "UDP"}]}}
+        """
+    private static let slice = """
+        {"metadata": {"name": "k", "namespace": "default", "labels": {"kubernetes.io/service-name": "kubernetes"}},
+         "ports": [{"name": "https", "port": 6443, "protocol": "TCP"}],
+         "endpoints": [{"addresses": ["10.0.0.11"], "nodeName": "c1"}, {"addresses": ["fd00::12"], "conditions": {"ready": false}}]}
+        """
+
+    @Test func aNodeIsReducedToWhatRoutingNeeds() throws {
+        let node: Node = try decode(
+            """
+            {"metadata": {"name": "c1", "creationTimestamp": "2026-01-01T00:00:00Z",
+                          "labels": {"node-role.kubernetes.io/control-plane": ""}},
+             "spec": {"podCIDRs": ["10.244.0.0/24", "nonsense"]},
+             "status": {"daemonEndpoints": {"kubeletEndpoint": {"Port": 20101}}, "addresses": [
+               {"type": "ExternalIP", "address": "203.0.113.1"}, {"type": "Hostname", "address": "C1"},
+               {"type": "InternalIP", "address": "::ffff:10.0.0.11"}, {"type": "InternalDNS", "address": "not a name"}]}}
+            """)
+        #expect(node.isControlPlane && node.kubeletPort == 20_101 && node.podCIDRs.map(\.description) == ["10.244.0.0/24"])
+        #expect(node.addresses.map(\.description) == ["10.0.0.11", "203.0.113.1", "c1"])
+    }
+
+    @Test func theApiserversAddressesComeFromFourSources() throws {
+        var view = KubernetesView()
+        view.services = ObjectStore([try decode(Self.service)])
+        view.slices = ObjectStore([try decode(Self.slice)])
+        view.clusterInfo = ObjectStore([
+            try decode(
+                #"{"data": {"kubeconfig": "clusters:\n- cluster: {server: 'https://api.internal:8443'}\n  name: ''\nusers: null"}}"#
+            )
+        ])
+        #expect(
+            view.apiserverAddresses(publicHosts: [.name("public")]).map(\.description) == [
+                "10.0.0.11:6443", "10.96.0.1:443", "[fd00::12]:6443", "api.internal:8443", "public:6443",
+            ])
+    }
+
+    @Test func indexesFollowChangesAndDeletions() throws {
+        let (address, pod, range) = (try #require(Host("10.0.0.1")), try #require(IPAddress("10.0.0.11")), CIDR("10.0.0.0/24"))
+        var view = KubernetesView()
+        var node = Node(name: "c1", podCIDRs: [try #require(range)], addresses: [address])
+        view.nodes = ObjectStore([node])
+        view.slices = ObjectStore([try decode(Self.slice)])
+        #expect(view.nodes(withAddress: address) == [node] && view.podCIDROwner(of: pod) == node)
+        #expect(view.nodes(withEndpoint: pod) == [node])
+        let hasChanged = view.nodes.set("c1", to: node)
+        #expect(!hasChanged)
+
+        (node.addresses, node.podCIDRs) = ([], [])
+        view.nodes.set("c1", to: node)
+        view.slices.set("default/k", to: nil)
+        #expect(view.nodes(withAddress: address).isEmpty && view.podCIDROwner(of: pod) == nil)
+        #expect(view.nodes(withEndpoint: pod).isEmpty)
+    }
+}
+
+@Suite struct KubeconfigTests {
+    private struct Files: FileAccess {
+        let texts: [String: String]
+
+        func read(_ path: String, limit: Int) throws(FileTrouble) -> FileContents {
+            guard let text = self.texts[path] else { throw .missing }
+            return FileContents(bytes: Array(text.utf8), mode: 0o600)
+        }
+
+        func exists(_ path: String) -> Bool { self.texts[path] != nil }
+    }
+
+    private func load(cluster: String = "server: 'https://api'", user: String = "token: hunter2") throws -> Kubeconfig {
+        let text = """
+            current-context: second
+            contexts: [{name: first, context: {cluster: x, user: x}}, {name: second, context: {cluster: c, user: u}}]
+            clusters: [{name: c, cluster: {\(cluster)}}]
+            users: [{name: u, user: {\(user)}}]
+            """
+        return try Kubeconfig.load(path: "/etc/k/config", files: Files(texts: ["/etc/k/config": text, "/etc/k/token": "abc\n"]))
+    }
+
+    @Test func theCurrentContextIsUsedAndFilesAreRelativeToIt() throws {
+        let config = try self.load(
+            cluster: "server: 'https://[::1]:6443/proxy/', tls-server-name: kubernetes", user: "tokenFile: token")
+        #expect("\(config.server)" == "[::1]:6443" && config.pathPrefix == "/proxy" && config.serverName == "kubernetes")
+        #expect(config.token?.reveal() == "abc")
+        #expect(try self.load().server.port == 443)
+    }
+
+    @Test(arguments: [
+        ("server: 'http://api'", "token: hunter2", "not an https URL"),
+        ("server: 'https://api', insecure-skip-tls-verify: true", "token: hunter2", "is not supported"),
+        ("server: 'https://api', certificate-authority: ca", "token: hunter2", "cannot read /etc/k/ca"),
+        ("server: 'https://api', certificate-authority-data: aHVudGVyMg==", "token: hunter2", "cannot be used"),
+        ("server: 'https://api'", "exec: {command: aws}", "no exec plugin"),
+        ("server: 'https://api'", "token: hunter2: [", "not a kubeconfig"),
+    ])
+    func whatCannotWorkIsNamedWithoutTheSecret(cluster: String, user: String, problem: String) {
+        let message = #expect(throws: Kubeconfig.Invalid.self) { try self.load(cluster: cluster, user: user) }?.description ?? ""
+        #expect(message.contains(problem) && !message.contains("hunter2"))
+    }
+}

@@ -1,0 +1,96 @@
+import NIOCore
+import Testing
+import TunnelWire
+
+@Suite struct RoutingFramesTests {
+    @Test func theBytesOfEachFrame() throws {
+        let messages: [(ControlMessage, UInt8, String)] = [
+            (.routes(RouteClaims(isNode: true, destinations: ["w1"])), 0x98, "01 0001 02 7731"),
+            (
+                .node(NodeInfo(apiserver: [PeerAddress(host: "a", port: 443)], podCIDRs: ["b"])), 0x99,
+                "0001 01 61 01bb 0001 01 62"
+            ),
+            (.dead(DeadServers(["c2"])), 0x9A, "0001 02 6332"),
+        ]
+        for (message, type, payload) in messages {
+            #expect(Array(message.frame().readableBytesView) == rawFrame(type, hex(payload)))
+            #expect(try ControlMessage(FrameType(rawValue: type), payload: ByteBuffer(bytes: hex(payload))) == message)
+            #expect(FrameType(rawValue: type).isOptional)
+        }
+    }
+
+    @Test func theLargestClaimsFitIntoARegistryEntry() {
+        let claims = RouteClaims(destinations: (0..<2_000).map { String(repeating: "a", count: 249) + "\($0)" })
+        #expect(RegistryEntry(key: RegistryKey(.routes, "w1"), version: 1, record: .routes(claims)).sendableSize != nil)
+    }
+
+    @Test func aRelayedAddressNamesItsClientBehindTheReleasedFields() throws {
+        let open = Open(destination: .address(host: "10.0.0.1", port: 80), isRelayed: true, source: "s", client: "w1")
+        var payload = open.payload()
+        #expect(try Open.decode(payload.readableBytesView) == open)
+        #expect(try Open(readingWithoutClient: &payload).destination == open.destination)
+        #expect(Array(payload.readableBytesView) == hex("02 7731"))
+    }
+
+    private static func delta(of owners: [String]) -> RegistryDelta {
+        let entries = [
+            RegistryEntry(key: RegistryKey(.routes, "w1"), version: 1, record: .routes(RouteClaims(isNode: true))),
+            RegistryEntry(key: RegistryKey(.service, "s"), version: 2, record: nil),
+        ]
+        return RegistryDelta(
+            parts: owners.map { .init(owner: $0, generation: 1, base: 0, upTo: 2, asOf: 2, collected: 0, entries: entries) })
+    }
+
+    private static func sent(_ delta: RegistryDelta) throws -> RegistryDelta {
+        var bytes = ByteBuffer()
+        RegistryMessage.delta(delta).write(into: &bytes)
+        guard case .delta(let received) = try RegistryMessage(reading: &bytes) else { throw WireError(.unexpected, "a digest") }
+        return received
+    }
+
+    @Test func routesReachOnlyPeersThatKnowThem() throws {
+        let delta = Self.delta(of: ["a", "b"])
+        #expect(try Self.sent(delta.prepared(forPeerKnowingRoutes: true)).complete(from: "a").parts == delta.parts)
+        let forOld = try Self.sent(delta.prepared(forPeerKnowingRoutes: false))
+        #expect(forOld.parts.flatMap(\.entries).map(\.key.kind) == [.service, .service])
+        // The receiver has been upgraded meanwhile, and would never ask for these versions again.
+        #expect(forOld.complete(from: "a").parts.isEmpty)
+    }
+
+    @Test func anOldPeerIsBelievedOnlyAboutItself() throws {
+        #expect(try Self.sent(Self.delta(of: ["new", "old"])).complete(from: "old").parts.map(\.owner) == ["old"])
+    }
+}
+
+@Suite struct ConnectRequestTests {
+    private func parse(_ pieces: String...) throws(ConnectError) -> (target: String, rest: String)? {
+        var parser = ConnectRequestParser()
+        for piece in pieces {
+            if let request = try parser.feed(ByteBuffer(string: piece)) { return (request.target, String(buffer: request.rest)) }
+        }
+        return nil
+    }
+
+    @Test func theApiserversRequestIsReadWhereverItIsCut() throws {
+        let bytes = Array("CONNECT w1:10250 HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".utf8)
+        for cut in 0..<bytes.count {
+            let (head, tail) = (String(decoding: bytes[..<cut], as: UTF8.self), String(decoding: bytes[cut...], as: UTF8.self))
+            #expect(try self.parse(head) == nil)
+            let request = try #require(try self.parse(head, tail + "early"))
+            #expect(request == ("w1:10250", "early"))
+        }
+    }
+
+    @Test(arguments: [
+        ("GET / HTTP/1.1", 405), ("PRI * HTTP/2.0", 405), ("CONNECT w1:1\r\n\r\n", 400), ("CONNECT a b HTTP/1.1\r\n\r\n", 400),
+        ("CONNECT w1:1 HTTP/1.1\r\nX: " + String(repeating: "x", count: 4_096) + "\r\n\r\n", 431),
+    ])
+    func whatIsNoRequestGetsAStatus(text: String, status: Int) {
+        let error = #expect(throws: ConnectError.self) { try self.parse(text) }
+        #expect(error?.status == status)
+    }
+
+    @Test func aReasonCannotAddHeaderLines() {
+        #expect(!ConnectError(403, "a\r\nX-Evil: 1").response.contains("\nX-Evil"))
+    }
+}
