@@ -46,7 +46,7 @@ import Testing
         let targets = self.plan(["10.0.0.11:6443", "[fd00::11]:6443"]).targets
         let both = InterceptRules(targets: targets, mark: 0x20, listenerPort: 9, hasIPv6: true).script
         #expect(both.contains("elements = { 10.0.0.11 . 6443 }") && both.contains("elements = { fd00::11 . 6443 }"))
-        #expect(both.hasPrefix(InterceptRules.removal) && both.contains("0x20 == 0x20 tproxy ip6 to [::1]:9"))
+        #expect(both.hasPrefix(InterceptRules.removal) && both.contains("0x20 == 0x20 tproxy ip6 to [100::1]:9"))
         #expect(!InterceptRules(targets: targets, mark: 0x20, listenerPort: 9, hasIPv6: false).script.contains("ip6"))
     }
 }
