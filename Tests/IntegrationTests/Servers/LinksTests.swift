@@ -71,8 +71,11 @@ extension Integration {
                 try await eventually("a line that says which server refused") {
                     client.logLines.contains { $0.contains("cannot reach server") && $0.contains(refusing.address) }
                 }
-                let link = try await eventually("the refusing server in the status") {
-                    try await group.clientAdmin.status()["links"].items.first { $0["addr"].text == refusing.address }
+                // The client dials again and again, and during each dial the status has no reason to give.
+                let link = try await eventually("the refusing server in the status, between two dials") {
+                    try await group.clientAdmin.status()["links"].items.first {
+                        $0["addr"].text == refusing.address && $0["reason"].text != "dialling"
+                    }
                 }
                 #expect(link["state"].text == "down" && link["reason"].text?.contains("authentication failed") == true, "\(link)")
                 // The others serve, one of them going away included.
