@@ -3,10 +3,10 @@
 PREFIX ?= /usr/local
 DESTDIR ?=
 
-.PHONY: help setup build demo test bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb deb-upgrade
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb deb-upgrade
 
 help:  ## lists the targets (this text)
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup:  ## installs what is lacking, or says what to install
 	@scripts/setup
@@ -19,13 +19,29 @@ demo: build  ## three servers and a client: a link breaks, the leader is killed;
 	@scripts/setup demo
 	@demo/run
 
-test:  ## runs all test suites (the first time with long builds)
+demo-kubernetes: build  ## workers behind NAT join a kubeadm cluster on this machine (needs root)
+	@scripts/setup kubernetes
+	@cluster/lab/demo
+
+test:  ## runs the fast tier: one debug build and the suites on it (docs/testing.md)
 	@scripts/setup test
 	@scripts/test
 
+test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the full lab, test-compat
+	@scripts/setup test
+	@scripts/test all
+
+test-compat:  ## runs this version beside the released one, and upgrades from it under traffic
+	@scripts/setup demo
+	@scripts/test compat
+
+test-kubernetes: build  ## tests a kubeadm cluster with three controllers and workers behind NAT (needs root)
+	@scripts/setup kubernetes
+	@cluster/lab/test
+
 test-systemd:  ## tests services, watchdog and upgrades in a genuine systemd (needs root)
 	@scripts/setup test
-	@scripts/test systemd
+	@scripts/test systemd upgrade
 
 upgrade: build  ## upgrades and restarts a server with 5000 streams (needs root for restart)
 	@scripts/setup deb-upgrade
@@ -84,7 +100,8 @@ mutants:  ## puts known faults into the cluster's code: the simulator has to not
 	@scripts/setup build
 	@scripts/mutants
 
-lint:  ## checks formatting and syntax
+lint:  ## checks formatting, syntax and types
+	@scripts/setup lint
 	@scripts/lint
 
 install:  ## installs programs, units and documentation below PREFIX (/usr/local)
