@@ -1,6 +1,8 @@
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import Timing
+import TunnelSession
 import TunnelWire
 
 #if canImport(Glibc)
@@ -15,23 +17,30 @@ package struct NameResolver: Sendable {
     package struct Failure: Error, Equatable, CustomStringConvertible {
         /// Printable, short.
         package let description: String
+        /// A name server said that there is no such name.
+        let isGone: Bool
 
-        fileprivate init(_ host: String, _ reason: String) {
+        init(_ host: String, _ reason: String, isGone: Bool = false) {
+            self.isGone = isGone
             let name = PrintableText.clean(host, limit: 120)
             self.description = "\(name) cannot be resolved: \(PrintableText.clean(reason, limit: 60))"
         }
     }
 
+    /// Blocks until a name is looked up.
+    typealias LookUp = @Sendable (String) -> Result<[SocketAddress], Failure>
+
     /// The lookups of one pool.
     private final class Lookups: Sendable {
         let pool: NIOThreadPool
-        let flags: CInt
+        let lookUp: LookUp
+        let cache = NIOLockedValueBox(NameCache())
         /// Who waits for the addresses of a name.
         let waiting = NIOLockedValueBox<[String: [EventLoopPromise<[SocketAddress]>]]>([:])
 
-        init(_ pool: NIOThreadPool, flags: CInt) {
+        init(_ pool: NIOThreadPool, lookUp: @escaping LookUp) {
             self.pool = pool
-            self.flags = flags
+            self.lookUp = lookUp
         }
 
         func addresses(of host: String, on eventLoop: any EventLoop) -> EventLoopFuture<[SocketAddress]> {
@@ -45,9 +54,13 @@ package struct NameResolver: Sendable {
         }
 
         private func answer(_ host: String, isActive: Bool) {
-            let result = Result { () throws(Failure) in
-                guard isActive else { throw Failure(host, "the process ends") }
-                return try NameResolver.lookUp(host, flags: self.flags)
+            let began = Moment.now
+            let result = isActive ? self.lookUp(host) : .failure(Failure(host, "the process ends"))
+            self.cache.withLockedValue { cache in
+                switch result {
+                case .success(let addresses): cache.resolved(host, to: addresses, began: began, now: .now)
+                case .failure(let failure): cache.failed(host, isGone: failure.isGone, now: .now)
+                }
             }
             for promise in self.waiting.withLockedValue({ $0.removeValue(forKey: host) }) ?? [] {
                 promise.completeWith(result.mapError { $0 as any Error })
@@ -63,7 +76,11 @@ package struct NameResolver: Sendable {
     /// for every few seconds, must not keep a client from finding its servers.
     package static let ofTargets = NameResolver(pool: startedPool(8), flags: 0)
 
-    init(pool: NIOThreadPool, flags: CInt = 0) { self.lookups = Lookups(pool, flags: flags) }
+    init(pool: NIOThreadPool, flags: CInt = 0) {
+        self.init(pool: pool) { host in Result { () throws(Failure) in try Self.lookUp(host, flags: flags) } }
+    }
+
+    init(pool: NIOThreadPool, lookUp: @escaping LookUp) { self.lookups = Lookups(pool, lookUp: lookUp) }
 
     /// A name that nobody answers for keeps a thread for ten seconds or more; there may be several.
     private static func startedPool(_ threads: Int) -> NIOThreadPool {
@@ -77,13 +94,36 @@ package struct NameResolver: Sendable {
     /// - Parameter port: put into every address.
     package func resolve(host: String, port: Int, on eventLoop: any EventLoop) -> EventLoopFuture<[SocketAddress]> {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return eventLoop.makeSucceededFuture([address]) }
-        return self.lookups.addresses(of: host, on: eventLoop).map { addresses in
-            addresses.map { address in
-                var address = address
-                address.port = port
-                return address
+        return self.lookups.addresses(of: host, on: eventLoop).map { $0.with(port: port) }
+    }
+
+    /// As `resolve`, for making a connection: the last good answer stands in while the name server is slow or fails.
+    package func addresses(host: String, port: Int, on eventLoop: any EventLoop) -> EventLoopFuture<[SocketAddress]> {
+        let cache = self.lookups.cache
+        switch cache.withLockedValue({ $0.advice(for: host, now: .now) }) {
+        case .lookUp: return self.resolve(host: host, port: port, on: eventLoop)
+        case .use(let known): return eventLoop.makeSucceededFuture(known.with(port: port))
+        case .useAndRefresh(let known):
+            if self.lookups.waiting.withLockedValue({ $0[host] == nil }) { _ = self.lookups.addresses(of: host, on: eventLoop) }
+            return eventLoop.makeSucceededFuture(known.with(port: port))
+        case .refresh(let fallback):
+            // Whichever comes first counts: a promise ignores a second result.
+            let promise = eventLoop.makePromise(of: [SocketAddress].self)
+            let timer = eventLoop.scheduleTask(in: .nanoseconds(NameCache.grace.wholeNanoseconds)) {
+                cache.withLockedValue { $0.lookupIsSlow(host) }
+                promise.succeed(fallback)
             }
+            self.lookups.addresses(of: host, on: eventLoop).whenComplete { result in
+                timer.cancel()
+                promise.completeWith(cache.withLockedValue { $0.addresses(of: host) }.map { .success($0) } ?? result)
+            }
+            return promise.futureResult.map { $0.with(port: port) }
         }
+    }
+
+    /// Looks names up ahead of their first connection, which a slow name server would otherwise fail.
+    package func prefetch(_ hosts: [String], on eventLoop: any EventLoop) {
+        for host in Set(hosts) { _ = self.resolve(host: host, port: 0, on: eventLoop) }
     }
 
     private static func lookUp(_ host: String, flags: CInt) throws(Failure) -> [SocketAddress] {
@@ -93,9 +133,11 @@ package struct NameResolver: Sendable {
         hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
         hints.ai_flags = flags
         var list: UnsafeMutablePointer<addrinfo>?
-        let code = getaddrinfo(host, nil, &hints, &list)
+        // /etc/hosts does not list the absolute form, and no name server needs to know it (RFC 6761).
+        let code = getaddrinfo(host == "localhost." ? "localhost" : host, nil, &hints, &list)
         guard code == 0, let list else {
-            throw Failure(host, code == EAI_SYSTEM ? String(cString: strerror(errno)) : String(cString: gai_strerror(code)))
+            let reason = code == EAI_SYSTEM ? String(cString: strerror(errno)) : String(cString: gai_strerror(code))
+            throw Failure(host, "DNS: \(reason)", isGone: ![EAI_AGAIN, EAI_FAIL, EAI_MEMORY, EAI_SYSTEM].contains(code))
         }
         defer { freeaddrinfo(list) }
         var addresses: [SocketAddress] = []
@@ -117,20 +159,27 @@ package struct NameResolver: Sendable {
     }
 }
 
+extension [SocketAddress] {
+    fileprivate func with(port: Int) -> [SocketAddress] {
+        self.map { address in
+            var address = address
+            address.port = port
+            return address
+        }
+    }
+}
+
 /// The same for NIO's bootstraps. Their own looks up IP addresses as well as names, one after the other for each event loop: a name
 /// that nobody answers for would keep everybody else from connecting.
 private struct BootstrapResolver: Resolver, Sendable {
-    let resolver: NameResolver
-    let eventLoop: any EventLoop
+    let addresses: EventLoopFuture<[SocketAddress]>
 
-    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { self.addresses(host, port, .inet) }
-    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { self.addresses(host, port, .inet6) }
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { self.addresses(of: .inet) }
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { self.addresses(of: .inet6) }
     func cancelQueries() {}
 
-    private func addresses(
-        _ host: String, _ port: Int, _ family: NIOBSDSocket.ProtocolFamily
-    ) -> EventLoopFuture<[SocketAddress]> {
-        self.resolver.resolve(host: host, port: port, on: self.eventLoop).map { $0.filter { $0.protocol == family } }
+    private func addresses(of family: NIOBSDSocket.ProtocolFamily) -> EventLoopFuture<[SocketAddress]> {
+        self.addresses.map { $0.filter { $0.protocol == family } }
     }
 }
 
@@ -140,6 +189,15 @@ extension ClientBootstrap {
         host: String, port: Int, on eventLoop: any EventLoop, by resolver: NameResolver = .ofTargets
     ) -> EventLoopFuture<any Channel> {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return self.connect(to: address) }
-        return self.resolver(BootstrapResolver(resolver: resolver, eventLoop: eventLoop)).connect(host: host, port: port)
+        let isAnswered = NIOLockedValueBox(false)
+        let addresses = resolver.addresses(host: host, port: port, on: eventLoop).always { _ in
+            isAnswered.withLockedValue { $0 = true }
+        }
+        return self.resolver(BootstrapResolver(addresses: addresses)).connect(host: host, port: port).flatMapErrorThrowing {
+            error in
+            // One timeout covers both steps, and its error would blame the host.
+            guard case ChannelError.connectTimeout = error, !isAnswered.withLockedValue({ $0 }) else { throw error }
+            throw NameResolver.Failure(host, "DNS did not answer in time")
+        }
     }
 }

@@ -17,6 +17,7 @@ package struct ConnectFailure: Sendable {
         case let error as IOError: (self.code, self.reason) = Self.describe(error.errnoCode)
         case ChannelError.connectTimeout: (self.code, self.reason) = (.timedOut, "no answer to the connection attempt")
         case let error as NIOConnectionError: self = Self.combined(error)
+        case let error as NameResolver.Failure: (self.code, self.reason) = (.unreachable, error.description)
         case is SocketAddressError.UnknownHost, is SocketAddressError:
             (self.code, self.reason) = (.unreachable, "the name cannot be resolved")
         default: (self.code, self.reason) = (.other, PrintableText.clean(String(describing: error), limit: 120))
@@ -37,6 +38,7 @@ package struct ConnectFailure: Sendable {
     /// Several addresses were tried: the first that was reached at all says most.
     private static func combined(_ error: NIOConnectionError) -> ConnectFailure {
         if let first = error.connectionErrors.first { return ConnectFailure(first.error) }
+        if let lookup = error.dnsAError as? NameResolver.Failure { return ConnectFailure(lookup) }
         return ConnectFailure(code: .unreachable, reason: "the name \(PrintableText.clean(error.host)) cannot be resolved")
     }
 
