@@ -11,8 +11,17 @@ package struct StreamListener: Sendable {
 
     private init(channel: any Channel) {
         self.channel = channel
-        if channel.localAddress?.isLoopback == true, let descriptor = channel.descriptor {
+        guard let descriptor = channel.descriptor else { return }
+        // What is accepted inherits these.
+        let length = socklen_t(MemoryLayout<CInt>.size)
+        if channel.localAddress?.isLoopback == true {
             LoopbackConnection.useReno(descriptor)
+            var size = CInt(StreamOptions.receiveBuffer)
+            setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, length)
+        } else {
+            // SO_BUF_LOCK of Linux 5.14: a listener that was handed over by version 0.1.0 has a fixed buffer.
+            var locks: CInt = 0
+            setsockopt(descriptor, SOL_SOCKET, 72, &locks, length)
         }
     }
 
@@ -28,13 +37,16 @@ package struct StreamListener: Sendable {
         let loop = environment.eventLoop
         let accept = NIOLoopBound(onAccept, eventLoop: loop)
         let allocator = StreamReadAllocator(pool: environment.pool, sizing: environment.sizing)
+        let servesOthers = !address.isLoopback
         let bootstrap = ServerBootstrap(group: loop, childGroup: loop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
             .serverChannelOption(.backlog, value: 1_024)
             .keepingAlive()
             .pausingWithoutFiles(counting: environment.metrics.acceptPauses) { channel in
                 try StreamOptions.apply(to: channel, allocator)
+                if servesOthers, channel.remoteAddress?.isLoopback == true {
+                    try channel.syncOptions?.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
+                }
                 let source = channel.remoteAddress?.shortText ?? "unknown"
                 let socket = StreamSocket { accept.value($0, source) }
                 try channel.pipeline.syncOperations.addHandler(socket)
@@ -62,7 +74,7 @@ package struct StreamListener: Sendable {
 
 extension SocketAddress {
     /// Whether only programs on this very machine can reach it: 127.0.0.0/8 or ::1.
-    fileprivate var isLoopback: Bool { self.ipAddress.map { $0.hasPrefix("127.") || $0 == "::1" } ?? false }
+    var isLoopback: Bool { self.ipAddress.map { $0.hasPrefix("127.") || $0 == "::1" } ?? false }
 }
 
 /// Listening sockets between two processes.

@@ -3,7 +3,8 @@ import NIOPosix
 
 /// Options of the local connections of streams. NIO's bootstraps set TCP_NODELAY by themselves.
 enum StreamOptions {
-    /// The kernel's receive buffer in bytes: bounds what a closing socket can make us read at once.
+    /// The kernel's receive buffer on loopback, in bytes: bounds what a closing socket can make us read at once. Elsewhere the kernel
+    /// sizes it, because a fixed one allows only that many bytes in each round trip.
     static let receiveBuffer = 256 << 10
 
     /// TCP's keepalive (tcp(7)): after 30 s of silence three probes, 10 s apart.

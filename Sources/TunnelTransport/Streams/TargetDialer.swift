@@ -31,8 +31,10 @@ final class TargetDialer {
             return nil
         }
         let channel = self.bootstrap { options in
-            // Before the connection is made, so that the window it announces fits.
-            try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
+            if target.host == "localhost" || (try? SocketAddress(ipAddress: target.host, port: 0))?.isLoopback == true {
+                // Before the connection is made, so that the window it announces fits.
+                try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
+            }
             // Nobody on this very machine can lose his power alone.
             for entry in StreamOptions.keepalive where target.loopback == nil {
                 try options.setOption(entry.option, value: entry.value)
