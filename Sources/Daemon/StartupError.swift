@@ -51,6 +51,7 @@ extension SecretSource {
         switch self {
         case .inline: "token"
         case .file(let path): "token_file (\(PrintableText.clean(path)))"
+        case .listed(_, let place): "tokens_file (\(place))"
         case .environment: "token ($\(Self.variable))"
         }
     }

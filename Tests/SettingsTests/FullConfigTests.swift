@@ -22,7 +22,7 @@ import Testing
           cluster:
             advertise: "10.0.0.11:17000"
             peers: ["10.0.0.11:17000", "10.0.0.12:17000", "10.0.0.13:17000"]
-            secrets: [\(otherToken), another-old-secret]
+            secrets: [\(otherToken), \(String(otherToken.reversed()))]
             engine: embedded
             election_timeout: 2s
             on_leader: [/usr/local/bin/take-address, eth0]
@@ -76,7 +76,7 @@ import Testing
         #expect(settings.services[1].targets.map(\.description) == ["10.0.0.5:80", "[fd00::5]:80"])
         let cluster = try #require(settings.cluster)
         #expect(cluster.advertise?.description == "10.0.0.11:17000" && cluster.peers.count == 3 && cluster.engine == .embedded)
-        #expect(cluster.secrets == [.inline(Secret(otherToken)), .inline(Secret("another-old-secret"))])
+        #expect(cluster.secrets == [.inline(Secret(otherToken)), .inline(Secret(String(otherToken.reversed())))])
         #expect(cluster.electionTimeout == .seconds(2) && cluster.onLeader == ["/usr/local/bin/take-address", "eth0"])
         #expect(cluster.onFollower.isEmpty)
     }
@@ -108,7 +108,7 @@ import Testing
 
     @Test func anEmptyListOfClientsIsNotAnAbsentOne() throws {
         #expect(try server("server: {token: \(strongToken), clients: {}}").clients == [])
-        #expect(try server("server:\n  token: \(strongToken)\n  clients:\n  # later\n").clients == nil)
+        #expect(try server("server: {token: \(strongToken)}").clients == nil)
     }
 
     @Test func asManyAsTheProtocolHolds() throws {

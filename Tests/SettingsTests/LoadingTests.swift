@@ -83,7 +83,8 @@ import Testing
             lines(files) == [
                 "c.yaml:2: server.token_file: cannot read /etc/none: there is no such file; create it or mend the path",
                 "c.yaml:4: server.tls.certificate: cannot read /etc/dir: it is a directory; name the file inside it",
-                "c.yaml:5: server.tls.key: /etc/open.key is readable by others than its owner; run chmod 600 /etc/open.key",
+                "c.yaml:5: server.tls.key: /etc/open.key is readable by others than its owner; run chmod 600 /etc/open.key"
+                    + " (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440",
             ])
     }
 
@@ -185,9 +186,12 @@ import Testing
 
     @Test func filesOfOthersAreRefusedButCredentialsAreNot() {
         let files = MemoryFiles(
-            ["/run/cred/token": strongToken, "/run/credentials/token": strongToken, "/t": strongToken], mode: 0o440)
+            ["/run/cred/token": strongToken, "/run/credentials/token": strongToken, "/t": strongToken], mode: 0o444)
         let around = ["CREDENTIALS_DIRECTORY": "/run/cred/"]
-        #expect(trouble(.file("/t"), files, around) == "/t is readable by others than its owner; run chmod 600 /t")
+        #expect(
+            trouble(.file("/t"), files, around)
+                == "/t is readable by others than its owner; run chmod 600 /t (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
+        )
         #expect(trouble(.file("/run/cred/token"), files, around) == nil)
         #expect(trouble(.file("/run/cred/token"), files) != nil)
         #expect(trouble(.file("/run/credentials/token"), files, around) != nil)
@@ -292,6 +296,7 @@ import Testing
             #expect(
                 error?.lines == [
                     "\(config):1: server.token_file: \(token) is readable by others than its owner; run chmod 600 \(token)"
+                        + " (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
                 ])
             try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: token)
             let named = Surroundings(environment: [:], hostName: "node-1", userID: 0, files: SystemFiles())

@@ -174,7 +174,8 @@ import Testing
     func aDurationOfZeroWasUnset(_ key: String) throws {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\""
         #expect(try client("\(text), \(key): 0}") == client("\(text)}"))
-        #expect(!problems("\(text), links: 2, \(key): 0}").isEmpty, "the original had no links")
+        // The original had no links. In a later file, 0 turns the health checks off.
+        #expect(problems("\(text), links: 2, \(key): 0}").isEmpty == (key == "health_check_interval"))
     }
 
     @Test(arguments: ["zh", "en", "zh-CN", "Chinese", "english", "\"\"", "1"])
@@ -222,8 +223,7 @@ import Testing
         #expect(loaded.notices.allSatisfy { $0.key.hasPrefix("server") })
         let error = #expect(throws: SettingsError.self) { try SettingsLoader.loadClient(path: "config.yaml", in: around) }
         let wrong = [
-            "config.yaml:10: client.server_addr: \"<server_ip>:17000\": its host is neither a name nor an IP address; write "
-                + "server_addr: \"10.0.0.11:17000\""
+            "config.yaml:10: client.server_addr: \"<server_ip>:17000\": its host is neither a name nor an IP address; correct the host"
         ]
         #expect(error?.lines == wrong)
         // Nobody says which of the two will run.

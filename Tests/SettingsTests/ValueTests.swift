@@ -6,7 +6,8 @@ import Testing
     @Test(arguments: [
         ("500ms", Duration.milliseconds(500)), ("2s", .seconds(2)), ("1m", .seconds(60)), ("24h", .seconds(86_400)),
         ("0s", .zero),
-        ("0", .zero),
+        ("0", .zero), ("1m30s", .seconds(90)), ("1.5s", .milliseconds(1_500)), ("0.1s", .milliseconds(100)),
+        (".5h", .seconds(1_800)), ("1h0m0s", .seconds(3_600)), ("2500us", .microseconds(2_500)),
     ])
     func reads(_ text: String, _ value: Duration) {
         #expect(DurationText.parse(text) == value)
@@ -17,7 +18,7 @@ import Testing
         #expect(DurationText.parse("30", bareSeconds: true) == .seconds(30))
     }
 
-    @Test(arguments: ["", "s", "-1s", "1.5s", "1 s", "1d", "1S", "1h30m", "9999999999s", "\u{661}s", "1ms "])
+    @Test(arguments: ["", "s", "-1s", "1.5.0s", ".s", "1 s", "1d", "1S", "1h30", "9999999999s", "\u{661}s", "1ms "])
     func refuses(_ text: String) {
         #expect(DurationText.parse(text) == nil)
     }
@@ -33,12 +34,16 @@ import Testing
 }
 
 @Suite struct ByteSizeTests {
-    @Test(arguments: [("0", 0), ("1500", 1_500), ("64KiB", 65_536), ("16MiB", 16_777_216), ("2GiB", 2_147_483_648)])
+    @Test(arguments: [
+        ("0", 0), ("1500", 1_500), ("64KiB", 65_536), ("16MiB", 16_777_216), ("2GiB", 2_147_483_648),
+        ("1Gi", 1_073_741_824), ("512M", 512_000_000), ("16MB", 16_000_000), ("1.5Gi", 1_610_612_736), ("16 MiB", 16_777_216),
+        ("200k", 200_000),
+    ])
     func reads(_ text: String, _ value: Int) {
         #expect(ByteSize.parse(text) == value)
     }
 
-    @Test(arguments: ["", "KiB", "16MB", "16 MiB", "-1", "1.5MiB", "1e6", "9999999999999", "999999999999GiB", "16mib"])
+    @Test(arguments: ["", "KiB", "512m", "10Mb", "-1", "1.500", "1e6", "9999999999999", "999999999999GiB", "16mib"])
     func refuses(_ text: String) {
         #expect(ByteSize.parse(text) == nil)
     }
@@ -55,7 +60,7 @@ import Testing
 @Suite struct AddressTests {
     @Test(arguments: [
         "127.0.0.1:6443", "[fd00::1]:17000", "[::]:17000", "k8s-api.internal:6443", "localhost:22", "my_host.example:1",
-        "10.0.0.1:65535",
+        "10.0.0.1:65535", "tunnel.example.org.:17000",
     ])
     func isReadAndWrittenTheSame(_ text: String) throws {
         let address = try #require(HostPort(text))
@@ -71,7 +76,7 @@ import Testing
     @Test(arguments: [
         "", ":", "host", "host:", ":17000", "host:0", "host:65536", "host:+1", "host:1 ", "::1:17000", "[::1]", "[]:1",
         "[10.0.0.1]:1",
-        "10.0.0.256:1", "1.2.3:1", "-a:1", "a-:1", "a..b:1", "a b:1", "h\u{e9}:1", "host:64KiB",
+        "10.0.0.256:1", "1.2.3:1", "-a:1", "a-:1", "a..b:1", "a b:1", "h\u{e9}:1", "host:64KiB", ".:1", "a..:1", "10.0.0.1.:1",
     ])
     func refuses(_ text: String) {
         #expect(HostPort(text) == nil)

@@ -18,7 +18,6 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
         WrongLine("links: two", "3: client.links: expected a whole number from 1 to 8, found \"two\"; write links: 2"),
         WrongLine("links: 0", "3: client.links: expected a whole number from 1 to 8, found 0; write links: 2"),
         WrongLine("links: 9", "3: client.links: expected a whole number from 1 to 8, found 9; write links: 2"),
-        WrongLine("links: \"2\"", "3: client.links: expected a whole number from 1 to 8, found \"2\"; write links: 2"),
         WrongLine("links: [2]", "3: client.links: expected a whole number from 1 to 8, found a list; write links: 2"),
         WrongLine("links:", "3: client.links: it has no value; write links: 2, or remove the line"),
         WrongLine("lnks: 2", "3: client.lnks: unknown key; did you mean links?"),
@@ -28,15 +27,16 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"soon\"; write heartbeat_timeout: 4s"),
         WrongLine(
             "heartbeat_timeout: 1d",
-            "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 4s"),
+            "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 1h"),
         WrongLine(
             "dial_timeout: 5", "3: client.dial_timeout: expected a duration from 10ms to 5m, found 5; write dial_timeout: 5s"),
         WrongLine(
             "{heartbeat_interval: 4s, heartbeat_timeout: 4s}",
             "3: client.heartbeat_timeout: it is not longer than heartbeat_interval, 4s; write heartbeat_timeout: 16s"),
         WrongLine(
-            "replay_buffer: 16MB",
-            "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16MB\"; write replay_buffer: 16MiB"),
+            "replay_buffer: 16m",
+            "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16m\"; write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"
+        ),
         WrongLine(
             "limits: {memory_budget: 8MiB}",
             "3: client.limits.memory_budget: 8MiB is less than replay_buffer, 16MiB; write memory_budget: 16MiB or more"),
@@ -86,7 +86,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.exposures[0].target: \"127.0.0.1\": it has no port; write target: \"127.0.0.1:10250\""),
         WrongLine(
             "exposures: [{name: a, target: \"::1:22\"}]",
-            "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets; write target: \"[fd00::1]:22\""),
+            "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets, and a port after them; write \"[::1]:22\" if 22 is the port, else \"[::1:22]:10250\""
+        ),
         WrongLine(
             "exposures: [{name: a, target: \"https://10.0.0.1:17000/x\"}]",
             "3: client.exposures[0].target: \"https://10.0.0.1:17000/x\": it is a URL; write target: \"10.0.0.1:17000\""),
@@ -95,11 +96,11 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.exposures[0].target: \"https://controller\": it is a URL; write target: \"127.0.0.1:10250\""),
         WrongLine(
             "exposures: [{name: a, target: \"h:70000\"}]",
-            "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; write target: \"127.0.0.1:10250\""
+            "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; correct the port"
         ),
         WrongLine(
             "exposures: [{name: a, target: \"10.0.0.256:22\"}]",
-            "3: client.exposures[0].target: \"10.0.0.256:22\": its host is neither a name nor an IP address; write target: \"10.0.0.11:22\""
+            "3: client.exposures[0].target: \"10.0.0.256:22\": its host is neither a name nor an IP address; correct the host"
         ),
         WrongLine(
             "exposures: [{name: a, target: \"b:1\"}, {name: A, target: \"b:2\"}]",
@@ -142,7 +143,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.admin: expected a mapping (key: value), found \"/run/a.sock\"; write its keys below it, indented"),
         WrongLine(
             "admin: {addr: \"[::1\"}",
-            "3: client.admin.addr: \"[::1\": an IPv6 address needs brackets; write addr: \"[fd00::1]:1\""),
+            "3: client.admin.addr: \"[::1\": an IPv6 address needs brackets, and a port after them; write addr: \"[::1]:17081\""),
         WrongLine("tokens: []", "3: client.tokens: unknown key; write it under server:"),
     ]
 
@@ -251,7 +252,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "drain_timeout: -1s",
             "3: server.drain_timeout: expected a duration from 0s to 24h, found \"-1s\"; write drain_timeout: 30s"),
         WrongLine("state_dir: \"\"", "3: server.state_dir: expected a path, found \"\"; write state_dir: /var/lib/gotunnel"),
-        WrongLine("<<: {addr: \"a:1\"}", "3: server.\"<<\": unknown key; write the keys out: YAML merges are not supported"),
+        WrongLine("<<: base", "3: server.\"<<\": unknown key; write <<: *NAME, where &NAME marks a mapping"),
     ]
 
     /// Lists that could not be sent whole are refused here, in one line each, not cut on the way.
@@ -319,7 +320,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
         WrongLine("server: *a\n", "1: not valid YAML: found undefined alias; quote text that starts with *"),
         WrongLine(
             "server: {}\n---\nclient: {}\n",
-            "2: not valid YAML: but found another document; keep one document in the file (no second ---)"),
+            "3: a second YAML document; remove the --- above this line"),
         WrongLine("server: {}\n\u{1}\n", "2: not valid YAML: control characters are not allowed; remove the control characters"),
         WrongLine("? [a]\n: b\n", "1: a key that is a list or a mapping; keys are plain words"),
         WrongLine(

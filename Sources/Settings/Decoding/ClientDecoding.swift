@@ -42,7 +42,7 @@ struct ClientDecoder {
 
     /// `server_addr` or `server_addrs`.
     private func servers() -> [HostPort] {
-        let one = section.found("server_addr", .address("203.0.113.11:17000"))
+        let one = section.found("server_addr", .address("203.0.113.11:17000", listKey: "server_addrs"))
         let several = section.list("server_addrs", .address("203.0.113.11:17000"), most: Bounds.servers)
         switch (section.has("server_addr"), section.has("server_addrs")) {
         case (true, true):
@@ -73,8 +73,9 @@ struct ClientDecoder {
                 tls.line, tls.keyPath(missing), "certificate, key and ca go together",
                 "write \(missing): and the path of its PEM file")
         }
+        let rules = tls.certificateRules()
         tls.finish()
-        return ClientTLSSettings(certificate: certificate ?? "", key: key ?? "", ca: ca ?? "")
+        return ClientTLSSettings(certificate: certificate ?? "", key: key ?? "", ca: ca ?? "", rules: rules)
     }
 
     /// The token; nil with a certificate. There is no fallback from one to the other, so both together are refused.
@@ -165,6 +166,11 @@ struct ClientDecoder {
         _ = section.list("mirror_allow", .cidr)
         let pins = section.list("server_pins", .pin) ?? []
         report.duplicates(pins, what: "the pin", mend: "remove one of the two", same: ==)
+        if section.isNull("server_pins") {
+            report.notice(
+                section.line(of: "server_pins"), section.keyPath("server_pins"),
+                "it has no value, so no certificate is pinned; write server_pins: [] if that is meant")
+        }
         settings.serverPins = pins.map(\.value)
     }
 
@@ -187,7 +193,7 @@ struct ClientDecoder {
     /// Zero turns the checks off, except in a file of the original gotunnel, where it means the default.
     private func healthCheckInterval() -> Duration? {
         let key = "health_check_interval"
-        if !section.isOriginal(.client), case .text(let text, _)? = section.node(key)?.content,
+        if !section.isOriginal(.client), let text = section.text(key),
             DurationText.parse(text, bareSeconds: true) == .zero
         {
             return .zero
@@ -197,7 +203,7 @@ struct ClientDecoder {
 
     /// A duration that the original had in whole seconds. Its language does not tell 0 from a key that is not there.
     private func duration(_ key: String, _ bounds: ClosedRange<Duration>, example: String) -> Found<Duration>? {
-        if section.isOriginal(.client), case .text("0", _)? = section.node(key)?.content { return nil }
+        if section.isOriginal(.client), section.text(key) == "0" { return nil }
         return section.found(key, .duration(bounds, example: example, bareSeconds: true))
     }
 
@@ -205,6 +211,7 @@ struct ClientDecoder {
         settings.dialTimeout = section.dialTimeout(else: settings.dialTimeout)
         settings.replayBuffer = section.replayBuffer(else: settings.replayBuffer)
         settings.isLowLatency = section.value("low_latency", .boolean) ?? settings.isLowLatency
+        settings.congestionControl = section.congestionControl()
         settings.resumeWindow = section.resumeWindow()
         if let limits = section.section("limits") {
             settings.memoryBudget =

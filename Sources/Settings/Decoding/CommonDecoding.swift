@@ -6,6 +6,8 @@ struct DecodingContext {
     let readsFiles: Bool
     /// Whether it is for another process than the one that reads the file: what that one finds in its environment is not here.
     let isForeign: Bool
+    /// Whether nothing is started after it, so that what a start would refuse or warn of has to be said here.
+    let isCheck: Bool
 }
 
 /// The bounds of durations and sizes that both sections share, and of lists that have to fit into one message.
@@ -20,6 +22,8 @@ enum Bounds {
     static let exposures = 254
     /// Routes of one client: so many fit into its ROUTES frame.
     static let claims = 1_000
+    /// Entries of `tokens`: with that many the file is at its size limit. `tokens_file` holds more.
+    static let tokens = 10_000
     static let dial = Duration.milliseconds(10)...Duration.seconds(300)
     static let replayBuffer = (128 << 10)...(1 << 30)
     static let memoryBudget = (1 << 20)...(1 << 40)
@@ -53,7 +57,17 @@ extension Section {
 
     /// `state_dir`, else the default of the role.
     func stateDirectory(_ context: DecodingContext) -> String {
-        value("state_dir", .path("/var/lib/gotunnel")) ?? context.surroundings.stateDirectory(for: context.role)
+        // Version 0.1.0 expanded nothing. Leaving its directory would make this a new installation, without its ports and vote.
+        if case .text(let text, _)? = node("state_dir")?.content, text.hasPrefix("~") || text.contains("$"),
+            context.surroundings.files.exists("\(text)/installation-id")
+        {
+            report.notice(
+                line(of: "state_dir"), keyPath("state_dir"),
+                "a directory literally named \(PrintableText.quoted(text)) holds state and stays in use; "
+                    + "stop the process and move it to where the path is meant to lead")
+            return text
+        }
+        return value("state_dir", .path("/var/lib/gotunnel")) ?? context.surroundings.stateDirectory(for: context.role)
     }
 
     /// `admin`, and its TCP address with its place.
@@ -91,6 +105,9 @@ extension Section {
     /// `dial_timeout`, else its default.
     func dialTimeout(else normal: Duration) -> Duration { value("dial_timeout", .duration(Bounds.dial, example: "3s")) ?? normal }
 
+    /// `congestion_control`, else `auto`.
+    func congestionControl() -> String { value("congestion_control", .congestionControl) ?? "auto" }
+
     /// Reports a memory budget that cannot hold one session's replay buffer.
     func checkBudget(_ budget: Int, holds replayBuffer: Int) {
         guard budget < replayBuffer else { return }
@@ -103,9 +120,17 @@ extension Section {
 
     // MARK: Files and secrets
 
+    /// The keys of `tls` that narrow down which certificates of the authority are accepted.
+    func certificateRules() -> CertificateRules {
+        CertificateRules(
+            clusters: oneOrMore("cluster", .processName)?.map(\.value) ?? [],
+            deniedNames: list("deny_names", .pattern)?.map(\.value) ?? [],
+            deniedSerials: list("deny_serials", .serial, most: 10_000)?.map(\.value) ?? [])
+    }
+
     /// The path under a key; when files are read, one that cannot be is reported.
     func file(_ key: String, _ example: String, isPrivate: Bool = false, _ context: DecodingContext) -> String? {
-        guard let found = found(key, .path(example)).flatMap({ expanded($0, context) }) else { return nil }
+        guard let found = filePath(key, example, context) else { return nil }
         guard context.readsFiles else { return found.value }
         if isPrivate {
             do { _ = try SecretSource.privateBytes(found.value, in: context.surroundings, limit: 1 << 20) } catch {
@@ -120,15 +145,16 @@ extension Section {
     }
 
     /// A path that may begin with `$CREDENTIALS_DIRECTORY`, where systemd puts the secrets of a service.
-    private func expanded(_ path: Found<String>, _ context: DecodingContext) -> Found<String>? {
-        let variable = "CREDENTIALS_DIRECTORY"
-        guard let prefix = ["$\(variable)/", "${\(variable)}/"].first(where: path.value.hasPrefix) else { return path }
-        guard let directory = context.surroundings.variable(variable) else {
+    func filePath(_ key: String, _ example: String, _ context: DecodingContext) -> Found<String>? {
+        guard let path = found(key, .path(example).expanding(.credentialPath)) else { return nil }
+        let prefix = "$\(Variables.credentials)/"
+        guard path.value.hasPrefix(prefix) else { return path }
+        guard let file = context.surroundings.credential(named: path.value.dropFirst(prefix.count)) else {
             guard context.readsFiles else { return path }
             reportMissingCredentials(path)
             return nil
         }
-        return Found(value: "\(directory)/\(path.value.dropFirst(prefix.count))", line: path.line, path: path.path)
+        return Found(value: file, line: path.line, path: path.path)
     }
 
     /// Most often somebody looks at a service's file by hand. Said once for a file: all its credentials lack the same.
@@ -145,7 +171,7 @@ extension Section {
     /// The secret of one of two keys, such as `token` and `token_file`; nil when neither is there (or both are: reported).
     func secretSource(_ inlineKey: String, _ fileKey: String, _ context: DecodingContext) -> Found<SecretSource>? {
         let inline = found(inlineKey, .secret).map { Found<SecretSource>(value: .inline($0.value), line: $0.line, path: $0.path) }
-        let file = found(fileKey, .path("/etc/gotunnel/\(inlineKey)")).flatMap { expanded($0, context) }
+        let file = filePath(fileKey, "/etc/gotunnel/\(inlineKey)", context)
             .map { Found<SecretSource>(value: .file($0.value), line: $0.line, path: $0.path) }
         if has(inlineKey), has(fileKey) {
             report.problem(
@@ -162,13 +188,24 @@ extension Section {
 
     /// Says what comes of a weak token.
     func noteStrength(of source: Found<SecretSource>, weakAllowed: Bool, _ context: DecodingContext) {
-        let isKnown = if case .inline = source.value { true } else { context.readsFiles }
-        guard isKnown, let token = try? source.value.read(in: context.surroundings), !token.isStrong else { return }
-        report.notice(
-            source.line, source.path,
-            weakAllowed
-                ? "this token is weak, and allow_weak_token lets it pass: anyone who can guess it is in"
-                : "this token is weak, and a weak token is refused at start: put one here from openssl rand -hex 32 or gotunnelctl token new "
-                    + "(the same on both ends), or write allow_weak_token: true")
+        guard context.isWeak(source.value) else { return }
+        let hint =
+            "put one here from openssl rand -hex 32 or gotunnelctl token new (the same on both ends), or write allow_weak_token: true"
+        if weakAllowed {
+            report.notice(
+                source.line, source.path, "this token is weak, and allow_weak_token lets it pass: anyone who can guess it is in")
+        } else if context.isCheck {
+            report.problem(source.line, source.path, "this token is weak", hint)
+        } else {
+            report.notice(source.line, source.path, "this token is weak, and a weak token is refused at start: \(hint)")
+        }
+    }
+}
+
+extension DecodingContext {
+    /// Whether the secret can be read here, and is weak.
+    func isWeak(_ source: SecretSource) -> Bool {
+        let isKnown = if case .inline = source { true } else { readsFiles }
+        return isKnown && (try? source.read(in: surroundings))?.isStrong == false
     }
 }

@@ -92,7 +92,7 @@ struct LegacyNotices {
     private func localPorts() {
         guard case .list(let items) = section.node("local_ports")?.content, !items.isEmpty else { return }
         let ports = items.compactMap { item in
-            if case .text(let text, false) = item.content { Int(text) } else { nil }
+            if case .text(let text, _) = item.content { Int(text) } else { nil }
         }
         let line = section.line(of: "local_ports")
         let path = section.keyPath("local_ports")
@@ -124,7 +124,7 @@ extension Section {
 /// Where keys that stand in the wrong section belong.
 enum SettingsKeys {
     private static let server: Set<String> = [
-        "addr", "tokens", "advertise", "clients", "cluster", "services", "egress", "drain_timeout",
+        "addr", "tokens", "tokens_file", "advertise", "clients", "cluster", "services", "egress", "drain_timeout",
     ]
     private static let client: Set<String> = [
         "server_addr", "server_addrs", "links", "forwards", "local_ports", "remote_port", "addresses", "routes",
@@ -134,7 +134,7 @@ enum SettingsKeys {
     private static let both: Set<String> = [
         "name", "token", "token_file", "allow_weak_token", "state_dir", "log_level", "log_format", "log_lang", "tls", "exposures",
         "admin", "kubernetes",
-        "dial_timeout", "replay_buffer", "low_latency", "resume_window", "limits",
+        "dial_timeout", "replay_buffer", "low_latency", "resume_window", "limits", "congestion_control",
     ]
 
     /// The section of a key, for a message; nil for a key that none has.

@@ -16,6 +16,18 @@ package struct Rule<Value: Sendable>: Sendable {
         }
     }
 
+    /// What is replaced in the text before it is read.
+    enum Expansion {
+        /// Nothing: an argument of a hook, in which a shell may expand the hook's own variables.
+        case verbatim
+        case variables
+        /// Variables and `~`.
+        case path
+        /// The same, but `$CREDENTIALS_DIRECTORY/` stays.
+        case credentialPath
+    }
+
+    var expansion = Expansion.variables
     /// Completes "expected …".
     package let expected: String
     /// A value to write instead.
@@ -39,15 +51,21 @@ package struct Rule<Value: Sendable>: Sendable {
     package init(_ expected: String, example: String, reading read: @escaping @Sendable (String) -> Value?) {
         self.init(expected, example: example) { text, _ in read(text).map { .success($0) } ?? .failure(Complaint()) }
     }
+
+    func expanding(_ expansion: Expansion) -> Rule {
+        var rule = self
+        rule.expansion = expansion
+        return rule
+    }
 }
 
 // MARK: Numbers, durations, sizes
 
 extension Rule where Value == Int {
-    /// A whole number, written without quotes.
+    /// A whole number. Templates and variables put it in quotes.
     package static func number(_ range: ClosedRange<Int>, example: String) -> Rule {
-        Rule("a whole number from \(range.lowerBound) to \(range.upperBound)", example: example) { text, quoted in
-            guard !quoted, text.utf8.count <= 18, text.utf8.allSatisfy({ (0x30...0x39).contains($0) }), let number = Int(text),
+        Rule("a whole number from \(range.lowerBound) to \(range.upperBound)", example: example) { text, _ in
+            guard text.utf8.count <= 18, text.utf8.allSatisfy({ (0x30...0x39).contains($0) }), let number = Int(text),
                 range.contains(number)
             else { return .failure(Complaint()) }
             return .success(number)
@@ -60,8 +78,12 @@ extension Rule where Value == Int {
     /// A number of bytes.
     package static func size(_ range: ClosedRange<Int>, example: String) -> Rule {
         let bounds = "\(ByteSize.format(range.lowerBound)) to \(ByteSize.format(range.upperBound))"
-        return Rule("a size from \(bounds)", example: example) { text in
-            ByteSize.parse(text).flatMap { range.contains($0) ? $0 : nil }
+        return Rule("a size from \(bounds)", example: example) { text, _ in
+            guard let size = ByteSize.parse(text) else {
+                return .failure(
+                    Complaint(mend: "write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"))
+            }
+            return range.contains(size) ? .success(size) : .failure(Complaint(right: ByteSize.format(range.nearest(to: size))))
         }
     }
 }
@@ -71,24 +93,25 @@ extension Rule where Value == Duration {
     package static func duration(_ range: ClosedRange<Duration>, example: String, bareSeconds: Bool = false) -> Rule {
         let bounds = "\(DurationText.format(range.lowerBound)) to \(DurationText.format(range.upperBound))"
         return Rule("a duration from \(bounds)", example: example) { text, _ in
-            guard let value = DurationText.parse(text, bareSeconds: bareSeconds) else {
-                let seconds = DurationText.parse(text, bareSeconds: true).map { range.contains($0) ? "\(text)s" : nil } ?? nil
-                return .failure(Complaint(right: seconds))
-            }
-            return range.contains(value) ? .success(value) : .failure(Complaint())
+            if let value = DurationText.parse(text, bareSeconds: bareSeconds), range.contains(value) { return .success(value) }
+            return .failure(Complaint(right: DurationText.intended(by: text).map { DurationText.format(range.nearest(to: $0)) }))
         }
     }
+}
+
+extension ClosedRange {
+    fileprivate func nearest(to value: Bound) -> Bound { Swift.min(Swift.max(value, lowerBound), upperBound) }
 }
 
 // MARK: Words
 
 extension Rule where Value == Bool {
-    package static let boolean = Rule("true or false", example: "true") { text, quoted in
-        switch (text, quoted) {
-        case ("true", false), ("True", false), ("TRUE", false): .success(true)
-        case ("false", false), ("False", false), ("FALSE", false): .success(false)
-        case ("yes", _), ("on", _), ("1", _): .failure(Complaint(right: "true"))
-        case ("no", _), ("off", _), ("0", _): .failure(Complaint(right: "false"))
+    package static let boolean = Rule("true or false", example: "true") { text, _ in
+        switch text.lowercased() {
+        case "true": .success(true)
+        case "false": .success(false)
+        case "yes", "y", "on", "1": .failure(Complaint(right: "true"))
+        case "no", "n", "off", "0": .failure(Complaint(right: "false"))
         default: .failure(Complaint())
         }
     }
@@ -133,13 +156,19 @@ extension Rule where Value == String {
                 return .failure(Complaint())
             }
             return .success(text)
-        }
+        }.expanding(.path)
     }
 
     /// The path of a Unix socket, which the system bounds (`sun_path`).
     package static let socketPath = Rule("a path of at most 107 bytes", example: "/run/gotunnel/server.sock") { text in
         (1...107).contains(text.utf8.count) && text.unicodeScalars.allSatisfy { $0.value >= 0x20 && $0.value != 0x7f }
             ? text : nil
+    }.expanding(.path)
+
+    /// The name of a TCP congestion control algorithm, or `auto` or `system`.
+    static let congestionControl = Rule("auto, system, or an algorithm such as bbr or cubic", example: "auto") { text in
+        (1...15).contains(text.utf8.count) && text.utf8.allSatisfy { Names.isLetterOrDigit($0) || $0 == UInt8(ascii: "_") }
+            ? text.lowercased() : nil
     }
 
     /// One argument of a command.
@@ -170,18 +199,37 @@ extension Rule where Value == Secret {
 
 extension Rule where Value == HostPort {
     /// An address to dial.
-    package static func address(_ example: String) -> Rule { rule(example, allowingAnyHost: false) }
+    /// - Parameter listKey: the key to use instead for several.
+    package static func address(_ example: String, listKey: String? = nil) -> Rule {
+        rule(example, allowingAnyHost: false, listKey: listKey)
+    }
 
     /// An address to listen on; `:17000` means every IPv4 address.
     package static func listenAddress(_ example: String) -> Rule { rule(example, allowingAnyHost: true) }
 
-    private static func rule(_ example: String, allowingAnyHost: Bool) -> Rule {
+    private static func rule(_ example: String, allowingAnyHost: Bool, listKey: String? = nil) -> Rule {
         Rule("host:port", example: "\"\(example)\"") { text, _ in
-            HostPort.parse(text, allowingAnyHost: allowingAnyHost).mapError { fault in
+            HostPort.parse(text, allowingAnyHost: allowingAnyHost, usualPort: HostPort(example)?.port ?? 17_000).mapError {
+                fault in
+                let shown = PrintableText.quoted(text)
+                // Advice repeats the text.
+                guard !PrintableText.looksLikeSecret(text) else { return Complaint(wrong: "\(shown): \(fault.wrong)") }
+                if let list = listed(text) {
+                    return Complaint(
+                        wrong: "\(shown): these are several addresses",
+                        mend: listKey.map { "write \($0): \(list)" } ?? "write one, or a list where the key takes one: \(list)")
+                }
                 let right = fault.right ?? completed(text, from: example)
-                return Complaint(wrong: "\(PrintableText.quoted(text)): \(fault.wrong)", right: right.map { "\"\($0)\"" })
+                return Complaint(wrong: "\(shown): \(fault.wrong)", right: right.map { "\"\($0)\"" }, mend: fault.hint)
             }
         }
+    }
+
+    /// A few addresses with commas, semicolons or spaces between them, as a YAML list.
+    private static func listed(_ text: String) -> String? {
+        let parts = text.split { ",; ".contains($0) }.map(String.init)
+        guard parts.count > 1, text.utf8.count <= 400, parts.allSatisfy({ HostPort($0) != nil }) else { return nil }
+        return "[\(parts.map { "\"\($0)\"" }.joined(separator: ", "))]"
     }
 
     /// A host without its port, or a port without its host, completed from the example.
@@ -239,4 +287,10 @@ extension Rule where Value == CertificatePin {
         text in
         CertificatePin(text)
     }
+}
+
+extension Rule where Value == CertificateSerial {
+    static let serial = Rule(
+        "the serial number of a certificate (40 hex digits at most)", example: "what openssl x509 -noout -serial -in FILE prints",
+        reading: { CertificateSerial($0) })
 }

@@ -18,6 +18,10 @@ package final class Section {
     package let report: Report
     private let entries: [ConfigNode.Entry]
     private var known: [String] = []
+    /// Nil: values are taken as written. Sections within inherit it.
+    var variables: Variables?
+    /// Whether its key has nothing after it, as opposed to `{}`.
+    private(set) var isWithoutValue = false
 
     /// Nil when the node is not a mapping (reported). An empty node counts as an empty mapping.
     package init?(_ node: ConfigNode, path: String, line: Int, report: Report) {
@@ -59,6 +63,9 @@ package final class Section {
         return !items.isEmpty
     }
 
+    /// Whether the file has the key with nothing after it, as when all lines below it are commented out.
+    func isNull(_ key: String) -> Bool { has(key) && node(key) == nil }
+
     /// The line of a key, or of the section.
     package func line(of key: String) -> Int { entries.first { $0.key == key }?.line ?? line }
 
@@ -97,23 +104,66 @@ package final class Section {
             report.problem(node.line, path, "expected \(rule.expected), found \(node.shown)", "write \(prefix)\(rule.example)")
             return nil
         }
-        switch rule.parse(text, quoted) {
+        let expanded: String
+        do {
+            expanded = try expand(text, for: rule)
+        } catch {
+            if !error.isUnset || variables?.isForeign == false { report.problem(node.line, path, error.problem, error.hint) }
+            return nil
+        }
+        switch rule.parse(expanded, quoted) {
         case .success(let value): return Found(value: value, line: node.line, path: path)
         case .failure(let complaint):
-            let wrong = complaint.wrong ?? "expected \(rule.expected), found \(rule.isSecret ? "something else" : node.shown)"
+            if let lookalike = Lookalike.first(in: expanded) {
+                report.problem(node.line, path, "the value holds \(lookalike.name)", lookalike.hint)
+                return nil
+            }
+            let shown = rule.isSecret ? "something else" : expanded == text ? node.shown : PrintableText.quoted(expanded)
+            let origin = expanded != text && text.contains("${") && !rule.isSecret ? " (from \(node.shown))" : ""
+            let wrong = (complaint.wrong ?? "expected \(rule.expected), found \(shown)") + origin
             report.problem(node.line, path, wrong, complaint.mend ?? "write \(prefix)\(complaint.right ?? rule.example)")
             return nil
         }
+    }
+
+    private func expand<Value>(_ text: String, for rule: Rule<Value>) throws(Variables.Failure) -> String {
+        guard let variables else { return text }
+        // A block scalar, and a variable that was filled from a file, end in a line break.
+        switch rule.expansion {
+        case .verbatim: return text
+        case .variables: return try variables.expand(text, isSecret: rule.isSecret).trimming(" \t\r\n")
+        case .path: return try variables.expand(path: text, keepsCredentials: false).trimming("\r\n")
+        case .credentialPath: return try variables.expand(path: text, keepsCredentials: true).trimming("\r\n")
+        }
+    }
+
+    /// The expanded text of a key, for a look at it before a rule reads it. Reports nothing.
+    func text(_ key: String) -> String? {
+        guard case .text(let text, _)? = node(key)?.content else { return nil }
+        return try? expand(text, for: .argument)
     }
 
     // MARK: Lists
 
     /// The good items of a list; nil when the key is absent (an empty value is an empty list).
     package func list<Value>(_ key: String, _ rule: Rule<Value>, example: String? = nil, most: Int = 1_000) -> [Found<Value>]? {
-        guard let items = items(key, example: example ?? "[\(rule.example)]", most: most) else { return nil }
+        let example = example ?? asList(key, rule) ?? "[\(rule.example)]"
+        guard let items = items(key, example: example, most: most) else { return nil }
         return items.enumerated().compactMap { index, node in
             apply(rule, to: node, path: "\(keyPath(key))[\(index)]", mendingAs: "")
         }
+    }
+
+    /// For advice: a scalar that stands where a list belongs, as that list.
+    private func asList<Value>(_ key: String, _ rule: Rule<Value>) -> String? {
+        guard !rule.isSecret, case .text(let text, _)? = node(key)?.content, text == PrintableText.clean(text),
+            !PrintableText.looksLikeSecret(text), !text.contains(where: { $0 == "\"" || $0 == "\\" })
+        else { return nil }
+        let parts = text.split { $0 == "," || $0 == " " }.map(String.init)
+        guard !parts.isEmpty, parts.allSatisfy({ (try? rule.parse(expand($0, for: rule), true).get()) != nil }) else {
+            return nil
+        }
+        return "[\(parts.map { Int($0) == nil ? "\"\($0)\"" : $0 }.joined(separator: ", "))]"
     }
 
     /// As `list`, for a key that also takes one value without brackets.
@@ -142,7 +192,14 @@ package final class Section {
     /// The mapping under a key; nil when absent or not a mapping.
     package func section(_ key: String) -> Section? {
         guard let entry = entry(key) else { return nil }
-        return Section(entry.value, path: keyPath(key), line: entry.line, report: report)
+        return child(entry.value, path: keyPath(key), line: entry.line)
+    }
+
+    private func child(_ node: ConfigNode, path: String, line: Int) -> Section? {
+        let section = Section(node, path: path, line: line, report: report)
+        section?.variables = variables
+        section?.isWithoutValue = if case .nothing = node.content { true } else { false }
+        return section
     }
 
     /// The mappings of a list; nil when the key is absent.
@@ -150,7 +207,7 @@ package final class Section {
         guard let items = items(key, example: "[\(example)]", most: most) else { return nil }
         return items.enumerated().compactMap { index, node in
             let path = "\(keyPath(key))[\(index)]"
-            if case .mapping = node.content { return Section(node, path: path, line: node.line, report: report) }
+            if case .mapping = node.content { return child(node, path: path, line: node.line) }
             report.problem(node.line, path, "expected a mapping, found \(node.shown)", "write \(example)")
             return nil
         }
@@ -161,7 +218,7 @@ package final class Section {
         known = entries.map(\.key)
         return entries.filter { $0.firstLine == nil }.compactMap { entry in
             let path = keyPath(entry.key)
-            guard let section = Section(entry.value, path: path, line: entry.line, report: report) else { return nil }
+            guard let section = child(entry.value, path: path, line: entry.line) else { return nil }
             return (Found(value: entry.key, line: entry.line, path: path), section)
         }
     }
@@ -172,13 +229,14 @@ package final class Section {
     package func finish(elsewhere: (String) -> String? = { _ in nil }) {
         let present = Set(entries.map(\.key))
         let candidates = known.filter { !present.contains($0) }
-        for entry in entries where !known.contains(entry.key) {
+        let asked = Set(known)
+        for entry in entries where !asked.contains(entry.key) {
             let mend: String
             if report.isFull {
                 // It is only counted from here on: guessing what 100 000 keys were meant to be would take minutes.
                 mend = "remove it"
             } else if entry.key == "<<" {
-                mend = "write the keys out: YAML merges are not supported"
+                mend = "write <<: *NAME, where &NAME marks a mapping"
             } else if let near = PrintableText.nearest(to: entry.key, among: candidates) {
                 mend = "did you mean \(near)?"
             } else if let place = elsewhere(entry.key) {
@@ -200,5 +258,14 @@ extension Report {
             problem(
                 later.line, later.path, "\(what) \(later.value) is already used by \(earlier.path) on line \(earlier.line)", mend)
         }
+    }
+}
+
+extension String {
+    /// Without any of these characters at either end.
+    func trimming(_ characters: String) -> String {
+        var scalars = unicodeScalars.drop(while: characters.unicodeScalars.contains)
+        while scalars.last.map(characters.unicodeScalars.contains) == true { scalars.removeLast() }
+        return String(scalars)
     }
 }

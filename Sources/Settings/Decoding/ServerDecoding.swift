@@ -12,7 +12,12 @@ struct ServerDecoder {
     /// The settings; of use only when the report stayed empty.
     func decode() -> ServerSettings {
         let (admin, adminAddress) = section.adminSettings(context)
-        let tls = section.section("tls").flatMap { serverTLS($0) }
+        let tls = section.section("tls").flatMap { tls in
+            let rules = certificateRules(tls)
+            var settings = serverTLS(tls)
+            settings?.rules = rules
+            return settings
+        }
         var settings = ServerSettings(
             name: section.processName(context), tokens: [], stateDirectory: section.stateDirectory(context), admin: admin)
         settings.allowWeakToken = section.value("allow_weak_token", .boolean) ?? false
@@ -25,9 +30,8 @@ struct ServerDecoder {
         let advertise = section.list("advertise", .address("203.0.113.11:17000"), most: Bounds.advertised) ?? []
         report.duplicates(advertise, what: "the address", mend: "remove one of the two", same: ==)
         settings.advertise = advertise.map(\.value)
-        // `clients:` with nothing below it is as good as absent; only `clients: {}` means nobody.
-        settings.clients = section.node("clients") == nil ? nil : section.section("clients").map(policies)
-        settings.cluster = section.section("cluster").map { ClusterDecoder($0, context).decode() }
+        settings.clients = section.section("clients").map(policies)
+        settings.cluster = section.section("cluster").map { ClusterDecoder($0, context).decode(listening: settings.address) }
         settings.services = section.section("services").map(services) ?? []
         settings.exposures = section.section("exposures").map(mappedPorts) ?? settings.exposures
         settings.kubernetes = section.section("kubernetes").map(kubernetes)
@@ -49,6 +53,7 @@ struct ServerDecoder {
         settings.dialTimeout = section.dialTimeout(else: settings.dialTimeout)
         settings.replayBuffer = section.replayBuffer(else: settings.replayBuffer)
         settings.isLowLatency = section.value("low_latency", .boolean) ?? settings.isLowLatency
+        settings.congestionControl = section.congestionControl()
         settings.resumeWindow = section.resumeWindow()
         if let limits = section.section("limits") {
             var result = ServerLimits()
@@ -65,6 +70,17 @@ struct ServerDecoder {
             settings.limits = result
         }
         section.checkBudget(settings.limits.memoryBudget, holds: settings.replayBuffer)
+    }
+
+    /// Without an authority these keys would deny nothing, while the operator believes that they do.
+    private func certificateRules(_ tls: Section) -> CertificateRules {
+        let rules = tls.certificateRules()
+        if rules != CertificateRules(), !tls.has("client_ca") {
+            report.problem(
+                tls.line, tls.keyPath("client_ca"), "cluster, deny_names and deny_serials apply to client certificates only",
+                "write client_ca, or remove them")
+        }
+        return rules
     }
 
     /// `tls` of the server and of egress.
@@ -84,7 +100,14 @@ struct ServerDecoder {
 
     /// `clients`: most specific pattern first, so that the order in the file means nothing.
     private func policies(_ clients: Section) -> [ClientPolicy] {
+        // Commenting out the last rule must not open everything.
+        if clients.isWithoutValue {
+            report.problem(
+                clients.line, clients.path, "it has no value",
+                "write clients: {} to refuse every client, or remove the line to allow every client")
+        }
         var found: [ClientPolicy] = []
+        var patterns: Set<NamePattern> = []
         for (key, entry) in clients.named() {
             guard let pattern = NamePattern(key.value) else {
                 report.problem(
@@ -93,6 +116,14 @@ struct ServerDecoder {
                     "use letters, digits, hyphens, dots and *")
                 continue
             }
+            if entry.isWithoutValue {
+                report.problem(
+                    key.line, key.path, "it has no value",
+                    "write {} to allow these clients everything, or {services: [], exposures: []} to allow them nothing")
+            }
+            for list in ["services", "exposures", "ports"] where entry.isNull(list) {
+                report.notice(entry.line(of: list), entry.keyPath(list), "it has no value, so it allows none; write \(list): []")
+            }
             var policy = ClientPolicy(pattern: pattern)
             policy.services = entry.list("services", .pattern)?.map(\.value)
             policy.exposures = entry.list("exposures", .pattern)?.map(\.value)
@@ -100,7 +131,7 @@ struct ServerDecoder {
             policy.routes = entry.list("routes", .cidr)?.map(\.value) ?? []
             policy.addresses = entry.list("addresses", .pattern)?.map(\.value) ?? []
             entry.finish()
-            if found.contains(where: { $0.pattern == pattern }) {
+            if !patterns.insert(pattern).inserted {
                 report.problem(key.line, key.path, "the same pattern stands above", "put both into one entry")
             }
             found.append(policy)

@@ -9,10 +9,27 @@ struct TokenDecoder {
         self.context = context
     }
 
-    /// `token`, `token_file` or `tokens` of a server, else `$GOTUNNEL_TOKEN`. Without `required`, there may be none.
+    /// The tokens of a server: those of its configuration, then those of `tokens_file`. Without `required`, there may be none.
     func serverTokens(weakAllowed: Bool, required: Bool) -> [TokenSettings] {
+        configuredTokens(weakAllowed: weakAllowed, required: required && !section.has("tokens_file"))
+            + fileTokens(weakAllowed: weakAllowed)
+    }
+
+    private func fileTokens(weakAllowed: Bool) -> [TokenSettings] {
+        guard let path = section.filePath("tokens_file", "/etc/gotunnel/tokens", context), context.readsFiles else { return [] }
+        do {
+            return try TokensFile.read(path.value, in: context.surroundings, weakAllowed: weakAllowed)
+        } catch {
+            report.problem(path.line, path.path, error.wrong, error.mend)
+            return []
+        }
+    }
+
+    /// `token`, `token_file` or `tokens`, else `$GOTUNNEL_TOKEN`.
+    private func configuredTokens(weakAllowed: Bool, required: Bool) -> [TokenSettings] {
         let single = section.secretSource("token", "token_file", context)
-        let listed = section.sections("tokens", example: "{id: worker-1, token_file: /etc/gotunnel/worker-1.token}")
+        let listed = section.sections(
+            "tokens", example: "{id: worker-1, token_file: /etc/gotunnel/worker-1.token}", most: Bounds.tokens)
         if listed != nil, section.has("token") || section.has("token_file") {
             let other = section.has("token") ? "token" : "token_file"
             report.problem(
@@ -48,7 +65,7 @@ struct TokenDecoder {
 
     private func fallback(required: Bool) -> SecretSource? {
         // A key that is there but wrong has been reported.
-        if section.has("token") || section.has("token_file") || section.has("tokens") { return nil }
+        if ["token", "token_file", "tokens", "tokens_file"].contains(where: section.has) { return nil }
         if context.surroundings.variable(SecretSource.variable) != nil { return .environment }
         if required, !context.isForeign {
             report.problem(section.line, section.keyPath("token_file"), "there is no token", Self.advice)
@@ -57,7 +74,7 @@ struct TokenDecoder {
     }
 
     private func tokens(_ listed: [Section], weakAllowed: Bool) -> [TokenSettings] {
-        var ids: [Found<String>] = []
+        var ids: [String: Found<String>] = [:]
         var result: [TokenSettings] = []
         for entry in listed {
             let id = entry.found("id", .label)
@@ -71,13 +88,20 @@ struct TokenDecoder {
                 )
             }
             let clients = entry.list("clients", .pattern)?.map(\.value) ?? []
+            // Commenting out the last name must not make the token good for every name.
+            if entry.isNull("clients") {
+                report.problem(
+                    entry.line(of: "clients"), entry.keyPath("clients"), "it has no value",
+                    "name the clients that may use this token, or write clients: [\"*\"] for any")
+            }
             entry.finish()
-            if let id { ids.append(id) }
+            if let id, let earlier = ids.updateValue(id, forKey: id.value) {
+                report.duplicates([earlier, id], what: "the id", mend: "choose another id", same: ==)
+            }
             guard let source else { continue }
             entry.noteStrength(of: source, weakAllowed: weakAllowed, context)
             result.append(TokenSettings(id: id?.value, source: source.value, clients: clients))
         }
-        report.duplicates(ids, what: "the id", mend: "choose another id", same: ==)
         return result
     }
 }
@@ -93,7 +117,8 @@ struct ClusterDecoder {
         self.context = context
     }
 
-    func decode() -> ClusterSettings {
+    /// - Parameter address: `server.addr`.
+    func decode(listening address: HostPort) -> ClusterSettings {
         let advertise = section.value("advertise", .address("10.0.0.11:17000"))
         let peers = section.list("peers", .address("10.0.0.11:17000"), most: Bounds.servers) ?? []
         if !section.has("peers") {
@@ -107,6 +132,12 @@ struct ClusterDecoder {
                 "write peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]")
         }
         report.duplicates(peers, what: "the peer", mend: "remove one of the two", same: ==)
+        if context.isCheck, !peers.contains(where: { $0.value == advertise ?? address }) {
+            report.notice(
+                section.line(of: "peers"), section.keyPath("peers"),
+                "this server is not among its own peers: it founds no cluster and has no vote until it is added; "
+                    + "write server.cluster.advertise as it stands in peers, or run gotunnelctl cluster add")
+        }
         var cluster = ClusterSettings(advertise: advertise, peers: peers.map(\.value), secrets: secrets())
         cluster.engine = engine()
         cluster.etcd = section.section("etcd").map(etcd)
@@ -138,8 +169,14 @@ struct ClusterDecoder {
             report.problem(
                 section.line(of: "secrets"), section.keyPath("secrets"), "\(given[0]) and secrets are both given", "keep secrets")
         }
-        if let listed { return listed.map { .inline($0.value) } }
-        return single.map { [$0.value] } ?? []
+        let sources =
+            listed?.map { Found<SecretSource>(value: .inline($0.value), line: $0.line, path: $0.path) } ?? single.map { [$0] }
+            ?? []
+        for source in sources where context.isWeak(source.value) {
+            report.problem(
+                source.line, source.path, "this secret is weak", "make one with openssl rand -hex 32, the same on all servers")
+        }
+        return sources.map(\.value)
     }
 
     private func engine() -> ClusterSettings.Engine {
@@ -170,6 +207,6 @@ struct ClusterDecoder {
     }
 
     private func command(_ key: String) -> [String] {
-        section.list(key, .argument, most: 64)?.map(\.value) ?? []
+        section.list(key, .argument.expanding(.verbatim), most: 64)?.map(\.value) ?? []
     }
 }

@@ -5,7 +5,7 @@ package struct ConfigDocument {
     /// The deepest nesting accepted; a real configuration has six levels.
     static let deepest = 32
     /// The most parts, counted after aliases are followed.
-    static let mostNodes = 50_000
+    static let mostNodes = 100_000
     /// The most YAML aliases. With ten, a file can grow at most forty times while it is being composed.
     static let mostAliases = 10
     /// Put before a key that repeats an earlier one, so that the library accepts the mapping and the decoder can name both.
@@ -42,12 +42,7 @@ package struct ConfigDocument {
         var text = original
         for _ in 0..<Report.limit {
             do {
-                guard let node = try Yams.compose(yaml: text, .basic, .default, .utf8) else {
-                    report.problem(
-                        1, nil, "the file holds no settings", "start from gotunnelctl config example server (or client)")
-                    return nil
-                }
-                return node
+                return try soleDocument(in: text, report: report)
             } catch YamlError.duplicatedKeysInMapping(let keys, let context) {
                 let key = keys.first ?? ""
                 guard let marked = marking(key, line: context.mark.line, column: context.mark.column, in: text) else {
@@ -56,13 +51,31 @@ package struct ConfigDocument {
                 }
                 text = marked
             } catch {
-                let trouble = SyntaxTrouble(error)
+                let trouble = SyntaxTrouble(error, in: text)
                 report.problem(trouble.line ?? 1, nil, "not valid YAML: \(trouble.text)", trouble.mend)
                 return nil
             }
         }
         report.problem(1, nil, "more than \(Report.limit) keys are written twice", "remove the repetitions")
         return nil
+    }
+
+    /// Templates leave empty documents before and after the one that counts.
+    private static func soleDocument(in text: String, report: Report) throws -> Node? {
+        let parser = try Parser(yaml: text, resolver: .basic, constructor: .default, encoding: .utf8)
+        var found: Node?
+        while let node = try parser.nextRoot() {
+            if case .scalar(let scalar) = node, scalar.string.isEmpty { continue }
+            guard found == nil else {
+                report.problem(node.mark?.line ?? 1, nil, "a second YAML document", "remove the --- above this line")
+                return nil
+            }
+            found = node
+        }
+        if found == nil {
+            report.problem(1, nil, "the file holds no settings", "start from gotunnelctl config example server (or client)")
+        }
+        return found
     }
 
     /// `text` with the mark put before the key at a place (from 1, columns counted in Unicode scalars); nil when the key does
@@ -172,7 +185,21 @@ extension ConfigDocument {
                 entries.append(.init(key: name, line: keyLine, value: converted, firstLine: marked[name]))
                 if wasMarked, marked[name] == nil { marked[name] = keyLine }
             }
-            return ConfigNode(content: .mapping(entries), line: line)
+            return ConfigNode(content: .mapping(merged(entries)), line: line)
+        }
+
+        /// Resolves `<<`: a mapping's own keys win, then those of the mappings that it names, in their order.
+        private func merged(_ entries: [ConfigNode.Entry]) -> [ConfigNode.Entry] {
+            let merges = entries.filter { $0.key == "<<" }
+            guard merges.count == 1 else { return entries }
+            let sources = if case .list(let items) = merges[0].value.content { items } else { [merges[0].value] }
+            var result = entries.filter { $0.key != "<<" }
+            var keys = Set(result.map(\.key))
+            for source in sources {
+                guard case .mapping(let inherited) = source.content else { return entries }
+                result += inherited.filter { keys.insert($0.key).inserted }
+            }
+            return result
         }
     }
 }

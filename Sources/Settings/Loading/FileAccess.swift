@@ -49,15 +49,19 @@ package struct FileContents: Sendable, Equatable {
     package let bytes: [UInt8]
     /// Permission bits, such as `0o600`.
     package let mode: UInt32
+    /// Whether root owns it and has given it to a group other than its own.
+    let isAssignedToGroup: Bool
 
     /// Contents as a disk, or a test, gives them.
-    package init(bytes: [UInt8], mode: UInt32) {
+    package init(bytes: [UInt8], mode: UInt32, isAssignedToGroup: Bool = false) {
         self.bytes = bytes
         self.mode = mode
+        self.isAssignedToGroup = isAssignedToGroup
     }
 
-    /// Whether the group or others may read it.
-    var isReadableByOthers: Bool { mode & 0o044 != 0 }
+    /// Whether more may read it than a secret allows. Its group may where that is clearly meant: the file is read-only, as in a
+    /// Kubernetes Secret volume with `fsGroup`, or root has assigned it. No umask makes either. `StateFile` has the same rule.
+    var isReadableByOthers: Bool { mode & 0o004 != 0 || mode & 0o040 != 0 && mode & 0o222 != 0 && !isAssignedToGroup }
 }
 
 /// Where configuration and secret files are read from: the machine, or a table in tests.
@@ -94,7 +98,8 @@ package struct SystemFiles: FileAccess {
         default: throw .notAFile
         }
         let bytes = try Self.readAll(descriptor, limit: limit)
-        return FileContents(bytes: bytes, mode: UInt32(status.st_mode & 0o7777))
+        return FileContents(
+            bytes: bytes, mode: UInt32(status.st_mode & 0o7777), isAssignedToGroup: status.st_uid == 0 && status.st_gid != 0)
     }
 
     private static func readAll(_ descriptor: Int32, limit: Int) throws(FileTrouble) -> [UInt8] {

@@ -51,7 +51,7 @@ package enum SettingsLoader {
         path: String, in surroundings: Surroundings, readsFiles: Bool = true
     ) throws(SettingsError) -> CheckedSettings {
         let file = try read(path, in: surroundings)
-        return try FileDecoder(file, surroundings, wanted: nil, readsFiles: readsFiles).decode()
+        return try FileDecoder(file, surroundings, wanted: nil, readsFiles: readsFiles, isCheck: true).decode()
     }
 
     /// As `check`, of a text that was read already; `name` stands for the file in messages.
@@ -74,6 +74,11 @@ package enum SettingsLoader {
         return halves.count == 1 ? halves[0] : nil
     }
 
+    /// The text of a configuration file.
+    package static func text(of path: String, in surroundings: Surroundings) throws(SettingsError) -> String {
+        try read(path, in: surroundings).text
+    }
+
     private static func read(_ path: String, in surroundings: Surroundings) throws(SettingsError) -> ConfigFile {
         let contents: FileContents
         do {
@@ -81,7 +86,7 @@ package enum SettingsLoader {
         } catch {
             throw SettingsError([Problem(file: path, line: nil, key: nil, wrong: "cannot be read: \(error)", mend: error.mend)])
         }
-        guard let text = String(validating: contents.bytes, as: UTF8.self) else {
+        guard let text = TextEncoding.decode(contents.bytes) else {
             let line = ConfigFile.lineOfFirstBadByte(contents.bytes)
             throw SettingsError([Problem(file: path, line: line, key: nil, wrong: "not UTF-8 text", mend: "save it as UTF-8")])
         }
@@ -119,8 +124,10 @@ private struct FileDecoder {
     /// The section that the process needs; nil when all are checked alike.
     let wanted: Role?
     let readsFiles: Bool
+    let isCheck: Bool
 
-    init(_ file: ConfigFile, _ surroundings: Surroundings, wanted: Role?, readsFiles: Bool) {
+    init(_ file: ConfigFile, _ surroundings: Surroundings, wanted: Role?, readsFiles: Bool, isCheck: Bool = false) {
+        self.isCheck = isCheck
         self.file = file
         self.surroundings = surroundings
         self.wanted = wanted
@@ -129,7 +136,8 @@ private struct FileDecoder {
 
     func decode() throws(SettingsError) -> CheckedSettings {
         let report = Report(file: file.name)
-        guard let root = ConfigDocument.parse(file.text, report: report),
+        Lookalike.check(file.text, report: report)
+        guard report.count == 0, let root = ConfigDocument.parse(file.text, report: report),
             let top = Section(root, path: "", line: 1, report: report)
         else {
             try report.throwIfAnything()
@@ -157,13 +165,14 @@ private struct FileDecoder {
     private func section(_ role: Role, of top: Section) -> Section? {
         guard let section = top.section(role.rawValue) else { return nil }
         let isNeeded = wanted == nil || wanted == role
+        section.variables = Variables(surroundings: surroundings, isForeign: !isNeeded)
         return isNeeded || !section.isOriginal(role) ? section : nil
     }
 
     private func context(_ role: Role) -> DecodingContext {
         let isForeign = (wanted ?? role) != role
         return DecodingContext(
-            role: role, surroundings: surroundings, readsFiles: readsFiles && !isForeign, isForeign: isForeign)
+            role: role, surroundings: surroundings, readsFiles: readsFiles && !isForeign, isForeign: isForeign, isCheck: isCheck)
     }
 
     /// A process says nothing about the other one's section.

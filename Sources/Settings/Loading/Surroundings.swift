@@ -22,6 +22,8 @@ package struct Surroundings: Sendable {
     package var userID: UInt32
     /// Where files are read from.
     package var files: any FileAccess
+    /// The directory that the units load credentials from, for a tool that looks at a service's file from outside.
+    var credentialStore: String?
 
     /// Surroundings as given; `current` has the process's own.
     package init(environment: [String: String], hostName: String, userID: UInt32, files: any FileAccess) {
@@ -44,6 +46,17 @@ package struct Surroundings: Sendable {
     func variable(_ name: String) -> String? {
         guard let value = environment[name], !value.isEmpty else { return nil }
         return value
+    }
+
+    /// The directory whose files may have any mode, because only the service can enter it.
+    package var credentialsDirectory: String? { variable(Variables.credentials) ?? credentialStore }
+
+    /// The path of a credential; nil outside a service.
+    func credential(named name: Substring) -> String? {
+        if let directory = variable(Variables.credentials) { return "\(directory)/\(name)" }
+        // The units' `LoadCredential=secret:DIRECTORY` puts this before the name of each file.
+        let prefix = "secret_"
+        return credentialStore.flatMap { name.hasPrefix(prefix) ? "\($0)/\(name.dropFirst(prefix.count))" : nil }
     }
 
     /// `$STATE_DIRECTORY` (systemd may name several: the first), else `./state/server` or `./state/client`.

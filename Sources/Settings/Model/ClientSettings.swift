@@ -42,6 +42,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var replayBuffer = 16 << 20
     /// Whether the bulk that this process sends gives way to small messages, at some cost in throughput. Default true.
     package var isLowLatency = true
+    /// Of links: `auto`, `system`, or the name of an algorithm.
+    package var congestionControl = "auto"
     /// How long a session waits for a new link.
     package var resumeWindow = ResumeWindow()
     /// Bytes of all sessions together. Default 512 MiB.
@@ -65,6 +67,7 @@ package struct ClientTLSSettings: Sendable, Equatable {
     package var key: String
     /// The authority whose servers are trusted.
     package var ca: String
+    package var rules = CertificateRules()
 }
 
 /// A listener on the client that opens streams to a service.

@@ -52,3 +52,18 @@ package struct ResumeWindow: Sendable, Equatable {
         isRestarting ? max(self.withOtherLinks, self.alone) : hasOthers ? self.withOtherLinks : self.alone
     }
 }
+
+/// Which of the certificates that an authority has signed are accepted. A reload applies it to running sessions too.
+package struct CertificateRules: Sendable, Equatable {
+    /// The cluster names that a certificate may have; empty: those of this process's own certificate and of its authorities.
+    package var clusters: [String] = []
+    package var deniedNames: [NamePattern] = []
+    package var deniedSerials: [CertificateSerial] = []
+
+    package func addingDenials(of other: CertificateRules) -> CertificateRules {
+        CertificateRules(
+            clusters: clusters, deniedNames: deniedNames + other.deniedNames.filter { !deniedNames.contains($0) },
+            deniedSerials: deniedSerials
+                + Set(other.deniedSerials).subtracting(deniedSerials).sorted { $0.description < $1.description })
+    }
+}

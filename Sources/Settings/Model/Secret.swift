@@ -28,12 +28,14 @@ package struct Secret: Sendable, Hashable, CustomStringConvertible, CustomDebugS
     }
 }
 
-/// Where a secret comes from. Only `inline` holds it; a file is read when the secret is needed, and again on a reload.
+/// Where a secret comes from. A file of its own is read when the secret is needed, and again on a reload.
 package enum SecretSource: Sendable, Hashable {
     /// Written in the configuration.
     case inline(Secret)
     /// In a file of its own.
     case file(String)
+    /// On a line of `tokens_file`; `place` is `FILE:LINE`.
+    case listed(Secret, place: String)
     /// In `$GOTUNNEL_TOKEN`.
     case environment
 
@@ -45,7 +47,7 @@ package enum SecretSource: Sendable, Hashable {
     /// The secret, without white space around it. Throws what is wrong with the file or the variable, never the text.
     package func read(in surroundings: Surroundings) throws(SecretTrouble) -> Secret {
         switch self {
-        case .inline(let secret): return secret
+        case .inline(let secret), .listed(let secret, _): return secret
         case .environment:
             guard let text = surroundings.variable(Self.variable) else {
                 throw SecretTrouble(wrong: "$\(Self.variable) is not set", mend: "set it, or name a token_file")
@@ -67,21 +69,24 @@ package enum SecretSource: Sendable, Hashable {
             throw SecretTrouble(wrong: "cannot read \(shown): \(error)", mend: error.mend)
         }
         if contents.isReadableByOthers, !isCredential(path, in: surroundings) {
-            throw SecretTrouble(wrong: "\(shown) is readable by others than its owner", mend: "run chmod 600 \(shown)")
+            throw SecretTrouble(
+                wrong: "\(shown) is readable by others than its owner",
+                mend: "run chmod 600 \(shown) (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440")
         }
         return contents.bytes
     }
 
     /// Whether a path lies below `$CREDENTIALS_DIRECTORY`, whose files systemd guards by other means than their modes.
     private static func isCredential(_ path: String, in surroundings: Surroundings) -> Bool {
-        guard let directory = surroundings.variable("CREDENTIALS_DIRECTORY"), directory.hasPrefix("/") else { return false }
+        guard let directory = surroundings.credentialsDirectory, directory.hasPrefix("/") else { return false }
         let steps = path.split(separator: "/")
         return path.hasPrefix("/") && !steps.contains("..") && steps.starts(with: directory.split(separator: "/"))
     }
 
     private static func checked(_ bytes: [UInt8], from place: String) throws(SecretTrouble) -> Secret {
         let blank: Set<UInt8> = [0x20, 0x09, 0x0a, 0x0d]
-        let text = bytes.drop { blank.contains($0) }.reversed().drop { blank.contains($0) }.reversed()
+        let decoded = TextEncoding.decode(bytes).map { Array($0.utf8) } ?? bytes
+        let text = decoded.drop { blank.contains($0) }.reversed().drop { blank.contains($0) }.reversed()
         guard !text.isEmpty else { throw SecretTrouble(wrong: "\(place) is empty", mend: "run gotunnelctl token new") }
         guard text.allSatisfy({ (0x21...0x7e).contains($0) }) else {
             throw SecretTrouble(

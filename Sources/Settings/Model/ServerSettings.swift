@@ -38,6 +38,8 @@ package struct ServerSettings: Sendable, Equatable {
     package var replayBuffer = 16 << 20
     /// Whether the bulk that this process sends gives way to small messages, at some cost in throughput. Default true.
     package var isLowLatency = true
+    /// Of links: `auto`, `system`, or the name of an algorithm.
+    package var congestionControl = "auto"
     /// For sessions whose client has not announced its own window.
     package var resumeWindow = ResumeWindow()
     /// What clients can take of the server at most.
@@ -82,6 +84,7 @@ package struct ServerTLSSettings: Sendable, Equatable {
     package var key: String?
     /// PEM file; when set, clients may authenticate by a certificate it signed instead of a token.
     package var clientCA: String?
+    package var rules = CertificateRules()
 }
 
 /// What the clients of a name or pattern may do.

@@ -25,6 +25,7 @@ package enum ConfigExamples {
           # or, better, one for each client: whoever holds it can pose as no other.
           # tokens:
           #   - {id: worker-1, token_file: /etc/gotunnel/worker-1.token, clients: [k8s-worker-01]}
+          # tokens_file: /etc/gotunnel/tokens  # or many in one file, each on a line: TOKEN CLIENT
 
           # state_dir: /var/lib/gotunnel       # default: $STATE_DIRECTORY, else ./state/server
           log_level: info                      # trace debug info notice warning error critical

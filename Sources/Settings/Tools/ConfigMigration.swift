@@ -53,8 +53,8 @@ private struct MigrationWriter {
 
     mutating func server(_ settings: ServerSettings, _ section: Section) {
         lines.append("server:")
-        lines.append("  addr: \(quoted(settings.address.description))")
-        token(settings.tokens.first?.source, of: "server")
+        lines.append("  addr: \(quoted(reference("addr", section) ?? settings.address.description))")
+        token(settings.tokens.first?.source, section)
         log(settings.log, section)
         lines += [
             "  # Mapped ports listen on 127.0.0.1; the original took every address. To have that back:",
@@ -72,9 +72,10 @@ private struct MigrationWriter {
 
     mutating func client(_ settings: ClientSettings, _ section: Section) {
         lines.append("client:")
-        if section.has("name") { lines.append("  name: \(quoted(settings.name))") }
-        token(settings.token, of: "client")
-        lines.append("  server_addrs: [\(settings.servers.map { quoted($0.description) }.joined(separator: ", "))]")
+        if section.has("name") { lines.append("  name: \(quoted(reference("name", section) ?? settings.name))") }
+        token(settings.token, section)
+        let servers = reference("server_addr", section).map { [$0] } ?? settings.servers.map(\.description)
+        lines.append("  server_addrs: [\(servers.map(quoted).joined(separator: ", "))]")
         if !settings.exposures.isEmpty {
             lines.append("  exposures:")
             lines += settings.exposures.map { exposure in
@@ -122,10 +123,17 @@ private struct MigrationWriter {
                 + "take the forward to the service apiserver instead (commented in the new file)")
     }
 
-    private mutating func token(_ source: SecretSource?, of role: String) {
+    /// A value with a variable in it, as written: the new file must not hold what the variable is now, least of all a token.
+    private func reference(_ key: String, _ section: Section) -> String? {
+        guard case .text(let text, _)? = section.node(key)?.content, text.contains("${") else { return nil }
+        return text.trimming(" \t\r\n")
+    }
+
+    private mutating func token(_ source: SecretSource?, _ section: Section) {
+        let role = section.path
         switch source {
-        case .inline(let secret):
-            lines.append("  token: \(quoted(secret.reveal()))")
+        case .inline(let secret), .listed(let secret, _):
+            lines.append("  token: \(quoted(reference("token", section) ?? secret.reveal()))")
             if !secret.isStrong {
                 remarks.append(
                     "\(role): the token is weak and will be refused at start: make one with openssl rand -hex 32 or gotunnelctl token new, "

@@ -11,6 +11,9 @@ package struct SettingsChange: Sendable, Equatable {
     /// Whether nothing changed.
     package var isEmpty: Bool { live.isEmpty && needsRestart.isEmpty }
 
+    /// Adds keys whose files have other contents, and are in force.
+    package mutating func addContents(of keys: [String]) { live += keys.filter { !live.contains($0) } }
+
     private enum When { case live, restart }
 
     private mutating func add<Value: Equatable>(_ old: Value, _ new: Value, _ key: String, _ when: When) {
@@ -35,6 +38,13 @@ package struct SettingsChange: Sendable, Equatable {
         add(old, new, "server.cluster", .restart)
     }
 
+    private mutating func addRules(_ old: CertificateRules?, _ new: CertificateRules?, _ key: String) {
+        guard let old, let new else { return }
+        add(old.clusters, new.clusters, "\(key).cluster", .live)
+        add(old.deniedNames, new.deniedNames, "\(key).deny_names", .live)
+        add(old.deniedSerials, new.deniedSerials, "\(key).deny_serials", .live)
+    }
+
     /// Between two servers' settings.
     package static func between(_ old: ServerSettings, _ new: ServerSettings) -> SettingsChange {
         var change = SettingsChange()
@@ -47,7 +57,9 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.log.level, new.log.level, "server.log_level", .live)
         change.add(old.log.format, new.log.format, "server.log_format", .restart)
         change.add(old.advertise, new.advertise, "server.advertise", .live)
-        change.add(old.tls, new.tls, "server.tls", .restart)
+        let files = { (tls: ServerTLSSettings?) in tls.map { [$0.certificate, $0.key, $0.clientCA] } }
+        change.add(files(old.tls), files(new.tls), "server.tls", .restart)
+        change.addRules(old.tls?.rules, new.tls?.rules, "server.tls")
         change.add(old.clients, new.clients, "server.clients", .live)
         change.addCluster(old.cluster, new.cluster)
         change.add(old.services, new.services, "server.services", .live)
@@ -61,6 +73,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.dialTimeout, new.dialTimeout, "server.dial_timeout", .live)
         change.add(old.replayBuffer, new.replayBuffer, "server.replay_buffer", .restart)
         change.add(old.isLowLatency, new.isLowLatency, "server.low_latency", .restart)
+        change.add(old.congestionControl, new.congestionControl, "server.congestion_control", .restart)
         change.add(old.resumeWindow, new.resumeWindow, "server.resume_window", .restart)
         change.add(old.limits.clients, new.limits.clients, "server.limits.clients", .live)
         change.add(old.limits.streamsPerClient, new.limits.streamsPerClient, "server.limits.streams_per_client", .live)
@@ -89,7 +102,9 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.heartbeatTimeout, new.heartbeatTimeout, "client.heartbeat_timeout", .restart)
         change.add(old.healthCheckInterval, new.healthCheckInterval, "client.health_check_interval", .live)
         change.add(old.serverPins, new.serverPins, "client.server_pins", .restart)
-        change.add(old.tls, new.tls, "client.tls", .restart)
+        let files = { (tls: ClientTLSSettings?) in tls.map { [$0.certificate, $0.key, $0.ca] } }
+        change.add(files(old.tls), files(new.tls), "client.tls", .restart)
+        change.addRules(old.tls?.rules, new.tls?.rules, "client.tls")
         change.add(old.stateDirectory, new.stateDirectory, "client.state_dir", .restart)
         change.add(old.log.level, new.log.level, "client.log_level", .live)
         change.add(old.log.format, new.log.format, "client.log_format", .restart)
@@ -97,6 +112,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.dialTimeout, new.dialTimeout, "client.dial_timeout", .live)
         change.add(old.replayBuffer, new.replayBuffer, "client.replay_buffer", .restart)
         change.add(old.isLowLatency, new.isLowLatency, "client.low_latency", .restart)
+        change.add(old.congestionControl, new.congestionControl, "client.congestion_control", .restart)
         change.add(old.resumeWindow, new.resumeWindow, "client.resume_window", .restart)
         change.add(old.memoryBudget, new.memoryBudget, "client.limits.memory_budget", .live)
         return change

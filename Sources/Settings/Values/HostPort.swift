@@ -10,7 +10,9 @@ package enum Host: Sendable, Hashable, CustomStringConvertible {
             self = .address(address)
             return
         }
-        let labels = text.lowercased().split(separator: ".", omittingEmptySubsequences: false)
+        // A final dot stays in the name: it keeps the resolver from trying its search domains.
+        let labels = text.lowercased().dropLast(text.hasSuffix(".") ? 1 : 0).split(
+            separator: ".", omittingEmptySubsequences: false)
         // Four numbers that are no address are a mistyped address, not a name: 10.0.0.256.
         guard text.utf8.count <= 253, labels.allSatisfy(Self.isLabel),
             labels.last?.utf8.allSatisfy({ (0x30...0x39).contains($0) }) == false
@@ -76,35 +78,53 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
     /// Why a text is no address: what is wrong and what would be right.
     struct Fault: Error, Equatable {
         let wrong: String
-        /// Nil when an example serves as well.
-        let right: String?
+        /// The same address, written correctly, if it can be told.
+        var right: String?
+        /// Advice where there is no single right text.
+        var hint: String?
     }
 
     /// Parses, with a reason for what fails. `allowingAnyHost` takes `:17000` as every IPv4 address, as the original did.
-    static func parse(_ text: String, allowingAnyHost: Bool) -> Result<HostPort, Fault> {
+    /// - Parameter usualPort: for advice on a text without a port.
+    static func parse(_ text: String, allowingAnyHost: Bool, usualPort: Int = 17_000) -> Result<HostPort, Fault> {
         if let scheme = text.firstRange(of: "://") { return .failure(fault(ofURL: text[scheme.upperBound...])) }
-        guard let colon = text.lastIndex(of: ":") else { return .failure(Fault(wrong: "it has no port", right: nil)) }
+        guard let colon = text.lastIndex(of: ":") else { return .failure(Fault(wrong: "it has no port")) }
         let portText = text[text.index(after: colon)...]
         let hostText = String(text[..<colon])
-        guard let port = ByteSize.parse(String(portText)), portText.utf8.allSatisfy({ (0x30...0x39).contains($0) }),
-            (1...65_535).contains(port)
-        else { return .failure(Fault(wrong: "its port is not a number from 1 to 65535", right: nil)) }
+        let port = portText.utf8.allSatisfy { (0x30...0x39).contains($0) } ? Int(portText) : nil
+        let isBracketed = hostText.hasPrefix("[") && hostText.hasSuffix("]") && hostText.utf8.count > 2
+        if hostText.contains(":"), !isBracketed {
+            return .failure(fault(ofIPv6: text, host: hostText, port: port, usualPort: usualPort))
+        }
+        guard let port, (1...65_535).contains(port) else {
+            return .failure(Fault(wrong: "its port is not a number from 1 to 65535", hint: "correct the port"))
+        }
         if hostText.isEmpty, allowingAnyHost {
             return make(.address(.any), port)
         }
-        if hostText.hasPrefix("["), hostText.hasSuffix("]"), hostText.utf8.count > 2 {
+        if isBracketed {
             guard let address = IPAddress(String(hostText.dropFirst().dropLast())), address.isIPv6 else {
-                return .failure(Fault(wrong: "there is no IPv6 address between the brackets", right: "[fd00::1]:\(port)"))
+                return .failure(Fault(wrong: "there is no IPv6 address between the brackets", hint: "correct the address"))
             }
             return make(.address(address), port)
         }
-        if hostText.contains(":") {
-            return .failure(Fault(wrong: "an IPv6 address needs brackets", right: "[fd00::1]:\(port)"))
-        }
         guard let host = Host(hostText) else {
-            return .failure(Fault(wrong: "its host is neither a name nor an IP address", right: "10.0.0.11:\(port)"))
+            return .failure(Fault(wrong: "its host is neither a name nor an IP address", hint: "correct the host"))
         }
         return make(host, port)
+    }
+
+    /// The last group of `fd00::1:6443` may be a port or a part of the address, so the advice shows each reading that is valid.
+    private static func fault(ofIPv6 text: String, host: String, port: Int?, usualPort: Int) -> Fault {
+        let bare = text.filter { $0 != "[" && $0 != "]" }
+        let whole = IPAddress(bare) == nil ? nil : "[\(bare)]:\(usualPort)"
+        let split = IPAddress(host).flatMap { address in port.flatMap { HostPort(host: .address(address), port: $0) } }
+        let wrong = "an IPv6 address needs brackets, and a port after them"
+        if let whole, let split {
+            return Fault(wrong: wrong, hint: "write \"\(split)\" if \(split.port) is the port, else \"\(whole)\"")
+        }
+        if let only = whole ?? split?.description { return Fault(wrong: wrong, right: only) }
+        return Fault(wrong: "it has more than one colon", hint: "write one address, as \"HOST:PORT\" or \"[IPV6]:PORT\"")
     }
 
     /// - Parameter rest: what follows the scheme; of that, the address is right.

@@ -12,7 +12,9 @@ extension Integration {
         func aTokenFileThatOthersMayReadIsRefused(mode: Int, role: String) async throws {
             try await Self.withConfiguration(role) { folder, path, line in
                 try folder.write("token", sampleToken, mode: mode)
-                let says = "\(folder["token"]) is readable by others than its owner; run chmod 600 \(folder["token"])"
+                let says =
+                    "\(folder["token"]) is readable by others than its owner; run chmod 600 \(folder["token"])"
+                    + " (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
                 try await Self.expectRefusal(role, path, "\(path):\(line): \(role).token_file: \(says)")
             }
         }

@@ -97,10 +97,11 @@ extension Integration {
             .init("tokens: []", "3: client.tokens: unknown key; write it under server:"),
             .init(
                 "heartbeat_timeout: 1d",
-                "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 4s"),
+                "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 1h"),
             .init(
-                "replay_buffer: 16MB",
-                "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16MB\"; write replay_buffer: 16MiB"),
+                "replay_buffer: 16m",
+                "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16m\"; write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"
+            ),
             .init(
                 "limits: {memory_budget: 8MiB}",
                 "3: client.limits.memory_budget: 8MiB is less than replay_buffer, 16MiB; write memory_budget: 16MiB or more"),
@@ -129,10 +130,11 @@ extension Integration {
             ),
             .init(
                 "exposures: [{name: a, target: \"::1:22\"}]",
-                "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets; write target: \"[fd00::1]:22\""),
+                "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets, and a port after them; write \"[::1]:22\" if 22 is the port, else \"[::1:22]:10250\""
+            ),
             .init(
                 "exposures: [{name: a, target: \"h:70000\"}]",
-                "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; write target: \"127.0.0.1:10250\""
+                "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; correct the port"
             ),
             .init(
                 "exposures: [{name: a, target: \"b:1\"}, {name: A, target: \"b:2\"}]",

@@ -1,0 +1,29 @@
+/// Where the systemd units keep a service's files, so that a tool run from a shell can see them as the service does.
+package enum PackageLayout {
+    package static let directory = "/etc/gotunnel"
+    private static let secrets = "\(directory)/secrets"
+
+    /// The configuration files of the units among the names in `directory`, as paths.
+    package static func configurations(among names: [String]) -> [String] {
+        names.sorted().map { "\(directory)/\($0)" }.filter { service(of: $0) != nil }
+    }
+
+    /// `surroundings` with what systemd would add for the file at the absolute `path`. What is set already stays.
+    package static func surroundings(of path: String, from surroundings: Surroundings) -> Surroundings {
+        var result = surroundings
+        if result.files.exists(secrets) { result.credentialStore = secrets }
+        guard let service = service(of: path) else { return result }
+        let runtime = service.hasPrefix("client-") ? "/run/gotunnel-\(service)" : "/run/gotunnel"
+        result.environment.merge(["STATE_DIRECTORY": "/var/lib/gotunnel/\(service)", "RUNTIME_DIRECTORY": runtime]) { set, _ in
+            set
+        }
+        return result
+    }
+
+    /// `server`, `client`, or `client-NAME` of `gotunnel-client@NAME`.
+    private static func service(of path: String) -> Substring? {
+        guard path.hasPrefix("\(directory)/"), path.hasSuffix(".yaml") else { return nil }
+        let name = path.dropFirst(directory.count + 1).dropLast(".yaml".count)
+        return name == "server" || name == "client" || name.hasPrefix("client-") && !name.contains("/") ? name : nil
+    }
+}

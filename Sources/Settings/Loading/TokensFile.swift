@@ -1,0 +1,40 @@
+/// `server.tokens_file`: many tokens in one file, because systemd gives a service room for only 256 credentials.
+///
+///     # TOKEN CLIENT...
+///     gt1_0a1b2c3d_... worker-1
+///     gt1_4e5f6a7b_... edge-* lab-7
+package enum TokensFile {
+    /// In bytes: room for 100 000 tokens and more.
+    private static let largest = 16 << 20
+
+    /// Throws the first line that is wrong, by its number only: any word of it may be a token.
+    package static func read(
+        _ path: String, in surroundings: Surroundings, weakAllowed: Bool
+    ) throws(SecretTrouble) -> [TokenSettings] {
+        let shown = PrintableText.clean(path)
+        guard let text = TextEncoding.decode(try SecretSource.privateBytes(path, in: surroundings, limit: largest)) else {
+            throw SecretTrouble(wrong: "\(shown) is not UTF-8 text", mend: "save it as UTF-8")
+        }
+        var tokens: [TokenSettings] = []
+        for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
+            let words = line.split { $0.isWhitespace || $0 == "," }.prefix { !$0.hasPrefix("#") }.map(String.init)
+            guard let first = words.first else { continue }
+            let place = "\(shown):\(index + 1)"
+            let secret = Secret(first)
+            let clients = words.dropFirst().compactMap { PrintableText.looksLikeSecret($0) ? nil : NamePattern($0) }
+            // A missing name is an error, so that a line that was cut short is not good for every client.
+            guard !clients.isEmpty, clients.count == words.count - 1 else {
+                throw SecretTrouble(
+                    wrong: "\(place) is not a token followed by client names",
+                    mend: "write TOKEN NAME, with * as the name for any client")
+            }
+            guard secret.isStrong || weakAllowed else {
+                throw SecretTrouble(wrong: "the token at \(place) is weak", mend: "make one with gotunnelctl token new")
+            }
+            // `*` alone makes a shared token, of which the server warns.
+            tokens.append(
+                TokenSettings(source: .listed(secret, place: place), clients: clients.contains { $0.text == "*" } ? [] : clients))
+        }
+        return tokens
+    }
+}
