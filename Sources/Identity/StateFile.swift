@@ -15,7 +15,7 @@ package struct StateFile: Sendable {
     package enum Secrecy: Sendable, Equatable {
         /// Anybody: a certificate.
         case open
-        /// The owner alone, unless the file lies in `exempt`: systemd guards `$CREDENTIALS_DIRECTORY` by other means.
+        /// The owner, and the group where that is clearly meant. Anybody if the file lies in `exempt`: systemd guards `$CREDENTIALS_DIRECTORY` by other means.
         case secret(exempt: String? = nil)
     }
 
@@ -36,12 +36,23 @@ package struct StateFile: Sendable {
         guard status.st_mode & S_IFMT == S_IFREG else {
             throw IdentityProblem(.damaged, at: path, "is not a regular file", mend: "put a file there, or remove it")
         }
-        if case .secret(let exempt) = secrecy, status.st_mode & 0o077 != 0, !isInside(exempt, path) {
+        if case .secret(let exempt) = secrecy, isTooOpen(status, path), !isInside(exempt, path) {
             throw IdentityProblem(
                 .tooOpen, at: path, "holds a secret but its mode is \(octal(status.st_mode & 0o7777)), so others may read it",
                 mend: "chmod 600 it, and replace the secret if others may have read it")
         }
         return StateFile(path: path, bytes: try contents(of: descriptor, path: path, maximumSize: maximumSize))
+    }
+
+    /// The group may read a file that is read-only, as in a Kubernetes Secret volume, or that root has assigned to it. The
+    /// configuration's decoder has the same rule.
+    private static func isTooOpen(_ file: stat, _ path: String) -> Bool {
+        guard file.st_mode & 0o007 == 0 else { return true }
+        guard file.st_mode & 0o070 != 0 else { return false }
+        if file.st_mode & 0o222 == 0 || file.st_mode & 0o020 == 0 && file.st_uid == 0 && file.st_gid != 0 { return false }
+        // For `fsGroup` the kubelet opens every file of a persistent volume to that group, and sets the setgid bit on directories.
+        var directory = stat()
+        return stat(parent(of: path), &directory) != 0 || directory.st_mode & S_ISGID == 0 || directory.st_gid != file.st_gid
     }
 
     /// Replaces or makes the file at `path` in one step: after a crash it holds either the old bytes or the new ones.

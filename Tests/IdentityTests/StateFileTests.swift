@@ -19,6 +19,17 @@ import Testing
         #expect(try StateFile.read(directory.file("file"))?.text == "secret")
     }
 
+    /// As the kubelet presents a Secret, and a persistent volume, to a pod with `fsGroup`.
+    @Test func theGroupOfAVolumeMayRead() throws {
+        let volume = try TemporaryDirectory()
+        try volume.put("a", at: "key", mode: 0o440)
+        #expect(try StateFile.read(volume.file("key"))?.text == "a")
+        try volume.put("b", at: "id", mode: 0o660)
+        #expect(problem { _ = try StateFile.read(volume.file("id")) }?.kind == .tooOpen)
+        #expect(chmod(volume.path, 0o2770) == 0)
+        #expect(try StateFile.read(volume.file("id"))?.text == "b")
+    }
+
     @Test(arguments: [0o640, 0o604, 0o644, 0o620, 0o602, 0o601, 0o610] as [mode_t])
     func secretsThatOthersMayTouchAreRefused(mode: mode_t) throws {
         try directory.put("secret", at: "file", mode: mode)
