@@ -37,11 +37,15 @@ package struct TokenRing: Sendable {
         using generator: inout some RandomNumberGenerator
     ) throws(TokenRingError) {
         var holders: [String: TokenHolder] = [:]
-        for (index, entry) in entries.enumerated() {
+        // By digest, since comparing all pairs of a fleet's tokens would take minutes.
+        var idsBySecret: [SHA256Digest: String] = [:]
+        for entry in entries {
             let token = entry.token
             if others.contains(where: token.hasSameSecret(as:)) { throw .servesTwoPurposes(id: token.id) }
-            if let twin = entries[..<index].first(where: { $0.token.hasSameSecret(as: token) }) {
-                throw .sameSecret(id: twin.token.id, otherID: token.id)
+            if let twin = idsBySecret.updateValue(
+                token.id, forKey: token.material.withUnsafeBytes { SHA256.hash(data: Array($0)) })
+            {
+                throw .sameSecret(id: twin, otherID: token.id)
             }
             let holder = TokenHolder(key: AuthenticationKey(token, for: purpose), clients: entry.clients, label: entry.label)
             guard holders.updateValue(holder, forKey: token.id) == nil else { throw .duplicateID(token.id) }
