@@ -144,7 +144,9 @@ let package = Package(
                 product("UnixSignals", "swift-service-lifecycle"),
             ], swiftSettings: strict),
         .executableTarget(
-            name: "gotunnelctl", dependencies: ["Admin", "Identity", "Settings", argumentParser], swiftSettings: strict),
+            name: "gotunnelctl",
+            dependencies: ["Admin", "Daemon", "Identity", "Settings", "TunnelClient", "TunnelServer", argumentParser],
+            swiftSettings: strict),
         .executableTarget(
             name: "Microbenchmarks",
             dependencies: [

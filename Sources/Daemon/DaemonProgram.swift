@@ -5,6 +5,7 @@ import Metrics
 import ServiceLifecycle
 import Settings
 import Systemd
+import TunnelTransport
 import TunnelWire
 import UnixSignals
 
@@ -15,7 +16,7 @@ import Glibc
 /// The life of a daemon's process, from the command line to the exit code.
 package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     package typealias Load = @Sendable (_ path: String, Surroundings) throws(SettingsError) -> LoadedSettings<Settings>
-    package typealias Examine = @Sendable (LoadedSettings<Settings>, Surroundings) throws -> Void
+    package typealias Examine = @Sendable (LoadedSettings<Settings>, Surroundings, Check) throws -> Void
     package typealias Make =
         @Sendable (LoadedSettings<Settings>, Surroundings, Inheritance, Logger) async throws -> any DaemonService
 
@@ -41,9 +42,9 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
 
     /// What to say instead of serving.
     package enum Check: Sendable {
-        /// Whether the configuration is right.
+        /// Whether the configuration is valid, with the secrets, certificates and state that it names. Nothing is written.
         case configuration
-        /// The same, and whether secrets, certificates and state let it start with that. Nothing is written.
+        /// The same for the running process's successor: the state directory and the ports are tried too.
         case start
     }
 
@@ -73,12 +74,18 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         }
         if let check {
             for notice in loaded.notices { print(notice.rendered) }
-            if check == .start {
-                do {
-                    try self.examine(loaded, surroundings)
+            do {
+                try self.examine(loaded, surroundings, check)
+                if check == .start {
                     try Self.expectName(environment[NextProgram.nameVariable], loaded.settings)
-                } catch { return self.report(error) }
-            }
+                    // Version 0.1.0 does not say which ports are its own.
+                    if let running = environment[ListenCheck.variable] {
+                        try ListenCheck.checkPorts(loaded.settings.listeners, running: running)
+                    }
+                } else {
+                    try ListenCheck.checkAddresses(loaded.settings.listeners)
+                }
+            } catch { return self.report(error) }
             print("\(loaded.path): ok")
             return 0
         }
@@ -116,6 +123,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         supervisor.announce()
         inheritance.announce(logger)
         for notice in loaded.notices { logger.notice("configuration", metadata: ["note": "\(notice.rendered)"]) }
+        Self.chooseCongestionControl(loaded.settings.congestionControl, logger)
         do {
             let metrics = TunnelMetrics(registry: registry)
             metrics.observeProcess()
@@ -148,6 +156,13 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             OpenDescriptors.resetAll()
             return self.report(error)
         }
+    }
+
+    private static func chooseCongestionControl(_ setting: String, _ logger: Logger) {
+        CongestionControl.choose(setting)
+        guard let problem = CongestionControl.problem(with: setting) else { return }
+        // No reason not to start: a kernel without the module must not cut a worker off.
+        logger.log(level: setting == "auto" ? .info : .warning, "congestion control", metadata: ["note": "\(problem)"])
     }
 
     /// Says why it does not start. Returns the exit code.

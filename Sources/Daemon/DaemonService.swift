@@ -11,6 +11,8 @@ package protocol DaemonService: Service {
     var certificates: CertificateWatch { get }
     /// Reads the configuration again; one line for each change. Throws, with nothing changed, when the file is bad.
     func reload() async throws -> [String]
+    /// The TCP addresses of the configuration in force, and the keys of those that a socket unit overrides.
+    var heldAddresses: [String] { get }
     /// Where it is in its life.
     var phase: DaemonPhase { get }
     /// One line for people: what it is and how much there is to do.
@@ -42,6 +44,8 @@ package protocol DaemonSettings: Sendable {
     var name: String { get }
     var log: LogSettings { get }
     var admin: AdminSettings { get }
+    var congestionControl: String { get }
+    var listeners: [ListenCheck.Listener] { get }
 }
 
 extension ServerSettings: DaemonSettings {}

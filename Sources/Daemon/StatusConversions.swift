@@ -16,7 +16,7 @@ extension ProcessStatus {
         ProcessStatus(
             pid: getpid(), startedAt: startedAt, uptimeSeconds: Timestamp.now().seconds(since: startedAt),
             memoryBytes: budget.held, memoryBudgetBytes: budget.limit, residentBytes: ProcessUsage.residentBytes(),
-            openFds: ProcessUsage.openFds(), handoff: handoff?.outcome.status)
+            openFds: ProcessUsage.openFds(), handoff: handoff?.outcome.status, congestionControl: CongestionControl.inUse)
     }
 }
 

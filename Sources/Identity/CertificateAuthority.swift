@@ -90,13 +90,14 @@ package struct CertificateAuthority: Sendable {
             let leaf = try template.sign(publicKey: key.publicKey, issuer: certificate, issuerKey: self.key, at: now)
             return IssuedCertificate(
                 identity: identity, certificatePEM: try PEMText.text(leaf), keyPEM: "\(key.pemRepresentation)\n",
-                leafDER: try PEMText.der(leaf), expires: leaf.notValidAfter)
+                leafDER: try PEMText.der(leaf), expires: leaf.notValidAfter, serial: leaf.serialText)
         }
     }
 
     private static func authorityURI(_ cluster: String) -> String { "gotunnel-ca://\(cluster)" }
 
-    private static func cluster(of certificate: Certificate) -> String? {
+    /// The cluster that an authority made by `pki init` is for.
+    static func cluster(of certificate: Certificate) -> String? {
         guard case .isCertificateAuthority = try? certificate.extensions.basicConstraints else { return nil }
         guard let names = try? certificate.extensions.subjectAlternativeNames else { return nil }
         for case .uniformResourceIdentifier(let uri) in names {
@@ -123,6 +124,7 @@ package struct IssuedCertificate: Sendable {
     package let keyPEM: String
     package let leafDER: [UInt8]
     package let expires: Date
+    package let serial: String
 }
 
 extension CertificateAuthority: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {

@@ -1,3 +1,4 @@
+import Crypto
 import FoundationEssentials
 import SwiftASN1
 @_spi(FixedExpiryValidationTime) import X509
@@ -9,14 +10,41 @@ package struct CertificateTrust: Sendable {
     /// A certificate longer than this is refused unread, in bytes of DER.
     package static let maximumCertificateLength = 16 * 1024
 
+    /// Which of the certificates that the authorities have signed are accepted.
+    package struct Rules: Sendable {
+        /// The cluster names that a certificate may have; empty: those that are known.
+        package var clusters: [String]
+        package var deniedNames: [NamePattern]
+        /// Lower-case hex digits without leading zeros. Not fingerprints: the holder of a certificate can change its ECDSA
+        /// signature, and with it the fingerprint, and it stays valid.
+        package var deniedSerials: Set<String>
+
+        package init(clusters: [String] = [], deniedNames: [NamePattern] = [], deniedSerials: Set<String> = []) {
+            self.clusters = clusters
+            self.deniedNames = deniedNames
+            self.deniedSerials = deniedSerials
+        }
+    }
+
+    /// Equal for two trusts that accept the same certificates.
+    package struct Version: Sendable, Equatable {
+        /// Of the authorities alone.
+        package let authorities: [UInt8]
+        fileprivate let rules: [UInt8]
+    }
+
+    package let version: Version
     private let roots: CertificateStore
+    /// Here no clusters means any.
+    private let rules: Rules
     /// When the first of the authorities ends.
     package let expiry: CertificateExpiry
 
     /// - Parameters:
     ///   - pem: one or more certificates of authorities (`tls.client_ca`).
     ///   - place: where they came from, for messages.
-    package init(pem: String, place: String) throws(IdentityProblem) {
+    ///   - ownCluster: what this process's own certificate names.
+    package init(pem: String, place: String, rules: Rules = Rules(), ownCluster: String? = nil) throws(IdentityProblem) {
         let certificates = try PEMText.certificates(pem, place: place)
         for certificate in certificates {
             guard case .isCertificateAuthority = try? certificate.extensions.basicConstraints else {
@@ -25,6 +53,17 @@ package struct CertificateTrust: Sendable {
                     mend: "use the ca.crt that `gotunnelctl pki init` made")
             }
         }
+        var rules = rules
+        // An authority that is made for another cluster was put into the file on purpose, as while one replaces the other. One
+        // that names no cluster may be a whole company's.
+        let named = certificates.map(CertificateAuthority.cluster(of:))
+        if rules.clusters.isEmpty, ownCluster != nil || !named.contains(nil) {
+            rules.clusters = ([ownCluster] + named).compactMap(\.self)
+        }
+        self.rules = rules
+        let summary = "\(rules.clusters) \(rules.deniedNames.map(\.description)) \(rules.deniedSerials.sorted())"
+        version = Version(
+            authorities: Array(SHA256.hash(data: Array(pem.utf8))), rules: Array(SHA256.hash(data: Array(summary.utf8))))
         roots = CertificateStore(certificates)
         let end = certificates.reduce(certificates[0].notValidAfter) { min($0, $1.notValidAfter) }
         expiry = CertificateExpiry(.authority, file: place, date: end)
@@ -35,24 +74,13 @@ package struct CertificateTrust: Sendable {
     ///
     /// - Parameters:
     ///   - chain: DER encodings, the leaf first.
-    ///   - role: what the leaf has to say its holder is.
-    ///   - cluster: the cluster it has to name; `nil`: any that these authorities certify.
+    ///   - roles: what the leaf may say its holder is; not empty. The first is the one that a refusal asks for.
     ///   - side: where the holder stands on this link: a dialer needs the extended key usage `clientAuth`, an acceptor
     ///     `serverAuth`.
     ///   - now: the time by which certificates are valid or expired.
-    /// - Returns: whom the certificate names.
     package func verify(
-        chain: [[UInt8]], role: CertificateRole, cluster: String?, side: HandshakeSide, at now: Date
-    ) async throws(CertificateRefusal) -> CertificateIdentity {
-        try await self.verify(chain: chain, roles: [role], cluster: cluster, side: side, at: now)
-    }
-
-    /// The same, where the leaf may say one of several roles: whoever asks sees to it that the holder keeps to its own.
-    ///
-    /// - Parameter roles: not empty; the first is the one that a refusal asks for.
-    package func verify(
-        chain: [[UInt8]], roles: [CertificateRole], cluster: String?, side: HandshakeSide, at now: Date
-    ) async throws(CertificateRefusal) -> CertificateIdentity {
+        chain: [[UInt8]], roles: [CertificateRole], side: HandshakeSide, at now: Date
+    ) async throws(CertificateRefusal) -> VerifiedCertificate {
         let certificates = try Self.parse(chain)
         guard let leaf = certificates.first else { throw .noCertificate }
         guard now <= leaf.notValidAfter else { throw .expired(leaf.notValidAfter) }
@@ -69,8 +97,24 @@ package struct CertificateTrust: Sendable {
         let identity: CertificateIdentity
         do { identity = try CertificateIdentity(leaf) } catch { throw .identity(error) }
         guard roles.contains(identity.role) else { throw .wrongRole(identity.role, needed: roles.first ?? .client) }
-        guard cluster == nil || identity.cluster == cluster else { throw .wrongCluster(identity.cluster) }
-        return identity
+        guard rules.clusters.isEmpty || rules.clusters.contains(identity.cluster) else { throw .wrongCluster(identity.cluster) }
+        if rules.deniedNames.contains(where: { $0.matches(identity.name) }) { throw .denied(identity.name, key: "deny_names") }
+        if rules.deniedSerials.contains(leaf.serialText) { throw .denied(identity.name, key: "deny_serials") }
+        return VerifiedCertificate(
+            identity: identity, serial: leaf.serialText, trust: version, chain: chain, side: side, verifiedAt: now)
+    }
+
+    /// Why a certificate that another trust accepted is not accepted by this one; nil if it is. Dates count as they did then: a
+    /// link outlives its certificate, and a reload for some other reason must not cut off a worker.
+    package func refusal(of certificate: VerifiedCertificate) async -> CertificateRefusal? {
+        guard certificate.trust != version else { return nil }
+        do {
+            _ = try await verify(
+                chain: certificate.chain, roles: [certificate.identity.role], side: certificate.side, at: certificate.verifiedAt)
+            return nil
+        } catch {
+            return error
+        }
     }
 
     private static func parse(_ chain: [[UInt8]]) throws(CertificateRefusal) -> [Certificate] {
@@ -137,6 +181,8 @@ package enum CertificateRefusal: Error, Equatable, CustomStringConvertible {
     case identity(CertificateIdentityError)
     case wrongRole(CertificateRole, needed: CertificateRole)
     case wrongCluster(String)
+    /// The holder's name, and the key of the configuration that denies it.
+    case denied(String, key: String)
 
     package var description: String {
         switch self {
@@ -150,7 +196,9 @@ package enum CertificateRefusal: Error, Equatable, CustomStringConvertible {
         case .untrusted(let reason): "the certificate is not trusted: \(reason)"
         case .identity(let error): error.description
         case .wrongRole(let found, let needed): "the certificate is a \(found.rawValue)'s, a \(needed.rawValue)'s is needed"
-        case .wrongCluster(let found): "the certificate is for another cluster, \(PrintableText.quoted(found))"
+        case .wrongCluster(let found):
+            "the certificate is for another cluster, \(PrintableText.quoted(found)): to accept it, list it in tls.cluster"
+        case .denied(let name, let key): "the certificate of \(name) is denied by tls.\(key)"
         }
     }
 }

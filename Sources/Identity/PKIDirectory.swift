@@ -35,18 +35,18 @@ package struct PKIDirectory: Sendable {
 
     /// Issues a certificate (`pki issue`) and writes it and its key.
     ///
-    /// - Returns: the paths of the two files, and until when the certificate is valid.
+    /// - Returns: the paths of the two files, until when the certificate is valid, and its serial number.
     package func issue(
         role: CertificateRole, name: String, hostNames: [String] = [], at now: Date,
         validDays: Int = CertificateAuthority.issuedDays
-    ) throws(IdentityProblem) -> (certificate: String, key: String, expires: Date) {
+    ) throws(IdentityProblem) -> (certificate: String, key: String, expires: Date, serial: String) {
         let issued = try authority().issue(role: role, name: name, hostNames: hostNames, at: now, validDays: validDays)
         let certificatePath = "\(path)/\(role.rawValue)-\(name).crt"
         let keyPath = "\(path)/\(role.rawValue)-\(name).key"
         try refuseExisting([certificatePath, keyPath])
         try StateFile.write(Array(issued.keyPEM.utf8), to: keyPath, mode: 0o600)
         try StateFile.write(Array(issued.certificatePEM.utf8), to: certificatePath, mode: 0o600)
-        return (certificatePath, keyPath, issued.expires)
+        return (certificatePath, keyPath, issued.expires, issued.serial)
     }
 
     private func refuseExisting(_ paths: [String]) throws(IdentityProblem) {

@@ -13,8 +13,11 @@ package struct ServerCertificate: Sendable {
     package let leafDER: [UInt8]
     /// What clients pin and what proofs are bound to.
     package let fingerprint: CertificateFingerprint
-    /// When the leaf ends; nil if it is self-signed: nobody judges such a one by its date.
+    /// When the first certificate of the chain ends; nil if the leaf is self-signed: nobody judges such a one by its date.
     package let expiry: CertificateExpiry?
+
+    /// Whom the leaf names, if it has a `gotunnel://` URI.
+    package var identity: CertificateIdentity? { try? CertificateIdentity(leafDER: leafDER) }
 
     package static let certificateFile = "server.crt"
     package static let keyFile = "server.key"
@@ -96,7 +99,9 @@ package struct ServerCertificate: Sendable {
         fingerprint = CertificateFingerprint(ofDER: der)
         expiry =
             leaf.issuer == leaf.subject
-            ? nil : CertificateExpiry(.own, file: certificate.path, date: leaf.notValidAfter)
+            ? nil
+            : CertificateExpiry(
+                .own, file: certificate.path, date: chain.reduce(leaf.notValidAfter) { min($0, $1.notValidAfter) })
     }
 
     private static func selfSigningKey(_ file: StateFile) throws(IdentityProblem) -> P256.Signing.PrivateKey {

@@ -12,13 +12,15 @@ enum ClientCredentials {
     struct Proof {
         /// When the certificates end by which it is believed and believes others.
         let expiries: [CertificateExpiry]
+        /// By which servers' certificates are accepted; nil with a token.
+        let trust: CertificateTrust?
         private let tls: TLSContext
         private let credential: DialerCredential
         private let pins: CertificatePins
 
         init(_ settings: ClientSettings, _ surroundings: Surroundings) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
-            (self.tls, self.credential, self.expiries) = try ClientCredentials.load(settings, surroundings)
+            (self.tls, self.credential, self.expiries, self.trust) = try ClientCredentials.load(settings, surroundings)
         }
 
         func dialer(
@@ -32,16 +34,16 @@ enum ClientCredentials {
 
     private static func load(
         _ settings: ClientSettings, _ surroundings: Surroundings
-    ) throws -> (TLSContext, DialerCredential, [CertificateExpiry]) {
+    ) throws -> (TLSContext, DialerCredential, [CertificateExpiry], CertificateTrust?) {
         if let files = settings.tls {
             let certificate = try ServerCertificate.load(
-                certificate: files.certificate, key: files.key, credentials: surroundings.environment["CREDENTIALS_DIRECTORY"])
+                certificate: files.certificate, key: files.key, credentials: surroundings.credentialsDirectory)
             guard let authority = try StateFile.read(files.ca, as: .open) else {
                 throw StartupError("client.tls.ca: \(files.ca) does not exist; copy ca.crt from the servers", .configuration)
             }
-            let trust = try CertificateTrust(pem: authority.text, place: files.ca)
+            let trust = try CertificateTrust(authority, rules: files.rules, own: certificate)
             let expiries = [certificate.expiry, trust.expiry].compactMap(\.self)
-            return (try TLSContext.dialer(certificate: certificate, trust: trust), .certificate, expiries)
+            return (try TLSContext.dialer(certificate: certificate, trust: trust), .certificate, expiries, trust)
         }
         guard let source = settings.token else {
             throw StartupError("client.token_file: no token is configured; write token_file or tls", .configuration)
@@ -49,6 +51,6 @@ enum ClientCredentials {
         let token = try StartupError.naming("client.\(source.key)") {
             try Token(try source.read(in: surroundings).reveal(), allowWeak: settings.allowWeakToken)
         }
-        return (try TLSContext.dialer(), .token(AuthenticationKey(token, for: .clientToken)), [])
+        return (try TLSContext.dialer(), .token(AuthenticationKey(token, for: .clientToken)), [], nil)
     }
 }

@@ -1,7 +1,10 @@
+import Daemon
 import Identity
 import Settings
 
 extension GotunnelClient {
+    package var heldAddresses: [String] { self.settings.withLock { $0.listeners.map(\.address.description) } }
+
     /// Throws what would keep a client from starting with these settings, as far as files say it. Leaves nothing behind, so a client
     /// that runs can have its successor ask.
     package static func examine(_ settings: ClientSettings, _ surroundings: Surroundings) throws {
@@ -11,5 +14,11 @@ extension GotunnelClient {
             return try StateLock.tryOpening(directory: settings.stateDirectory)
         }
         try StateFile.tryWriting(into: settings.stateDirectory)
+    }
+
+    /// The same without writing anything.
+    package static func examineFiles(_ settings: ClientSettings, _ surroundings: Surroundings) throws {
+        _ = try ClientCredentials.Proof(settings, surroundings)
+        _ = try InstallationID.load(directory: settings.stateDirectory)
     }
 }

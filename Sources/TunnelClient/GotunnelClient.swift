@@ -159,7 +159,13 @@ package final class GotunnelClient: Service {
         }
     }
 
+    private func prefetchTargets() {
+        let hosts = self.settings.withLock { $0.exposures.map(\.target.host.description) }
+        NameResolver.ofTargets.prefetch(hosts, on: self.eventLoop)
+    }
+
     private func begin() async throws {
+        self.prefetchTargets()
         let forwards = self.settings.withLock { $0.forwards }
         let continuation = self.ending.continuation
         let worker = self.worker
@@ -228,9 +234,12 @@ package final class GotunnelClient: Service {
     private func readAgain() async throws -> [String] {
         let loaded = try SettingsLoader.loadClient(path: self.configuration, in: self.surroundings)
         let old = self.settings.withLock { $0 }
-        let change = SettingsChange.between(old, loaded.settings)
+        var change = SettingsChange.between(old, loaded.settings)
         let settings = loaded.settings.keeping(old)
         let proof = try ClientCredentials.Proof(settings, self.surroundings)
+        if try await self.onLoop({ $0.links.dialer.trust?.version.authorities }) != proof.trust?.version.authorities {
+            change.addContents(of: ["client.tls.ca"])
+        }
         let (party, worker) = (self.party, self.worker)
         let problems = try await worker.eventLoop.flatSubmit {
             worker.value.links.apply(settings, dialer: proof.dialer(settings, party: party, eventLoop: worker.eventLoop))
@@ -239,6 +248,7 @@ package final class GotunnelClient: Service {
         }.get()
         self.settings.withLock { $0 = settings }
         self.exposures.apply(settings.exposures)
+        self.prefetchTargets()
         self.budget.setLimit(settings.memoryBudget)
         LogSetup.setLevel(settings.log.level.loggerLevel)
         self.certificates.replace(proof.expiries)
@@ -256,6 +266,9 @@ extension ClientSettings {
         if self.authenticates(like: running) {
             merged.token = self.token
             merged.allowWeakToken = self.allowWeakToken
+        }
+        if let tls = self.tls, let old = running.tls {
+            merged.tls?.rules = tls.ca == old.ca ? tls.rules : old.rules.addingDenials(of: tls.rules)
         }
         merged.servers = self.servers
         merged.links = self.links

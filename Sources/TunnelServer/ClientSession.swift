@@ -20,6 +20,8 @@ final class ClientSession: SessionDelegate {
     let since: Timestamp
     /// The token it used, nil with a certificate.
     private(set) var tokenID: String?
+    /// The certificate it used. Nil with a token, and after a handoff until the client has shown it to this process.
+    private(set) var certificate: VerifiedCertificate?
     private(set) var address: String
     /// When the handshake of its last link began.
     private(set) var linkedSince = NIODeadline.uptimeNanoseconds(0)
@@ -38,6 +40,7 @@ final class ClientSession: SessionDelegate {
         self.instance = peer.hello.instance
         self.software = peer.hello.software
         self.tokenID = peer.token?.id
+        self.certificate = peer.certificate
         self.address = peer.address
         self.linkedSince = peer.since
         self.secret = secret
@@ -88,10 +91,12 @@ final class ClientSession: SessionDelegate {
     }
 
     var logMetadata: Logger.Metadata {
-        [
+        var metadata: Logger.Metadata = [
             "client": "\(self.name)", "address": "\(self.address)", "instance": "\(self.instance)",
             "token": "\(self.tokenID ?? "certificate")",
         ]
+        metadata["serial"] = self.certificate.map { "\($0.serial)" }
+        return metadata
     }
 
     /// Another process had its link, and the client has not come back yet; until when it is worth waiting for.
@@ -128,6 +133,7 @@ final class ClientSession: SessionDelegate {
         self.address = peer.address
         self.linkedSince = peer.since
         self.tokenID = peer.token?.id
+        self.certificate = peer.certificate
         self.awaitedUntil = nil
         self.routing.resumed(by: peer)
     }

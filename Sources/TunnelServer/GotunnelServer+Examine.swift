@@ -15,7 +15,7 @@ extension GotunnelServer {
     }
 
     /// The same without a word on whether the disk takes anything, which may be otherwise when the server starts.
-    static func examineFiles(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
+    package static func examineFiles(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
         try ServerCredentials.examine(settings, surroundings)
         _ = try ServerRules(settings)
         _ = try EgressListeners(settings.egress, surroundings)

@@ -155,6 +155,7 @@ package final class GotunnelServer: Service {
         // What the process before allowed may be allowed no longer.
         if self.context.inherited?.handoff != nil { await self.enforceRules() }
         try await self.startEgress()
+        self.prefetchTargets()
         try await self.listen()
         let board = self.context.services
         let checks = Task { await board.run(group: self.group) }
@@ -236,6 +237,11 @@ package final class GotunnelServer: Service {
         }
     }
 
+    private func prefetchTargets() {
+        let hosts = self.settings.withLock { $0.services.flatMap(\.targets).map(\.host.description) }
+        NameResolver.ofTargets.prefetch(hosts, on: self.group.next())
+    }
+
     private func listen() async throws {
         let address = self.settings.withLock { $0.address }
         let places = try? await NameResolver.ofTargets.resolve(
@@ -314,6 +320,11 @@ package final class GotunnelServer: Service {
     /// It was told to stop.
     var isEnding: Bool { self.state.withLock { $0.isEnding } }
 
+    package var heldAddresses: [String] {
+        let addresses = self.settings.withLock { $0.listeners.map(\.address.description) }
+        return addresses + (self.state.withLock { $0.isActivated } ? ["server.addr"] : [])
+    }
+
     var isServing: Bool { self.state.withLock { $0.isServing } }
 
     /// The drain that begins cannot be called off.
@@ -350,7 +361,7 @@ package final class GotunnelServer: Service {
     private func readAgain() async throws -> [String] {
         let loaded = try SettingsLoader.loadServer(path: self.configuration, in: self.surroundings)
         let old = self.settings.withLock { $0 }
-        let change = SettingsChange.between(old, loaded.settings)
+        var change = SettingsChange.between(old, loaded.settings)
         // What waits for a restart must not keep the server from starting then.
         try Self.examineFiles(loaded.settings, self.surroundings)
         let settings = loaded.settings.keeping(old)
@@ -358,7 +369,7 @@ package final class GotunnelServer: Service {
         let rules = try ServerRules(settings)
         self.egress.useCertificates(of: try EgressListeners(settings.egress, self.surroundings))
         self.settings.withLock { $0 = settings }
-        self.links.replace(credentials.links)
+        change.addContents(of: credentials.links.changedKeys(since: self.links.replace(credentials.links)))
         self.links.setHandshakeLimit(settings.limits.handshakes)
         self.context.budget.setLimit(settings.limits.memoryBudget)
         self.context.replaceRules(rules)
@@ -376,7 +387,9 @@ package final class GotunnelServer: Service {
         self.publishServer()
         self.announceServers()
         await self.enforceRules(replacing: replaced)
-        let lines = loaded.notices.map(\.rendered) + change.lines
+        self.prefetchTargets()
+        let revoked = await self.endRevokedSessions(by: credentials.trust)
+        let lines = loaded.notices.map(\.rendered) + revoked + change.lines
         for line in lines { self.context.logger.notice("configuration reloaded", metadata: ["change": "\(line)"]) }
         return lines
     }

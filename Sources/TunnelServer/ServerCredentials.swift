@@ -9,6 +9,8 @@ struct ServerCredentials {
     let links: LinkCredentials
     let certificate: ServerCertificate
     let ring: TokenRing
+    /// By which clients' certificates are accepted; nil without `client_ca`.
+    let trust: CertificateTrust?
     /// What this server shows its peers; nil without a cluster.
     let peer: DialerCredential?
     /// For dialling peers.
@@ -21,13 +23,13 @@ struct ServerCredentials {
     ///   - now: the date for a certificate that has to be made.
     static func load(_ settings: ServerSettings, _ surroundings: Surroundings, now: Date) throws -> ServerCredentials {
         let certificate = try Self.certificate(settings, surroundings, now: now)
-        let secrets = try Secrets(settings, surroundings)
+        let secrets = try Secrets(settings, surroundings, own: certificate)
         let tls = try TLSContext.acceptor(certificate, trust: secrets.trust, acceptsPeers: secrets.usesCertificates)
         let links = LinkCredentials(
             tls: tls, certificate: certificate.fingerprint,
-            authenticator: Authenticator(tokens: secrets.ring, peers: secrets.peers))
+            authenticator: Authenticator(tokens: secrets.ring, peers: secrets.peers, trust: secrets.trust?.version))
         return ServerCredentials(
-            links: links, certificate: certificate, ring: secrets.ring, peer: secrets.peer,
+            links: links, certificate: certificate, ring: secrets.ring, trust: secrets.trust, peer: secrets.peer,
             peerTLS: try TLSContext.dialer(
                 certificate: secrets.usesCertificates ? certificate : nil, trust: secrets.usesCertificates ? secrets.trust : nil),
             expiries: [certificate.expiry, secrets.trust?.expiry].compactMap(\.self))
@@ -35,9 +37,11 @@ struct ServerCredentials {
 
     /// Throws what `load` would throw, and writes nothing.
     static func examine(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
-        _ = try Secrets(settings, surroundings)
+        _ = try Secrets(settings, surroundings, own: nil)
         if settings.tls?.certificate != nil {
-            _ = try Self.certificate(settings, surroundings, now: Date())
+            let certificate = try Self.certificate(settings, surroundings, now: Date())
+            // The TLS library is stricter about keys than the certificate parser.
+            _ = try StartupError.naming("server.tls") { try TLSContext.acceptor(certificate, trust: nil) }
         } else {
             _ = try ServerCertificate.loadOwn(directory: settings.stateDirectory)
         }
@@ -50,7 +54,7 @@ struct ServerCredentials {
             return try ServerCertificate.loadOrCreate(directory: settings.stateDirectory, name: settings.name, at: now)
         }
         return try ServerCertificate.load(
-            certificate: path, key: key, credentials: surroundings.environment["CREDENTIALS_DIRECTORY"])
+            certificate: path, key: key, credentials: surroundings.credentialsDirectory)
     }
 }
 
@@ -63,13 +67,14 @@ private struct Secrets {
     /// Whether peers show certificates of `trust`.
     let usesCertificates: Bool
 
-    init(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
-        let trust = try settings.tls?.clientCA.map { path in
+    init(_ settings: ServerSettings, _ surroundings: Surroundings, own: ServerCertificate?) throws {
+        let trust = try settings.tls.flatMap { tls -> CertificateTrust? in
+            guard let path = tls.clientCA else { return nil }
             guard let file = try StateFile.read(path, as: .open) else {
                 throw StartupError(
                     "server.tls.client_ca: \(path) does not exist; make one with gotunnelctl pki init", .configuration)
             }
-            return try CertificateTrust(pem: file.text, place: path)
+            return try CertificateTrust(file, rules: tls.rules, own: own)
         }
         var rng = SystemRandomNumberGenerator()
         let tokens = try settings.tokens.map { token in

@@ -10,6 +10,11 @@ extension ServerSettings {
         merged.stateDirectory = running.stateDirectory
         merged.log.format = running.log.format
         merged.tls = running.tls
+        // While another authority waits for a restart, a denial that is added counts at once, and none is lifted.
+        if let rules = self.tls?.rules, let old = running.tls?.rules {
+            merged.tls?.rules = self.authenticates(like: running) ? rules : old.addingDenials(of: rules)
+        }
+        merged.congestionControl = running.congestionControl
         if !self.authenticates(like: running) {
             merged.tokens = running.tokens
             merged.allowWeakToken = running.allowWeakToken

@@ -23,7 +23,7 @@ struct GotunnelClientCommand: AsyncParsableCommand {
     @Option(name: .shortAndLong, help: ArgumentHelp("The configuration file.", valueName: "file"))
     var config: String?
 
-    @Flag(help: "Only say whether the configuration is right.")
+    @Flag(help: "Only say whether the configuration is valid.")
     var check = false
 
     /// How the process before asks, whose connections depend on it.
@@ -38,8 +38,9 @@ struct GotunnelClientCommand: AsyncParsableCommand {
         let program = DaemonProgram<ClientSettings>(name: "gotunnel-client", handoffKinds: GotunnelClient.handoffKinds) {
             path, surroundings throws(SettingsError) in
             try SettingsLoader.loadClient(path: path, in: surroundings)
-        } examine: { loaded, surroundings in
-            try GotunnelClient.examine(loaded.settings, surroundings)
+        } examine: { loaded, surroundings, check in
+            let examine = check == .start ? GotunnelClient.examine : GotunnelClient.examineFiles
+            try examine(loaded.settings, surroundings)
         } make: { loaded, surroundings, inheritance, logger in
             try await GotunnelClient.make(loaded, surroundings: surroundings, inheritance: inheritance, logger: logger)
         }

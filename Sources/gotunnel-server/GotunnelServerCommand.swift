@@ -23,7 +23,7 @@ struct GotunnelServerCommand: AsyncParsableCommand {
     @Option(name: .shortAndLong, help: ArgumentHelp("The configuration file.", valueName: "file"))
     var config: String?
 
-    @Flag(help: "Only say whether the configuration is right.")
+    @Flag(help: "Only say whether the configuration is valid.")
     var check = false
 
     /// How the process before asks, whose connections depend on it.
@@ -38,8 +38,9 @@ struct GotunnelServerCommand: AsyncParsableCommand {
         let program = DaemonProgram<ServerSettings>(name: "gotunnel-server", handoffKinds: GotunnelServer.handoffKinds) {
             path, surroundings throws(SettingsError) in
             try SettingsLoader.loadServer(path: path, in: surroundings)
-        } examine: { loaded, surroundings in
-            try GotunnelServer.examine(loaded.settings, surroundings)
+        } examine: { loaded, surroundings, check in
+            let examine = check == .start ? GotunnelServer.examine : GotunnelServer.examineFiles
+            try examine(loaded.settings, surroundings)
         } make: { loaded, surroundings, inheritance, logger in
             try await GotunnelServer.make(loaded, surroundings: surroundings, inheritance: inheritance, logger: logger)
         }

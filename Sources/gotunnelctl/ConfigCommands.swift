@@ -8,14 +8,28 @@ import Settings
 struct ConfigSource: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The configuration; by default $GOTUNNEL_CONFIG, ./config.yaml, /etc/gotunnel/config.yaml.", valueName: "file"),
+            "The configuration; by default $GOTUNNEL_CONFIG, ./config.yaml, or config.yaml or server.yaml in /etc/gotunnel.",
+            valueName: "file"),
         completion: .file(extensions: ["yaml", "yml"]))
     var config: String?
 
     static var surroundings: Surroundings { .current(environment: ProcessInfo.processInfo.environment) }
 
-    func locate() throws -> String {
-        try ConfigLocator.locate(argument: config, in: Self.surroundings)
+    /// The files to read: the one that a daemon would find, else those of the systemd units.
+    static func locate(_ argument: String?) throws -> [String] {
+        do {
+            return [try ConfigLocator.locate(argument: argument, in: surroundings)]
+        } catch {
+            let names = (try? FileManager.default.contentsOfDirectory(atPath: PackageLayout.directory)) ?? []
+            let files = PackageLayout.configurations(among: names)
+            guard !files.isEmpty else { throw error }
+            return files
+        }
+    }
+
+    /// This process's surroundings, with what systemd gives the service that reads `file`.
+    static func surroundings(of file: String) -> Surroundings {
+        PackageLayout.surroundings(of: URL(filePath: file).standardizedFileURL.path, from: surroundings)
     }
 }
 
@@ -25,30 +39,7 @@ extension ConfigExamples.Kind: ExpressibleByArgument {}
 struct Config: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Check, show and migrate configuration files.",
-        subcommands: [Check.self, Example.self, Migrate.self])
-
-    /// `gotunnelctl config check`.
-    struct Check: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Say whether a configuration is right, and what is not.", discussion: "Exits 78 when something is wrong.")
-
-        @Argument(
-            help: ArgumentHelp(
-                "The configuration; by default $GOTUNNEL_CONFIG, ./config.yaml, /etc/gotunnel/config.yaml.", valueName: "file"),
-            completion: .file(extensions: ["yaml", "yml"]))
-        var file: String?
-
-        @Flag(help: "Do not read the token and certificate files that it names.")
-        var withoutFiles = false
-
-        func run() throws {
-            let file = try ConfigLocator.locate(argument: self.file, in: ConfigSource.surroundings)
-            let checked = try SettingsLoader.check(path: file, in: ConfigSource.surroundings, readsFiles: !withoutFiles)
-            for notice in checked.notices { Console.remark(notice.rendered) }
-            let parts = [checked.server == nil ? nil : "server", checked.client == nil ? nil : "client"].compactMap(\.self)
-            Console.write("\(SafeText.line(file)): right (\(parts.joined(separator: " and ")))\n")
-        }
-    }
+        subcommands: [ConfigCheck.self, Example.self, Migrate.self])
 
     /// `gotunnelctl config example`.
     struct Example: ParsableCommand {
@@ -78,7 +69,8 @@ struct Config: AsyncParsableCommand {
         var output: String?
 
         func run() throws {
-            let outcome = try ConfigMigration.migrate(text: read(), name: file, in: ConfigSource.surroundings)
+            let text = try SettingsLoader.text(of: file, in: ConfigSource.surroundings)
+            let outcome = try ConfigMigration.migrate(text: text, name: file, in: ConfigSource.surroundings)
             if let output {
                 guard !FileManager.default.fileExists(atPath: output) else {
                     throw Failure("\(SafeText.line(output)) exists already; choose another name", exitCode: 64)
@@ -88,15 +80,6 @@ struct Config: AsyncParsableCommand {
                 Console.write(outcome.yaml)
             }
             for remark in outcome.remarks { Console.remark(remark) }
-        }
-
-        private func read() throws -> String {
-            do {
-                let contents = try ConfigSource.surroundings.files.read(file, limit: SettingsLoader.largestFile)
-                return String(decoding: contents.bytes, as: UTF8.self)
-            } catch {
-                throw Failure("\(SafeText.line(file)): cannot be read: \(error)", exitCode: 78)
-            }
         }
     }
 }

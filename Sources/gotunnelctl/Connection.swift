@@ -14,6 +14,16 @@ struct Connection: ParsableArguments {
         AdminClient(socket: socket ?? Self.defaultSocket(in: .current(environment: ProcessInfo.processInfo.environment)))
     }
 
+    /// `--socket X status` as `status --socket X`: the parser knows an option only after the command that has it.
+    static func movingLeadingOptions(_ arguments: [String]) -> [String] {
+        var rest = arguments[...]
+        while let word = rest.first, word == "--socket" || word == "--json" || word.hasPrefix("--socket=") {
+            rest = rest.dropFirst(word == "--socket" ? 2 : 1)
+        }
+        let end = rest.firstIndex(of: "--") ?? rest.endIndex
+        return Array(rest[..<end]) + Array(arguments[..<rest.startIndex]) + Array(rest[end...])
+    }
+
     /// The socket of this user's server or client; else of those that run as root, which members of their group may use.
     private static func defaultSocket(in surroundings: Surroundings) -> String {
         var system = surroundings

@@ -12,7 +12,7 @@ enum Main {
         // A reader that has seen enough (`gotunnelctl streams | head`) ends this program quietly.
         signal(SIGPIPE, SIG_DFL)
         do {
-            var command = try GotunnelCtl.parseAsRoot()
+            var command = try GotunnelCtl.parseAsRoot(Connection.movingLeadingOptions(Array(CommandLine.arguments.dropFirst())))
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {

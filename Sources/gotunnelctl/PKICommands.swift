@@ -66,6 +66,7 @@ struct PKI: AsyncParsableCommand {
             Console.write("\(SafeText.line(issued.certificate))\n\(SafeText.line(issued.key))\n")
             // A certificate ends with its authority, which may be sooner than was asked for.
             Console.remark("valid until \(issued.expires.formatted(.iso8601))")
+            Console.remark("serial \(issued.serial); to revoke it, add that to tls.deny_serials and reload")
         }
     }
 }

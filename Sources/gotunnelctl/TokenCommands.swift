@@ -13,6 +13,10 @@ struct TokenCommand: AsyncParsableCommand {
     struct New: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Make a token.",
+            usage: """
+                gotunnelctl token new [--client <name> ...] [--id <id>]
+                                      [--output <file>] [--append <file>]
+                """,
             discussion: """
                 The token goes to standard output, or with --output to a file of mode 0600. What to write into the server's \
                 configuration goes to standard error.
@@ -33,7 +37,16 @@ struct TokenCommand: AsyncParsableCommand {
         @Option(help: ArgumentHelp("Write the token to this file, which must not exist.", valueName: "file"), completion: .file())
         var output: String?
 
+        @Option(
+            help: ArgumentHelp(
+                "Also add the token and its clients to this tokens_file, made if it is missing.", valueName: "file"),
+            completion: .file())
+        var append: String?
+
         func validate() throws {
+            if append != nil, clients.isEmpty {
+                throw ValidationError("--append needs --client NAME; '*' stands for any client.")
+            }
             for name in clients where Settings.NamePattern(name) == nil {
                 throw ValidationError("\"\(SafeText.line(name, limit: 80))\" is not a client's name or pattern.")
             }
@@ -44,7 +57,10 @@ struct TokenCommand: AsyncParsableCommand {
 
         func run() throws {
             var random = SystemRandomNumberGenerator()
-            let token = Token.generate(using: &random)
+            let taken = try append.map(Self.ids) ?? []
+            var token = Token.generate(using: &random)
+            // An id has 32 bits: of 10 000 tokens, two would share one in every hundredth fleet.
+            while taken.contains(token.id) { token = Token.generate(using: &random) }
             if let output {
                 guard !FileManager.default.fileExists(atPath: output) else {
                     throw Failure(
@@ -55,10 +71,32 @@ struct TokenCommand: AsyncParsableCommand {
             } else {
                 Console.write(token.reveal() + "\n")
             }
+            if let append { try Self.add("\(token.reveal()) \(clients.joined(separator: " "))\n", to: append) }
             for line in advice() { Console.remark(line) }
         }
 
+        private static func ids(in path: String) throws -> Set<String> {
+            guard FileManager.default.fileExists(atPath: path) else { return [] }
+            let surroundings = ConfigSource.surroundings(of: path)
+            let entries = try TokensFile.read(path, in: surroundings, weakAllowed: true)
+            return Set(try entries.map { try Token($0.source.read(in: surroundings).reveal(), allowWeak: true).id })
+        }
+
+        /// Appends in place, which keeps the file's owner and mode and lets several run at a time.
+        private static func add(_ line: String, to path: String) throws {
+            let descriptor = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
+            defer { if descriptor >= 0 { close(descriptor) } }
+            var last = UInt8(ascii: "\n")
+            let size = descriptor >= 0 ? lseek(descriptor, 0, SEEK_END) : 0
+            if size > 0 { _ = pread(descriptor, &last, 1, size - 1) }
+            let bytes = Array(((last == UInt8(ascii: "\n") ? "" : "\n") + line).utf8)
+            guard descriptor >= 0, write(descriptor, bytes, bytes.count) == bytes.count, fsync(descriptor) == 0 else {
+                throw Failure("\(SafeText.line(path)) cannot be written: \(String(cString: strerror(errno)))", exitCode: 74)
+            }
+        }
+
         private func advice() -> [String] {
+            if let append { return ["in the server's configuration:", "  tokens_file: \(Self.quoted(Self.configured(append)))"] }
             guard !clients.isEmpty else {
                 return ["shared: whoever holds it can pose as any client; --client NAME binds a token to one"]
             }
@@ -110,8 +148,10 @@ struct TokenCommand: AsyncParsableCommand {
         }
 
         func run() throws {
-            let surroundings = ConfigSource.surroundings
-            let settings = try SettingsLoader.loadServer(path: source.locate(), in: surroundings).settings
+            // Of the units' files, the server's is the last.
+            guard let file = try ConfigSource.locate(source.config).last else { return }
+            let surroundings = ConfigSource.surroundings(of: file)
+            let settings = try SettingsLoader.loadServer(path: file, in: surroundings).settings
             let rows = try settings.tokens.map { entry in
                 let secret = try entry.source.read(in: surroundings)
                 let token = try Token(secret.reveal(), allowWeak: true)

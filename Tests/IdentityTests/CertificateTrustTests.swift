@@ -16,11 +16,11 @@ import X509
     }
 
     private func judge(
-        _ chain: [[UInt8]], role: CertificateRole = .client, cluster: String? = "lab", side: HandshakeSide = .dialer,
+        _ chain: [[UInt8]], role: CertificateRole = .client, side: HandshakeSide = .dialer,
         at now: Date = testTime
     ) async -> Result<CertificateIdentity, CertificateRefusal> {
         do {
-            return .success(try await trust.verify(chain: chain, role: role, cluster: cluster, side: side, at: now))
+            return .success(try await trust.verify(chain: chain, roles: [role], side: side, at: now).identity)
         } catch {
             return .failure(error)
         }
@@ -35,7 +35,6 @@ import X509
         let issued = try authority.issue(role: .client, name: "k8s-worker-01", at: testTime)
         let expected = try CertificateIdentity(cluster: "lab", role: .client, name: "k8s-worker-01")
         #expect(await judge([issued.leafDER]) == .success(expected))
-        #expect(await judge([issued.leafDER], cluster: nil) == .success(expected))
         #expect(issued.identity == expected)
         #expect(expected.description == "gotunnel://lab/client/k8s-worker-01")
     }
@@ -61,12 +60,11 @@ import X509
         #expect(await judge([issued.leafDER, root]) == .success(issued.identity))
     }
 
-    @Test func anotherRoleOrClusterIsRefused() async throws {
+    @Test func anotherRoleIsRefused() async throws {
         let client = try authority.issue(role: .client, name: "a", at: testTime).leafDER
         let server = try authority.issue(role: .server, name: "a", at: testTime).leafDER
         #expect(await judge([server]) == .failure(.wrongRole(.server, needed: .client)))
         #expect(await judge([client], role: .server) == .failure(.wrongRole(.client, needed: .server)))
-        #expect(await judge([client], cluster: "prod") == .failure(.wrongCluster("lab")))
         #expect(isUntrusted(await judge([client], role: .server, side: .acceptor), because: "serverAuth"))
     }
 
@@ -77,8 +75,8 @@ import X509
         let root = try PEMText.der(try #require(PEMText.certificates(other.certificatePEM, place: "").first))
         #expect(isUntrusted(await judge([leaf, root])))
         let both = try CertificateTrust(pem: authority.certificatePEM + other.certificatePEM, place: "ca.crt")
-        let identity = try await both.verify(chain: [leaf], role: .client, cluster: "lab", side: .dialer, at: testTime)
-        #expect(identity.name == "a")
+        let verified = try await both.verify(chain: [leaf], roles: [.client], side: .dialer, at: testTime)
+        #expect(verified.identity.name == "a")
     }
 
     @Test func timeDecides() async throws {
@@ -100,10 +98,10 @@ import X509
         let template = CertificateTemplate(commonName: "gotunnel CA lab", use: .authority, alternativeNames: [], validDays: 10)
         let old = try template.sign(publicKey: key.publicKey, issuer: nil, issuerKey: Certificate.PrivateKey(key), at: testTime)
         let oldTrust = try CertificateTrust(pem: PEMText.text(old), place: "ca.crt")
-        let inTime = try await oldTrust.verify(chain: [leaf], role: .client, cluster: "lab", side: .dialer, at: testTime)
-        #expect(inTime.name == "a")
+        let inTime = try await oldTrust.verify(chain: [leaf], roles: [.client], side: .dialer, at: testTime)
+        #expect(inTime.identity.name == "a")
         let error = await #expect(throws: CertificateRefusal.self) {
-            try await oldTrust.verify(chain: [leaf], role: .client, cluster: "lab", side: .dialer, at: testTime + 11 * day)
+            try await oldTrust.verify(chain: [leaf], roles: [.client], side: .dialer, at: testTime + 11 * day)
         }
         #expect(error?.description.contains("its authority expired on 2026-03-11T12:00:00Z (CN=gotunnel CA lab)") == true)
     }
@@ -235,8 +233,8 @@ import X509
         let key = try P256.Signing.PrivateKey(pemRepresentation: try directory.text("pki/client-w1.key"))
         #expect(leaf.publicKey == Certificate.PublicKey(key.publicKey))
         let chain = [try PEMText.der(leaf)]
-        let identity = try await trust.verify(chain: chain, role: .client, cluster: "lab", side: .dialer, at: testTime)
-        #expect(identity.name == "w1")
+        let verified = try await trust.verify(chain: chain, roles: [.client], side: .dialer, at: testTime)
+        #expect(verified.identity.name == "w1")
         #expect(try pki.authority().certificatePEM == authority.certificatePEM)
         #expect(try pki.authority().cluster == "lab")
     }

@@ -103,6 +103,22 @@ import TunnelSession
         #expect(script.dials().map(\.target) == [try literal(2)])
     }
 
+    @Test func aSessionThatCannotBeResumedHasItsNameLookedUp() throws {
+        var script = PlanScript(links: 1, [self.name])
+        _ = script.steps()
+        script.resolved(self.name, ["10.0.0.1:17000"])
+        let endpoint = try script.firstDial()
+        script.begin(endpoint, server: 1)
+        #expect(script.plan.refresh(self.name, now: script.now) == nil, "the answer is fresh")
+        script.now = script.now + LinkPlan.lookupFreshness
+        #expect(script.plan.refresh(self.name, now: script.now) == .resolve(self.name))
+        #expect(script.plan.refresh(self.name, now: script.now) == nil, "one lookup at a time")
+        script.resolved(self.name, ["10.0.0.1:17000", "10.0.0.2:17000"])
+        #expect(script.plan.successors(of: endpoint).isEmpty)
+        script.resolved(self.name, ["10.0.0.2:17000"])
+        #expect(script.plan.successors(of: endpoint).map(\.target) == [try literal(2)])
+    }
+
     @Test func anEntryThatIsGoneIsNotDialledAgainAndItsSessionGoesOn() throws {
         var script = PlanScript(links: 1, [try literal(1)])
         let linked = try script.connectAll()

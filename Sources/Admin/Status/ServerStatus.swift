@@ -153,15 +153,18 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     package var openFds: Int
     /// How this process took over from the one before; nil if it began anew.
     package var handoff: HandoffStatus?
+    /// The TCP congestion control of the newest link.
+    package var congestionControl: String?
 
     private enum CodingKeys: String, CodingKey {
-        case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff
+        case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff, congestionControl
     }
 
     package init(
         pid: Int32, startedAt: Timestamp, uptimeSeconds: Double, memoryBytes: Int, memoryBudgetBytes: Int, residentBytes: Int,
-        openFds: Int, handoff: HandoffStatus? = nil
+        openFds: Int, handoff: HandoffStatus? = nil, congestionControl: String? = nil
     ) {
+        self.congestionControl = congestionControl
         self.handoff = handoff
         self.pid = pid
         self.startedAt = startedAt

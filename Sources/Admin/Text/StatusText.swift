@@ -51,6 +51,6 @@ package enum StatusText {
     private static func process(_ process: ProcessStatus) -> String {
         "up \(HumanText.duration(process.uptimeSeconds))   buffers \(HumanText.bytes(process.memoryBytes))"
             + " of \(HumanText.bytes(process.memoryBudgetBytes))   resident \(HumanText.bytes(process.residentBytes))"
-            + "   fds \(process.openFds)"
+            + "   fds \(process.openFds)" + (process.congestionControl.map { "   tcp \(SafeText.line($0))" } ?? "")
     }
 }

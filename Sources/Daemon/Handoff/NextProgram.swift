@@ -19,6 +19,8 @@ struct NextProgram: Sendable {
         var configuration: String
         /// By which the other ends know this process.
         var ownName: String
+        /// See `DaemonService.heldAddresses`.
+        var heldAddresses: [String] = []
     }
 
     private let setup: Setup
@@ -96,6 +98,7 @@ struct NextProgram: Sendable {
             environment[name] = nil
         }
         environment[Self.nameVariable] = self.setup.ownName
+        environment[ListenCheck.variable] = self.setup.heldAddresses.joined(separator: " ")
         let words = CStrings([self.setup.program] + arguments)
         let variables = CStrings(environment.map { "\($0)=\($1)" }.sorted())
         var process = pid_t()

@@ -54,7 +54,9 @@ final class Succession: AdminLifecycle {
             throw AdminError(503, "an upgrade is under way already; try again when it is over")
         }
         do {
-            let formats = try await NextProgram(self.setup).vet()
+            var setup = self.setup
+            setup.heldAddresses = self.parts.withLock { $0?.daemon }?.heldAddresses ?? []
+            let formats = try await NextProgram(setup).vet()
             // That takes a while, in which somebody may have ended the process.
             guard self.parts.withLock({ $0?.daemon.phase }) != .ending else {
                 throw AdminError(409, "the process is stopping; start it again when it has stopped")

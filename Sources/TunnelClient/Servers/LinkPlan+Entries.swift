@@ -35,6 +35,19 @@ extension LinkPlan {
         self.failed(Endpoint(entry: entry), now: now, using: &rng)
     }
 
+    /// A session at this entry cannot be resumed: the lookup of its name, unless one is under way or was answered just now.
+    mutating func refresh(_ entry: HostPort, now: Moment) -> Step? {
+        guard let name = self.names[entry], name.lookup == nil, !name.isFresh(now: now) else { return nil }
+        return self.lookUp(entry, now: now)
+    }
+
+    /// Where the name of an endpoint leads, if it no longer leads to the endpoint's address. While it does, its other addresses
+    /// are other servers.
+    func successors(of endpoint: Endpoint) -> [Endpoint] {
+        guard let addresses = self.names[endpoint.entry]?.addresses, !addresses.contains(endpoint.target) else { return [] }
+        return addresses.map { Endpoint(entry: endpoint.entry, address: $0) }
+    }
+
     /// Somebody wants a session with this server: its addresses are dialled at once, one after the other, each once,
     /// whatever other links are up.
     /// - Returns: whether there is any way to it: a session with it, or an address.

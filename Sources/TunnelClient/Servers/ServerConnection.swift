@@ -28,8 +28,8 @@ protocol ServerConnectionOwner: AnyObject {
     func connection(_ connection: ServerConnection, asks id: StreamID, for open: Open, on session: SessionDriver)
     func connection(_ connection: ServerConnection, received message: ControlMessage)
     func connection(_ connection: ServerConnection, heartbeat: HeartbeatReport)
-    /// Where else the server of this connection was found.
-    func otherAddresses(of connection: ServerConnection) -> [(host: String, port: Int)]
+    /// Where else the server of this connection was found, and where its name leads instead by now.
+    func otherPlaces(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint])
 }
 
 /// A session with one server: dials for it once, and again each time its link breaks, until the session is over. Bound
@@ -58,8 +58,10 @@ final class ServerConnection {
     private(set) var isServerRestarting = false
     /// Why there is no link; nil while there is one.
     private(set) var downReason: String? = "dialling"
-    let host: String
-    let port: Int
+    /// Where its server is: the endpoint, until the session has followed a DNS record elsewhere.
+    private(set) var place: Endpoint
+    /// The server's, if an authority vouches for it.
+    private(set) var certificate: VerifiedCertificate?
     private let environment: TransportEnvironment
     private let configuration: SessionConfiguration
     private let dialer: () -> LinkDialer
@@ -76,15 +78,13 @@ final class ServerConnection {
     private var retry: Scheduled<Void>?
     private var retryAt: Moment?
 
-    /// - Parameters:
-    ///   - address: where the endpoint was found to be, IP address and port.
-    ///   - dialer: asked for each dial, so that new credentials count.
+    /// - Parameter dialer: asked for each dial, so that new credentials count.
     init(
-        endpoint: Endpoint, address: (host: String, port: Int), configuration: SessionConfiguration,
+        endpoint: Endpoint, configuration: SessionConfiguration,
         environment: TransportEnvironment, logger: Logger, dialer: @escaping () -> LinkDialer
     ) {
         self.endpoint = endpoint
-        (self.host, self.port) = address
+        self.place = endpoint
         self.configuration = configuration
         self.environment = environment
         self.logger = logger
@@ -102,7 +102,7 @@ final class ServerConnection {
         }
     }
 
-    func start() { self.dialFresh() }
+    func start() { self.dialFresh(at: self.place) }
 
     // MARK: From process to process
 
@@ -150,7 +150,7 @@ final class ServerConnection {
 
     // MARK: Dialling
 
-    private func dialFresh() {
+    private func dialFresh(at place: Endpoint) {
         guard !self.isDialing, !self.isOver else { return }
         self.isDialing = true
         let vet: (Hello) -> Close? = { [weak self] peer in
@@ -158,12 +158,18 @@ final class ServerConnection {
             guard let self, !self.isOver, let owner = self.owner else {
                 return Close(.superseded, "the dial is of no use any more")
             }
+            // Elsewhere, only a new process of the same server shows that the session is over.
+            guard place == self.place || peer.installation == self.peer?.installation else {
+                return Close(.superseded, "the client looks for another server")
+            }
             return owner.connection(self, meets: peer)
         }
-        self.dialer().dial(host: self.host, port: self.port, vet: vet) { result in
+        self.dialer().dial(host: place.dialAddress.host, port: place.dialAddress.port, vet: vet) { result in
             self.isDialing = false
             switch result {
-            case .success(let dialed): self.begin(dialed)
+            case .success(let dialed):
+                self.place = place
+                self.begin(dialed)
             case .failure(let error): self.freshFailed(error)
             }
         }
@@ -205,10 +211,12 @@ final class ServerConnection {
         self.isDialing = true
         let patience = ResumePlan.patience(roundTrip: driver.snapshot().roundTrip)
         // One way to the server may be cut off, and another not.
-        let places = [(host: self.host, port: self.port)] + (self.owner?.otherAddresses(of: self) ?? [])
+        let (aliases, moved) = self.owner?.otherPlaces(of: self) ?? ([], [])
+        let places = [self.place] + moved + aliases.filter { $0 != self.place && !moved.contains($0) }
         let turn = self.failedResumes % places.count
+        let place = places[turn]
         self.dialer().dial(
-            host: places[turn].host, port: places[turn].port, ticket: ticket, received: driver.received,
+            host: place.dialAddress.host, port: place.dialAddress.port, ticket: ticket, received: driver.received,
             patience: .nanoseconds(patience.wholeNanoseconds)
         ) { result in
             self.isDialing = false
@@ -218,12 +226,20 @@ final class ServerConnection {
             }
             switch result {
             case .success(let dialed):
+                if moved.contains(place) { self.place = place }
                 self.linkIsUp(dialed, "session resumed")
                 self.carry(dialed, on: driver)
                 if self.isUp { self.owner?.connectionResumed(self) }
             case .failure(let error):
+                // An address that the name has left may be somebody else's: the new ones are tried before it is believed.
+                if turn == 0, self.failedResumes == 0, !moved.isEmpty {
+                    self.failedResumes = 1
+                    return self.resumeFailed(error, .other)
+                }
                 // Two refusals in a row at its own address say that the process is gone: the second look is there, too.
                 if turn != 0 || !error.isConnectionRefused { self.failedResumes += 1 }
+                // The server may have been restarted as it moved, as a pod is.
+                if moved.contains(place), error.resumeFailure == .otherInstance { return self.dialFresh(at: place) }
                 // What answers at another address may be somebody else by now, and then says nothing about the session.
                 self.resumeFailed(error, turn == 0 ? error.resumeFailure : .other)
             }
@@ -235,7 +251,7 @@ final class ServerConnection {
     func announceEnd(until deadline: Moment, isWanted: @escaping () -> Bool) {
         guard let driver, let ticket, isWanted(), self.environment.now < deadline else { return }
         self.dialer().dial(
-            host: self.host, port: self.port, ticket: ticket, received: driver.received,
+            host: self.place.dialAddress.host, port: self.place.dialAddress.port, ticket: ticket, received: driver.received,
             patience: .nanoseconds(ResumePlan.patience(roundTrip: nil).wholeNanoseconds)
         ) { result in
             switch result {
@@ -259,7 +275,7 @@ final class ServerConnection {
         switch step {
         case .resume(let wait): self.after(wait) { $0.dialResume() }
         case .abandon: self.driver?.end(.peerGone)
-        case .replace: self.dialFresh()
+        case .replace: self.dialFresh(at: self.place)
         }
     }
 
@@ -276,6 +292,7 @@ final class ServerConnection {
         self.plan.connected(now: self.environment.now)
         self.failedResumes = 0
         self.peer = ServerIdentity(dialed.peer)
+        self.certificate = dialed.certificate
         self.isServerRestarting = false
         (self.supportsRouting, self.isSilent, self.reportedDead) = (dialed.peer.supportsRouting, false, nil)
         self.downReason = nil

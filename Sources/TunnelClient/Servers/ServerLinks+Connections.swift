@@ -1,4 +1,5 @@
 import Admin
+import Identity
 import Logging
 import NIOCore
 import Settings
@@ -48,6 +49,7 @@ extension ServerLinks: ServerConnectionOwner {
         let path = self.opener.began(session, rank: self.rng.next())
         connection.path = path
         self.reachedIfWanted(connection)
+        self.verifyCertificate(of: connection)
         self.linksChanged(upAlso: connection)
         self.carryOut()
     }
@@ -70,6 +72,7 @@ extension ServerLinks: ServerConnectionOwner {
 
     func connectionResumed(_ connection: ServerConnection) {
         self.plan.linkBack(connection.endpoint, now: self.now)
+        self.verifyCertificate(of: connection)
         self.sendClaims(to: connection)
         if let path = connection.path { self.opener.linked(path) }
         self.reachedIfWanted(connection)
@@ -87,7 +90,9 @@ extension ServerLinks: ServerConnectionOwner {
     }
 
     func connection(_ connection: ServerConnection, cannotResume error: HandshakeError) {
-        self.note(failure: error.detail, kind: error.failure.rawValue, address: connection.endpoint.description)
+        self.note(failure: error.detail, kind: error.failure.rawValue, address: connection.place.description)
+        // The server may have moved.
+        if let step = self.plan.refresh(connection.endpoint.entry, now: self.now) { self.perform(step) }
     }
 
     func connection(_ connection: ServerConnection, ended end: SessionEnd, isReplaced: Bool) {
@@ -124,8 +129,20 @@ extension ServerLinks: ServerConnectionOwner {
         }
     }
 
-    func otherAddresses(of connection: ServerConnection) -> [(host: String, port: Int)] {
-        self.plan.aliases(of: connection.endpoint).map(\.dialAddress)
+    func otherPlaces(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint]) {
+        (self.plan.aliases(of: connection.endpoint), self.plan.successors(of: connection.place))
+    }
+
+    /// Ends the session if its server's certificate was accepted before a reload and no longer is.
+    func verifyCertificate(of connection: ServerConnection) {
+        guard let trust = self.dialer.trust, let certificate = connection.certificate, certificate.trust != trust.version else {
+            return
+        }
+        self.environment.eventLoop.makeFutureWithTask { await trust.refusal(of: certificate) }.assumeIsolated().whenSuccess {
+            refusal in
+            guard let refusal, connection.certificate == certificate else { return }
+            connection.session?.end(.closedHere(.forbidden, refusal.description))
+        }
     }
 
     func connection(_ connection: ServerConnection, heartbeat: HeartbeatReport) {

@@ -43,7 +43,7 @@ extension ServerLinks {
 
     private func presentState(of connection: ServerConnection) -> LinkState {
         var state = LinkState(
-            server: connection.peer?.name, address: connection.endpoint.description, state: .down, since: .now(),
+            server: connection.peer?.name, address: connection.place.description, state: .down, since: .now(),
             reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
         guard connection.isUp, let path = connection.path, let session = connection.session?.snapshot() else { return state }
         state.roundTrip = session.roundTrip

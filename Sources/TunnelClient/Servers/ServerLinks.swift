@@ -47,7 +47,7 @@ final class ServerLinks {
     /// How many links are in which state, for whoever asks from another thread.
     let counts: LinkCounts
     var rng = SystemRandomNumberGenerator()
-    private var dialer: LinkDialer
+    private(set) var dialer: LinkDialer
     /// Where what was learned is kept; nil: nowhere.
     private let file: LearnedServersFile?
     private let resolver = NameResolver.ofServers
@@ -121,6 +121,7 @@ final class ServerLinks {
         for connection in self.connections {
             self.reviewUse(of: connection)
             self.sendClaims(to: connection)
+            self.verifyCertificate(of: connection)
         }
     }
 
@@ -176,7 +177,7 @@ final class ServerLinks {
         self.planTimer()
     }
 
-    private func perform(_ step: LinkPlan.Step) {
+    func perform(_ step: LinkPlan.Step) {
         switch step {
         case .resolve(let entry): self.resolve(entry)
         case .dial(let endpoint): self.dial(endpoint)
@@ -215,7 +216,7 @@ final class ServerLinks {
 
     private func makeConnection(_ endpoint: Endpoint) -> ServerConnection {
         let connection = ServerConnection(
-            endpoint: endpoint, address: endpoint.dialAddress, configuration: self.settings.sessionConfiguration,
+            endpoint: endpoint, configuration: self.settings.sessionConfiguration,
             environment: self.environment, logger: self.logger, dialer: { self.dialer })
         connection.owner = self
         self.table[endpoint] = connection

@@ -84,6 +84,7 @@ final class AcceptorHandler: ChannelInboundHandler {
                 guard let step = try self.handshake?.receive(frame) else { return }
                 if case .authenticated(var peer) = step {
                     peer.since = self.since
+                    if peer.token == nil { peer.certificate = try self.currentCertificate() }
                     try self.welcome(context, peer)
                 }
             }
@@ -94,6 +95,14 @@ final class AcceptorHandler: ChannelInboundHandler {
         } catch {
             self.fail(context, HandshakeError(.malformed, String(describing: error)))
         }
+    }
+
+    /// A reload since the TLS handshake has verified all sessions again, but this is none yet. The dialer tries once more.
+    private func currentCertificate() throws(HandshakeError) -> VerifiedCertificate? {
+        let verified = self.seen.value.verified
+        guard let trust = self.setup.authenticator().trust, trust != verified?.trust else { return verified }
+        let reason = "the accepted certificates changed during the handshake"
+        throw HandshakeError(.busy, reason, farewell: Close(.busy, reason))
     }
 
     private func welcome(_ context: ChannelHandlerContext, _ peer: AuthenticatedPeer) throws {

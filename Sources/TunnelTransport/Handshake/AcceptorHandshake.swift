@@ -7,8 +7,11 @@ package struct Authenticator: Sendable {
     package var tokens: TokenRing
     /// Nil: this server belongs to no cluster and takes no peers.
     package var peers: PeerCredentials?
+    /// By which certificates are accepted now.
+    package var trust: CertificateTrust.Version?
 
-    package init(tokens: TokenRing, peers: PeerCredentials? = nil) {
+    package init(tokens: TokenRing, peers: PeerCredentials? = nil, trust: CertificateTrust.Version? = nil) {
+        self.trust = trust
         self.tokens = tokens
         self.peers = peers
     }
@@ -26,6 +29,8 @@ package struct AuthenticatedPeer: Sendable {
     /// When its handshake began. A later one has taken its place if that led to a session first: what the network held up for
     /// long must not end what was made meanwhile.
     package var since = NIODeadline.uptimeNanoseconds(0)
+    /// The certificate it used; nil with a token.
+    package var certificate: VerifiedCertificate?
 
     /// Whether the dialer proved to hold the secret of the session it wants to continue.
     package func provesSession(_ secret: SessionSecret) -> Bool {

@@ -15,6 +15,8 @@ package struct DialedLink {
     package let peer: Hello
     package let welcome: Welcome
     package let remoteAddress: String
+    /// The server's, if an authority vouches for it.
+    package var certificate: VerifiedCertificate?
 }
 
 /// Drives the dialer's handshake on one connection, then makes way for a `LinkHandler`.
@@ -111,12 +113,23 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
                 }
             }
         } catch let error as HandshakeError {
-            self.fail(context, error)
+            self.fail(context, self.explained(error))
         } catch let error as WireError {
             self.fail(context, .malformed(error))
         } catch {
             self.fail(context, HandshakeError(.malformed, String(describing: error)))
         }
+    }
+
+    /// The server tells a stranger nothing more than that it failed. This end knows what it proved itself with.
+    private func explained(_ error: HandshakeError) -> HandshakeError {
+        guard error.heard?.code == .authenticationFailed, case .token(let key) = self.setup.credential else { return error }
+        var error = error
+        error.detail =
+            self.setup.purpose == .client
+            ? "authentication failed: wrong token (id \(key.tokenID)); compare it with gotunnelctl token list on the server"
+            : "authentication failed: wrong cluster secret (id \(key.tokenID)); it must be the same on all servers"
+        return error
     }
 
     private func finish(_ context: ChannelHandlerContext, _ result: DialerHandshake.Result) throws {
@@ -126,7 +139,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         try context.pipeline.syncOperations.addHandler(link, position: .after(self))
         let dialed = DialedLink(
             link: link, unread: self.decoder.takeUnread(), received: self.setup.received, peer: result.peer,
-            welcome: result.welcome, remoteAddress: context.addressText)
+            welcome: result.welcome, remoteAddress: context.addressText, certificate: self.seen.value.verified)
         self.completion.take()?(.success(dialed))
         context.pipeline.syncOperations.removeHandler(self, promise: nil)
     }

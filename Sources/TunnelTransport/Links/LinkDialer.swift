@@ -43,7 +43,10 @@ package struct LinkDialer {
         self.purpose = purpose
     }
 
-    /// Dials `host:port`, a name being resolved anew each time. `completion` is called once, on the event loop, where
+    /// By which it accepts servers' certificates; nil if it needs no authority.
+    package var trust: CertificateTrust? { self.tls.trust }
+
+    /// Dials `host:port`. `completion` is called once, on the event loop, where
     /// this must be called too. With `ticket`, the session it is for is to go on; `received` is its count.
     /// - Parameters:
     ///   - patience: bounds the attempt to connect further.

@@ -200,7 +200,10 @@ final class LinkHandler: ChannelInboundHandler {
 
     // MARK: Channel events
 
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        if let descriptor = context.channel.descriptor { CongestionControl.apply(to: descriptor) }
+    }
 
     /// Also where the connection was closed before this handler was there, and nothing else says so.
     func handlerRemoved(context: ChannelHandlerContext) {

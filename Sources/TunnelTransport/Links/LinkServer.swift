@@ -53,7 +53,14 @@ package final class LinkServer: Sendable {
     }
 
     /// New credentials for the links that are not authenticated yet.
-    package func replace(_ credentials: LinkCredentials) { self.credentials.withLockedValue { $0 = credentials } }
+    /// - Returns: those that were in force.
+    @discardableResult
+    package func replace(_ credentials: LinkCredentials) -> LinkCredentials {
+        self.credentials.withLockedValue { current in
+            defer { current = credentials }
+            return current
+        }
+    }
 
     /// Who this server is for the links that come from now on: its cluster may have been founded.
     package func replace(_ party: LocalParty) { self.party.withLockedValue { $0 = party } }

@@ -12,7 +12,7 @@ package struct TLSContext: Sendable {
     package static let applicationProtocol = "gotunnel/1"
 
     private let context: NIOSSLContext
-    private let trust: CertificateTrust?
+    let trust: CertificateTrust?
     /// Whether a dialer's certificate may be a server's too.
     private let acceptsPeers: Bool
 
@@ -48,6 +48,11 @@ package struct TLSContext: Sendable {
         // Chains are judged by our own callback; the system's authorities would only be read and kept for nothing.
         configuration.trustRoots = .certificates([])
         configuration.applicationProtocols = [Self.applicationProtocol]
+        // BoringSSL signs with Ed25519 and P-521 keys, but by default accepts neither from the other end.
+        configuration.verifySignatureAlgorithms = [
+            .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
+            .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
+        ]
         self.context = try NIOSSLContext(configuration: configuration)
         self.trust = trust
         self.acceptsPeers = acceptsPeers
@@ -90,8 +95,7 @@ package struct TLSContext: Sendable {
         let encodings = chain.prefix(CertificateTrust.maximumChainLength + 1).compactMap { try? $0.toDERBytes() }
         Task {
             do throws(CertificateRefusal) {
-                let identity = try await trust.verify(chain: encodings, roles: roles, cluster: nil, side: side, at: Date())
-                seen.set(identity: identity)
+                seen.set(verified: try await trust.verify(chain: encodings, roles: roles, side: side, at: Date()))
                 promise.succeed(.certificateVerified)
             } catch {
                 seen.set(refusal: error)
@@ -105,8 +109,10 @@ package struct TLSContext: Sendable {
 final class SeenCertificate: Sendable {
     struct Content: Sendable {
         var fingerprint: CertificateFingerprint?
-        var identity: CertificateIdentity?
+        var verified: VerifiedCertificate?
         var refusal: CertificateRefusal?
+
+        var identity: CertificateIdentity? { self.verified?.identity }
     }
 
     private let content = NIOLockedValueBox(Content())
@@ -114,6 +120,6 @@ final class SeenCertificate: Sendable {
     var value: Content { self.content.withLockedValue { $0 } }
 
     func set(fingerprint: CertificateFingerprint) { self.content.withLockedValue { $0.fingerprint = fingerprint } }
-    func set(identity: CertificateIdentity) { self.content.withLockedValue { $0.identity = identity } }
+    func set(verified: VerifiedCertificate) { self.content.withLockedValue { $0.verified = verified } }
     func set(refusal: CertificateRefusal) { self.content.withLockedValue { $0.refusal = refusal } }
 }

@@ -59,8 +59,8 @@ struct Stranger: Sendable {
             }
         }
         #expect(line.contains("WARNING"), "\(line)")
-        // Who does not know the secret is told no more than that.
-        #expect(line.contains(cause == "authentication" ? "reason=\"authentication failed\"" : reason), "\(line)")
+        #expect(
+            line.contains(cause == "authentication" ? "reason=\"authentication failed: wrong cluster secret" : reason), "\(line)")
         let theirs = try await eventually("\(peer.name) to say that it refused", within: .seconds(20)) {
             try peer.program.logLines.last {
                 $0.contains(isKnown ? "peer is refused" : "handshake failed") && $0.contains(reason)

@@ -100,6 +100,75 @@ extension Integration {
             await echo.stop()
         }
 
+        @Test(arguments: ["deny_serials", "deny_names", "client_ca", "the client's deny_names"])
+        func aReloadRevokes(by way: String) async throws {
+            let echo = try await TestServer.echo()
+            try await Self.withAuthority { folder, ctl in
+                try await Self.issue(ctl, folder, "client", "worker-1")
+                try await Self.withPair(folder, echo: echo.port, client: "worker-1") { pair in
+                    try await pair.startServer()
+                    try await pair.startClient()
+                    try await pair.whenReady()
+                    let stream = try await TestConnection.connect(port: try pair.forward("one"))
+                    let isClient = way.hasPrefix("the client")
+                    let (file, admin) = isClient ? ("client.yaml", pair.clientAdmin) : ("server.yaml", pair.serverAdmin)
+                    let text = pair.folder.read(file)
+                    func reload(adding keys: String) async throws -> String {
+                        try pair.folder.write(file, text.replacing("tls: {", with: "tls: {\(keys)"))
+                        return try await admin.ctl("reload").output
+                    }
+                    #expect(try await reload(adding: "deny_names: [other], ").contains("deny_names: changed, in force now"))
+                    try await stream.write("a")
+                    #expect(try await stream.readText(1) == "a")
+
+                    let serial = try #require(try pair.server.log.firstMatch(of: /serial=([0-9a-f]+)/)).1
+                    if way == "client_ca" {
+                        try await runWell(ctl, ["pki", "init", folder["other"], "--cluster", "test"])
+                        try folder.write("pki/ca.crt", folder.read("other/ca.crt"))
+                    }
+                    let keys =
+                        way == "client_ca"
+                        ? "" : way == "deny_serials" ? "deny_serials: [\(serial)], " : "deny_names: [\"*-1\"], "
+                    #expect(
+                        try await reload(adding: keys).contains(".tls.\(isClient ? "deny_names" : way): changed, in force now"))
+                    #expect(try await stream.ending() == .reset)
+                    let refusing = isClient ? try pair.client : try pair.server
+                    try await eventually("the next link to be refused") {
+                        refusing.logLines.contains {
+                            $0.contains(isClient ? "cannot reach server" : "handshake failed") && $0.contains("the certificate")
+                        }
+                    }
+                }
+            }
+            await echo.stop()
+        }
+
+        @Test(arguments: [["ed25519"], ["ec", "-pkeyopt", "ec_paramgen_curve:P-521"], ["rsa:2048"]])
+        func keysOfOtherKindsLink(kind: [String]) async throws {
+            let echo = try await TestServer.echo()
+            try await Self.withAuthority { folder, _ in
+                for (role, name) in [("server", "controller-1"), ("client", "worker-1")] {
+                    let (pki, file) = (folder["pki"], folder["pki/\(role)-\(name)"])
+                    let extensions = [
+                        "basicConstraints=critical,CA:FALSE", "extendedKeyUsage=\(role)Auth",
+                        "subjectAltName=URI:gotunnel://test/\(role)/\(name)",
+                    ]
+                    let files = [
+                        "-keyout", "\(file).key", "-out", "\(file).crt", "-CA", "\(pki)/ca.crt", "-CAkey", "\(pki)/ca.key",
+                    ]
+                    let request = ["req", "-x509", "-nodes", "-subj", "/CN=\(name)", "-newkey"] + kind
+                    try await runWell(
+                        try Programs.installed("openssl"), request + files + extensions.flatMap { ["-addext", $0] })
+                }
+                try await Self.withPair(folder, echo: echo.port, client: "worker-1") { pair in
+                    try await pair.startServer()
+                    try await pair.startClient()
+                    try await pair.whenReady()
+                }
+            }
+            await echo.stop()
+        }
+
         // MARK: What the tests share
 
         private static func withAuthority(

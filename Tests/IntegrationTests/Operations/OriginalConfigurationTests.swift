@@ -121,10 +121,12 @@ extension Integration {
             try await TemporaryFolder.with { folder in
                 let path = try folder.write("config.yaml", original.text + "\n")
                 let result = try await run(program, ["--config", path, "--check"])
-                #expect(result.end == .exit(0), "\(result)")
+                // The placeholder tokens of the original's documentation would not start.
+                let isWeak = original.notices.contains { $0.contains("this token is weak") }
+                #expect(result.end == .exit(isWeak ? 78 : 0), "\(result)")
                 let lines = result.output.split(separator: "\n").map(String.init)
-                #expect(lines == original.notices.map { "\(path):\($0)" } + ["\(path): ok"])
-                #expect(result.errors == "")
+                #expect(lines == original.notices.map { "\(path):\($0)" } + (isWeak ? [] : ["\(path): ok"]))
+                #expect(isWeak ? result.errors.contains("the token is too weak") : result.errors == "")
             }
         }
 
@@ -148,7 +150,7 @@ extension Integration {
         /// The original asked for no better, so it is said and not refused.
         @Test func aFileWithASecretThatOthersMayReadIsSaid() async throws {
             try await TemporaryFolder.with { folder in
-                let path = try folder.write("config.yaml", Self.servers[2].text + "\n", mode: 0o644)
+                let path = try folder.write("config.yaml", "server:\n  token: \(sampleToken)\n", mode: 0o644)
                 let result = try await run(try Programs.server, ["--config", path, "--check"])
                 #expect(result.end == .exit(0))
                 let says =

@@ -46,18 +46,47 @@ extension Integration {
             await echo.stop()
         }
 
+        @Test(arguments: ["server.addr", "server.admin.addr", "client.forwards"])
+        func aPortThatIsTakenChangesNothing(key: String) async throws {
+            let echo = try await TestServer.echo()
+            try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
+                let stream = try await TestConnection.connect(port: try pair.forward("one"))
+                let (file, admin) =
+                    key.hasPrefix("server") ? ("server.yaml", pair.serverAdmin) : ("client.yaml", pair.clientAdmin)
+                let (text, taken) = (pair.folder.read(file), "\"127.0.0.1:\(echo.port)\"")
+                let port = key == "server.addr" ? pair.linkPort : try pair.forward("one")
+                try pair.folder.write(
+                    file,
+                    key == "server.admin.addr"
+                        ? text.replacing("admin: {", with: "admin: {addr: \(taken), ")
+                        : text.replacing("\"127.0.0.1:\(port)\"", with: taken))
+                let result = try await admin.ctl("upgrade")
+                #expect(result.end == .exit(78) && result.errors.contains("\(key): cannot listen on"), "\(result)")
+                try await stream.write("a")
+                #expect(try await stream.readText(1) == "a")
+            }
+            await echo.stop()
+        }
+
+        @Test func itsOwnPortIsNotTaken() async throws {
+            try await TunnelPair.with { pair in
+                let text = pair.folder.read("server.yaml")
+                try pair.folder.write(
+                    "server.yaml", text.replacing("127.0.0.1:\(pair.linkPort)", with: "0.0.0.0:\(pair.linkPort)"))
+                let result = try await pair.serverAdmin.ctl("upgrade")
+                #expect(result.end == .exit(0), "\(result)")
+            }
+        }
+
         /// Connections are worth more than an admin API, even if nobody can reach the process any more.
-        @Test(arguments: ["the port", "the socket"])
-        func anAdminPlaceThatIsTakenIsSaid(place: String) async throws {
+        @Test func anAdminSocketThatIsTakenIsSaid() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
                 let stream = try await TestConnection.connect(port: try pair.forward("one"))
                 let socket = "\"\(pair.folder["s.sock"])\""
-                let other =
-                    place == "the port"
-                    ? "\(socket), addr: \"127.0.0.1:\(echo.port)\"" : "\"\(try pair.folder.write("file", ""))\""
+                let other = "\"\(try pair.folder.write("file", ""))\""
                 try pair.folder.write("server.yaml", pair.folder.read("server.yaml").replacing(socket, with: other))
-                // gotunnelctl would wait for the next program to answer, which one of these cannot.
+                // gotunnelctl would wait for the next program to answer, which it cannot.
                 #expect(try await pair.serverAdmin.request("/v1/upgrade", method: "POST").status == 200)
                 try await eventually("the log to say it") {
                     try pair.server.log.contains("the admin API does not listen") ? true : nil

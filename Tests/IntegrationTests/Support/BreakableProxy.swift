@@ -45,9 +45,10 @@ final class BreakableProxy: Sendable {
     }
 
     /// Listens on a port of 127.0.0.1 and passes connections on to `server`, another one.
-    static func start(to server: Int) async throws -> BreakableProxy {
+    /// - Parameter place: where to listen instead.
+    static func start(to server: Int, at place: (host: String, port: Int)? = nil) async throws -> BreakableProxy {
         let loop = testLoops.next()
-        let port = try FreePorts.one()
+        let port = try place?.port ?? FreePorts.one()
         let state = try await loop.submit { NIOLoopBound(ProxyState(server: server), eventLoop: loop) }.get()
         let listener = try await ServerBootstrap(group: loop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -57,7 +58,7 @@ final class BreakableProxy: Sendable {
                 state.value.accept(channel)
                 return channel.eventLoop.makeSucceededVoidFuture()
             }
-            .bind(host: "127.0.0.1", port: port).get()
+            .bind(host: place?.host ?? "127.0.0.1", port: port).get()
         return BreakableProxy(port: port, listener: listener, state: state, loop: loop)
     }
 

@@ -1,0 +1,71 @@
+import NIOCore
+import Settings
+import TunnelTransport
+
+#if canImport(Glibc)
+import Glibc
+#endif
+
+/// Finds out whether a process could listen where its configuration says, without listening there.
+package enum ListenCheck {
+    /// A TCP address to listen on, and the key of the configuration that names it.
+    package typealias Listener = (key: String, address: HostPort)
+
+    /// Tells the next program where the running one listens: addresses, and the keys that a socket unit overrides.
+    static let variable = "GOTUNNEL_LISTENERS"
+
+    /// For a check of the file: only the addresses are tried, since the ports may be held by the very service that it is for.
+    package static func checkAddresses(_ listeners: [Listener]) throws {
+        for listener in listeners { try self.probe(listener, withPort: false) }
+    }
+
+    /// For an upgrade: the ports too, except those that the running process gives up.
+    /// - Parameter running: the value of `variable`.
+    static func checkPorts(_ listeners: [Listener], running: String) throws {
+        let words = running.split(separator: " ").map(String.init)
+        let held = words.compactMap { HostPort($0) }
+        for listener in listeners where !words.contains(listener.key) && !held.contains(listener.address) {
+            let address = self.numeric(listener.address)
+            let isHeld = held.contains { $0.port == address.port && self.numeric($0).collides(with: address) }
+            try self.probe(listener, withPort: !isHeld)
+        }
+    }
+
+    private static func numeric(_ address: HostPort) -> HostPort {
+        let resolved = try? SocketAddress.makeAddressResolvingHost(address.host.description, port: address.port)
+        return resolved?.ipAddress.flatMap { Host($0) }.flatMap { HostPort(host: $0, port: address.port) } ?? address
+    }
+
+    private static func probe(_ listener: Listener, withPort: Bool) throws {
+        let problem = "\(listener.key): cannot listen on \(listener.address)"
+        let port = withPort ? listener.address.port : 0
+        guard let address = try? SocketAddress.makeAddressResolvingHost(listener.address.host.description, port: port) else {
+            throw StartupError("\(problem): the name cannot be resolved; correct it, or write an IP address", .configuration)
+        }
+        let descriptor = socket(address.protocol.rawValue, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        var code = errno
+        if descriptor >= 0 {
+            defer { close(descriptor) }
+            var reuse: CInt = 1
+            setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &reuse, socklen_t(MemoryLayout<CInt>.size))
+            code = address.withSockAddr { bind(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
+        }
+        guard code != 0 else { return }
+        let failure = ListenFailure(IOError(errnoCode: code, reason: "bind"))
+        throw StartupError("\(problem): \(failure.reason); \(failure.mend)", .configuration)
+    }
+}
+
+extension ServerSettings {
+    package var listeners: [ListenCheck.Listener] {
+        let optional = [("server.admin.addr", self.admin.address), ("server.egress.addr", self.egress?.listeners.address)]
+        return [("server.addr", self.address)] + optional.compactMap { key, address in address.map { (key, $0) } }
+    }
+}
+
+extension ClientSettings {
+    package var listeners: [ListenCheck.Listener] {
+        let forwards: [ListenCheck.Listener] = self.forwards.flatMap(\.listen).map { ("client.forwards", $0) }
+        return forwards + (self.admin.address.map { [("client.admin.addr", $0)] } ?? [])
+    }
+}

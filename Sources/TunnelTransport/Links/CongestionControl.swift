@@ -1,0 +1,63 @@
+import NIOConcurrencyHelpers
+
+#if canImport(Glibc)
+import Glibc
+#endif
+
+/// The TCP congestion control of this process's links. All streams of a session share one connection, so with an algorithm that
+/// slows down at each loss they get together what each would get alone. BBR does not take loss for congestion.
+package enum CongestionControl {
+    private struct State {
+        /// Nil: the kernel's default.
+        var wanted: String?
+        var newestLink: String?
+    }
+
+    private static let state = NIOLockedValueBox(State())
+
+    /// Chooses for all links from now on.
+    /// - Parameter setting: `auto`, `system`, or the name of an algorithm.
+    package static func choose(_ setting: String) {
+        self.state.withLockedValue { $0 = State(wanted: self.algorithm(for: setting)) }
+    }
+
+    /// What the kernel says that the newest link uses; before the first, what it would use.
+    package static var inUse: String? {
+        let state = self.state.withLockedValue { $0 }
+        return state.newestLink ?? self.probe(state.wanted)
+    }
+
+    /// Why links do not get what `setting` asks for, and what to do about it; nil if they do.
+    package static func problem(with setting: String) -> String? {
+        guard let wanted = self.algorithm(for: setting), let found = self.probe(wanted), found != wanted else { return nil }
+        return "links use \(found), because the kernel does not offer \(wanted) to this process; run modprobe tcp_\(wanted), "
+            + "and see net.ipv4.tcp_allowed_congestion_control"
+    }
+
+    /// Asked anew for each link, so a module that is loaded later takes effect without a restart.
+    static func apply(to descriptor: CInt) {
+        let name = self.set(self.state.withLockedValue { $0.wanted }, on: descriptor)
+        self.state.withLockedValue { $0.newestLink = name ?? $0.newestLink }
+    }
+
+    private static func algorithm(for setting: String) -> String? {
+        setting == "system" ? nil : setting == "auto" ? "bbr" : setting
+    }
+
+    private static func probe(_ wanted: String?) -> String? {
+        let descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        return self.set(wanted, on: descriptor)
+    }
+
+    /// Returns what the socket uses afterwards: if the kernel refuses, its default.
+    private static func set(_ wanted: String?, on descriptor: CInt) -> String? {
+        if let wanted { setsockopt(descriptor, CInt(IPPROTO_TCP), TCP_CONGESTION, wanted, socklen_t(wanted.utf8.count)) }
+        // TCP_CA_NAME_MAX of the kernel.
+        var name = [UInt8](repeating: 0, count: 16)
+        var length = socklen_t(name.count)
+        guard getsockopt(descriptor, CInt(IPPROTO_TCP), TCP_CONGESTION, &name, &length) == 0 else { return nil }
+        return String(decoding: name.prefix { $0 != 0 }, as: UTF8.self)
+    }
+}

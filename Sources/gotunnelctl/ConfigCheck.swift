@@ -1,0 +1,70 @@
+import Admin
+import ArgumentParser
+import Daemon
+import Foundation
+import Identity
+import Settings
+import TunnelClient
+import TunnelServer
+
+/// `gotunnelctl config check`. It runs the daemons' own checks, so that it cannot accept what they refuse.
+struct ConfigCheck: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check", abstract: "Say whether a configuration would start, and if not, why.",
+        discussion: "Exits 78 when something is wrong.")
+
+    @Argument(
+        help: ArgumentHelp(
+            "The configuration; by default $GOTUNNEL_CONFIG, ./config.yaml, /etc/gotunnel/config.yaml, "
+                + "or else the files of the systemd units.", valueName: "file"),
+        completion: .file(extensions: ["yaml", "yml"]))
+    var file: String?
+
+    @Flag(help: "For a file of another machine: do not look at the files and addresses that it names.")
+    var withoutFiles = false
+
+    func run() throws {
+        let results = try ConfigSource.locate(file).map(check)
+        if results.contains(false) { throw ExitCode(78) }
+    }
+
+    private func check(_ file: String) -> Bool {
+        let (surroundings, shown) = (ConfigSource.surroundings(of: file), SafeText.line(file))
+        do {
+            let checked = try SettingsLoader.check(path: file, in: surroundings, readsFiles: !withoutFiles)
+            for notice in checked.notices { Console.remark(notice.rendered) }
+            if let server = checked.server, !withoutFiles {
+                try ListenCheck.checkAddresses(server.listeners)
+                try examine(.server, state: server.stateDirectory, surroundings, shown) {
+                    try GotunnelServer.examineFiles(server, surroundings)
+                }
+            }
+            if let client = checked.client, !withoutFiles {
+                try ListenCheck.checkAddresses(client.listeners)
+                try examine(.client, state: client.stateDirectory, surroundings, shown) {
+                    try GotunnelClient.examineFiles(client, surroundings)
+                }
+            }
+            let parts = [checked.server == nil ? nil : "server", checked.client == nil ? nil : "client"].compactMap(\.self)
+            Console.write("\(shown): valid (\(parts.joined(separator: " and ")))\n")
+            return true
+        } catch {
+            Console.remark(error is SettingsError ? "\(error)" : "\(shown): \(SafeText.line("\(error)", limit: 1_000))")
+            return false
+        }
+    }
+
+    private func examine(
+        _ role: Role, state: String, _ surroundings: Surroundings, _ shown: String, files: () throws -> Void
+    ) throws {
+        do {
+            try files()
+            // The default one is systemd's to make, or depends on where the daemon is started.
+            if state != surroundings.stateDirectory(for: role) { try StateFile.tryWriting(into: state) }
+        } catch let problem as IdentityProblem where problem.kind == .system && surroundings.userID != 0 {
+            // The service may run as another user, whose state is closed to this one.
+            Console.remark(
+                "\(shown): \(role.rawValue).state_dir: not checked as this user: \(SafeText.line(problem.description))")
+        }
+    }
+}
