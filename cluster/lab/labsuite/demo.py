@@ -1,0 +1,56 @@
+"""Shows a worker behind NAT joining a kubeadm cluster."""
+
+import shlex
+import sys
+
+from . import manual, probes, tunnel
+from .lab import CheckError, Lab, exclusive_use, kubectl, take_down
+from .service_checks import user_of
+
+
+def _say(text: str) -> None:
+    print(f"\n# {text}", flush=True)
+
+
+def _show(prompt: str, output: str) -> None:
+    print(f"{prompt}\n{output.rstrip()}", flush=True)
+
+
+def _show_kubectl(*arguments: str) -> None:
+    _show(f"c1$ kubectl {shlex.join(arguments)}", kubectl(*arguments))
+
+
+def _show_gotunnelctl(host: str, *arguments: str) -> None:
+    _show(f"{host}$ gotunnelctl {shlex.join(arguments)}", tunnel.control(host, *arguments).output())
+
+
+def _demonstrate() -> None:
+    lab = Lab("demo", ("c1",))
+    probe = probes.Probe("w1")
+    _say("kubeadm init on c1 (10.0.0.11), and gotunnel-server beside it. This takes about a minute.")
+    lab.boot()
+    manual.set_up_controllers(lab)
+    _say("w1 is behind NAT and can dial only port 17000 of c1. It starts gotunnel-client, then kubeadm join 10.0.0.11:6443.")
+    manual.add_worker(lab, "w1")
+    _show_kubectl("get", "nodes")
+    _say("The apiserver reaches a pod on w1 through the tunnel.")
+    probes.start([probe])
+    _show_kubectl("logs", "--tail=2", probe.name)
+    _show_kubectl("exec", probe.name, "--", "hostname", "-i")
+    _show_gotunnelctl("c1", "open-test", "w1:10250")
+    _show_gotunnelctl("c1", "routes")
+    _say(f"The pod calls https://10.96.0.1, and the apiserver knows it as {user_of(probe.name)}.")
+    _show_gotunnelctl("w1", "routes")
+
+
+def main() -> None:
+    with exclusive_use("cluster/lab/demo"):
+        try:
+            manual.programs_directory()
+            take_down()  # what an earlier run has left
+            _demonstrate()
+        except CheckError as error:
+            sys.exit(f"cluster/lab/demo: {error}")
+        finally:
+            take_down()
+    _say("The lab is down again. The steps are in docs/kubernetes.md.")

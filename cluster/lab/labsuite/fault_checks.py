@@ -1,0 +1,116 @@
+"""Each controller fails in turn. Workers must keep renewing their leases, and stay reachable through the others."""
+
+import contextlib
+import itertools
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+
+from . import manual, tunnel
+from .kubelet_checks import read_log
+from .lab import WORKERS, Lab, expect, kubelab, wait_for
+from .lifecycle_checks import wait_until_settled
+from .probes import Probe
+from .stream import Lines, follow
+
+GRACE_PERIOD = 50
+"""Seconds without a renewal after which Kubernetes marks a Node NotReady."""
+
+RENEWAL_INTERVAL = 10
+LOGS_FROM, LOGS_UNTIL = 5, 12
+"""Seconds after the fault between which `kubectl logs` is tried, and must succeed every time."""
+
+Fault = Callable[[str], AbstractContextManager[None]]
+
+
+@contextlib.contextmanager
+def _kill(host: str) -> Iterator[None]:
+    tunnel.crash(host)
+    yield
+
+
+@contextlib.contextmanager
+def _cut(host: str) -> Iterator[None]:
+    kubelab("cut", host).output()
+    try:
+        yield
+    finally:
+        kubelab("restore", host).output()
+
+
+def _renewals(leases: Lines, worker: str) -> list[float]:
+    """When they arrived. The time in a lease is that of the kubelet's attempt, however long the attempt hung."""
+    return [arrival for arrival, line in leases.received if line == f"lease.coordination.k8s.io/{worker}"]
+
+
+def _carried(server: str) -> list[str]:
+    """For each connection to the apiserver that runs through this server, its worker."""
+    return [row["client"] for row in tunnel.query(server, "streams") if row["target"] == "apiserver"]
+
+
+def _read_logs(survivors: list[str]) -> float:
+    """Returns the seconds that the slowest request took."""
+    slowest = 0.0
+    for via, worker in itertools.product(survivors, WORKERS):
+        started = time.monotonic()
+        read_log(Probe(worker).name, via)
+        slowest = max(slowest, time.monotonic() - started)
+    return slowest
+
+
+def _sleep_until(moment: float) -> None:
+    time.sleep(max(0.0, moment - time.monotonic()))
+
+
+def _inject(lab: Lab, fault: Fault, victim: str) -> str:
+    survivors = [host for host in lab.controllers if host != victim]
+    watch = ("get", "leases", "-n", "kube-node-lease", "--watch-only", "-o", "name")
+    with follow(*watch, via=survivors[0]) as leases:
+        # Each apiserver then holds a connection to each kubelet, which it will try to use again.
+        _read_logs(survivors)
+        carried = _carried(victim)
+        timed = max(WORKERS, key=carried.count)
+        wait_for("both workers renew their leases", lambda: all(_renewals(leases, name) for name in WORKERS))
+        # The worst moment is just before a renewal: that one then waits for all of the failover.
+        _sleep_until(_renewals(leases, timed)[-1] + RENEWAL_INTERVAL - 1)
+        with fault(victim):
+            began = time.monotonic()
+            _sleep_until(began + LOGS_FROM)
+            slowest = _read_logs(survivors)
+            while time.monotonic() < began + LOGS_UNTIL:
+                slowest = max(slowest, _read_logs(survivors))
+            wait_for(
+                "both workers renew their leases during the fault",
+                lambda: all(_renewals(leases, name)[-1] > began + 1 for name in WORKERS),
+                timeout=GRACE_PERIOD,
+            )
+        gaps = {name: max(b - a for a, b in itertools.pairwise(_renewals(leases, name))) for name in WORKERS}
+    expect(max(gaps.values()) < GRACE_PERIOD, f"gaps between renewals with {victim} down: {gaps}")
+    shown = ", ".join(f"{name} {gaps[name]:.1f} s ({carried.count(name)} connections hit)" for name in WORKERS)
+    return f"{victim}: longest gap between lease renewals {shown}; slowest kubectl logs {slowest:.1f} s"
+
+
+def _each_controller(lab: Lab, fault: Fault) -> list[str]:
+    wait_until_settled(lab)
+    before = {worker: manual.ready_condition(worker)["lastTransitionTime"] for worker in WORKERS}
+    report = []
+    remaining = list(lab.controllers)
+    while remaining:
+        # The busiest first: its connections move to another, so that most faults hit some.
+        victim = max(remaining, key=lambda host: len(_carried(host)))
+        remaining.remove(victim)
+        report.append(_inject(lab, fault, victim))
+        wait_until_settled(lab)
+        for worker in WORKERS:
+            ready = manual.ready_condition(worker)
+            stayed = ready["status"] == "True" and ready["lastTransitionTime"] == before[worker]
+            expect(stayed, f"{worker} did not stay Ready with {victim} down: {ready}")
+    return report
+
+
+def server_crash(lab: Lab) -> list[str]:
+    return _each_controller(lab, _kill)
+
+
+def controller_cut(lab: Lab) -> list[str]:
+    return _each_controller(lab, _cut)

@@ -1,0 +1,188 @@
+"""Drives kubelab: commands in its hosts, kubectl, and the lab's lifetime."""
+
+import contextlib
+import fcntl
+import json
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeVar
+
+SOURCES = Path(__file__).resolve().parents[3]
+KUBELAB = str(SOURCES / "cluster/lab/kubelab")
+DIRECTORY = Path(os.environ.get("KUBELAB_DIR", "/var/tmp/kubelab"))
+WORKERS = ("w1", "w2")
+HOME = "/var/lib/home"
+
+TIMEOUT = 180.0
+"""Seconds for anything that normally takes a few. Only a failing run waits that long."""
+
+T = TypeVar("T")
+
+
+class CheckError(Exception):
+    """Something is not as it should be."""
+
+
+def expect(condition: object, message: str) -> None:
+    if not condition:
+        raise CheckError(message)
+
+
+def wait_for(what: str, attempt: Callable[[], T], timeout: float = TIMEOUT) -> T:
+    """Polls until `attempt` returns something true. For states that converge, not for repeating a failed request."""
+    deadline = time.monotonic() + timeout
+    while True:
+        try:
+            result = attempt()
+            if result:
+                return result
+            detail = ""
+        except CheckError as error:
+            detail = f": {error}"
+        expect(time.monotonic() < deadline, f"timed out after {timeout:.0f} s waiting until {what}{detail}")
+        time.sleep(0.5)
+
+
+@contextlib.contextmanager
+def spawn(command: Sequence[str], **options: Any) -> Iterator["subprocess.Popen[str]"]:
+    """A process that is ended with its children: nsenter forks, and its child would hold the pipes open."""
+    with subprocess.Popen(command, text=True, errors="replace", start_new_session=True, **options) as process:
+        try:
+            yield process
+        finally:
+            if process.returncode is None:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+
+
+@dataclass(frozen=True)
+class Result:
+    command: str
+    code: int
+    stdout: str
+    stderr: str
+
+    @property
+    def text(self) -> str:
+        return (self.stdout + self.stderr).strip()
+
+    def output(self) -> str:
+        """Standard output of a command that had to succeed."""
+        expect(self.code == 0, f"'{self.command}' ended with code {self.code}: {self.text[-1500:]}")
+        return self.stdout
+
+
+def kubelab(*arguments: str, stdin: str = "", timeout: float = TIMEOUT) -> Result:
+    shown = shlex.join(["kubelab", *arguments])
+    pipe = subprocess.PIPE
+    with spawn([KUBELAB, *arguments], stdin=pipe, stdout=pipe, stderr=pipe) as process:
+        try:
+            stdout, stderr = process.communicate(stdin, timeout)
+        except subprocess.TimeoutExpired:
+            raise CheckError(f"'{shown}' timed out after {timeout:.0f} s") from None
+        return Result(shown, process.returncode, stdout, stderr)
+
+
+def run(host: str, *command: str, stdin: str = "") -> str:
+    return kubelab("exec", host, *command, stdin=stdin).output()
+
+
+def shell(host: str, script: str, timeout: float = TIMEOUT) -> str:
+    """Runs `script` as an operator would who has logged in to `host`."""
+    prologue = f"cd {HOME}; export KUBECONFIG=/etc/kubernetes/admin.conf\n"
+    return kubelab("exec", host, "bash", "-ec", prologue + script, timeout=timeout).output()
+
+
+def kubectl(*arguments: str, via: str = "c1", stdin: str = "") -> str:
+    return kubelab("kubectl", f"@{via}", *arguments, stdin=stdin).output()
+
+
+def get(*arguments: str, via: str = "c1") -> Any:
+    return json.loads(kubectl("get", *arguments, "-o", "json", via=via))
+
+
+def manifest(objects: Sequence[dict[str, Any]]) -> str:
+    return json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+
+
+@contextlib.contextmanager
+def temporary_objects(objects: Sequence[dict[str, Any]]) -> Iterator[None]:
+    kubectl("create", "-f", "-", stdin=manifest(objects))
+    try:
+        yield
+    finally:
+        kubectl("delete", "-f", "-", stdin=manifest(objects))
+
+
+def host_path(host: str, path: str) -> Path:
+    """Where this process finds a file of `host`."""
+    pid = (DIRECTORY / host / "pid").read_text().strip()
+    return Path(f"/proc/{pid}/root{path}")
+
+
+@dataclass(frozen=True)
+class Lab:
+    """One configuration of the lab."""
+
+    name: str
+    controllers: tuple[str, ...]
+    endpoint: str = "10.0.0.11"
+    proxy_mode: str = "iptables"
+    existing_cluster: bool = False
+    """Whether the cluster is made without the egress selector, and gets it afterwards."""
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return self.controllers + WORKERS
+
+    def boot(self) -> None:
+        os.environ["KUBELAB_CONTROLLERS"] = str(len(self.controllers))
+        os.environ["KUBELAB_ENDPOINT"] = self.endpoint
+        os.environ["KUBELAB_PROXY_MODE"] = self.proxy_mode
+        kubelab("boot", timeout=600).output()
+
+
+def take_down() -> None:
+    kubelab("down").output()
+
+
+def save_logs(target: Path) -> None:
+    """Copies the hosts' logs, and the state of the cluster as far as it still answers."""
+    target.mkdir(parents=True, exist_ok=True)
+    for pattern in ("*/*.log", "*/var/log/*.log", "*/var/log/pods/*/*/*.log"):
+        for log in DIRECTORY.glob(pattern):
+            shutil.copyfile(log, target / "_".join(log.relative_to(DIRECTORY).parts).replace("var_log_", ""))
+    with contextlib.suppress(CheckError):
+        state = kubelab("kubectl", "get", "nodes,pods,endpointslices,events", "-A", "-o", "wide", timeout=20)
+        (target / "cluster.txt").write_text(state.text + "\n")
+
+
+@contextlib.contextmanager
+def exclusive_use(program: str) -> Iterator[None]:
+    """Exits unless the lab can run here and is free. Meanwhile SIGTERM unwinds, so that the lab is taken down."""
+    obstacle = None
+    if os.geteuid() != 0:
+        obstacle = "it needs root"
+    elif not Path("/sys/fs/cgroup/memory").is_dir():
+        obstacle = "it needs cgroups v1 or hybrid"
+    elif subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode != 0:
+        obstacle = "it needs permission to make namespaces"
+    if obstacle:
+        print(f"{program}: the lab cannot run here: {obstacle}", file=sys.stderr)
+        sys.exit(75)
+    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    with Path("/run/kubelab.lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            sys.exit(f"{program}: another test or demo is using the lab")
+        yield

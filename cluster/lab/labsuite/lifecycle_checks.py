@@ -1,0 +1,136 @@
+"""Changes over a cluster's life: upgrades, controllers that come and go, restarts, and removal."""
+
+from functools import partial
+
+from . import manual, probes, tunnel
+from .kubelet_checks import read_log
+from .lab import WORKERS, Lab, expect, host_path, kubelab, run, shell, wait_for
+from .probes import Probe
+from .service_checks import user_of
+
+
+def _expect_apiserver_at(worker: str, address: str) -> None:
+    answer = run(worker, "curl", "-sSk", "--max-time", "60", f"https://{address}:6443/livez/ping")
+    expect(answer == "ok", f"{worker} got {answer!r} from {address}:6443")
+
+
+def _rules(worker: str) -> str:
+    """Empty if the table is not there."""
+    return kubelab("exec", worker, "nft", "list", "table", "inet", "gotunnel").stdout
+
+
+def _wait_for_links(lab: Lab, worker: str) -> None:
+    wait_for(f"{worker} is linked to every server", lambda: tunnel.linked_servers(worker) == set(lab.controllers))
+
+
+def wait_until_settled(lab: Lab) -> None:
+    """After a disturbance, so that the next check starts from a healthy cluster."""
+    for worker in WORKERS:
+        _wait_for_links(lab, worker)
+    for host in lab.controllers:
+        manual.wait_for_apiserver(host)
+        for worker in WORKERS:
+            tunnel.wait_for_route(host, f"{worker}:10250", f"client {worker}")
+
+
+def kubeadm_upgrade(lab: Lab) -> None:
+    host = lab.controllers[-1]
+    # kubeadm keeps a manifest that would not change. In an upgrade the image changes, here a harmless flag.
+    manual.set_apiserver_settings(manual.apiserver_settings(selector=True, flags={"event-ttl": "2h"}))
+    manual.rewrite_apiserver_manifest(host)
+    arguments = manual.apiserver_command_line(host)
+    for part in ("--event-ttl=2h", "--egress-selector-config-file=", "address-types=Hostname,InternalIP "):
+        expect(part in arguments, f"the new apiserver of {host} lacks {part}")
+    wait_until_settled(lab)
+    for worker in WORKERS:
+        configuration = host_path(worker, "/var/lib/kubelet/config.yaml")
+        configuration.write_text(configuration.read_text() + "# edited by hand\n")
+        run(worker, "kubeadm", "upgrade", "node", "phase", "kubelet-config")
+        expect("edited by hand" not in configuration.read_text(), f"kubeadm kept the kubelet's file on {worker}")
+        run(worker, "systemctl", "restart", "kubelet")
+    for worker in WORKERS:
+        pod = Probe(worker).name
+        # A new kubelet listens before it knows its pods.
+        wait_for(f"the new kubelet serves {pod}", partial(user_of, pod, host))
+        read_log(pod, host)
+
+
+def controller_change(lab: Lab) -> None:
+    manifest, parked = "/etc/kubernetes/manifests/kube-apiserver.yaml", "/etc/kubernetes/kube-apiserver.yaml"
+    expect("10.0.0.13" in _rules("w1"), "10.0.0.13 is not intercepted to begin with")
+    # An apiserver that ends takes its address out of the endpoints of default/kubernetes.
+    run("c3", "mv", manifest, parked)
+    try:
+        wait_for("no worker intercepts 10.0.0.13", lambda: all("10.0.0.13" not in _rules(name) for name in WORKERS))
+        for worker in WORKERS:
+            _expect_apiserver_at(worker, "10.0.0.12")
+        # Its server routes by the last state that it saw.
+        answer = tunnel.control("c3", "open-test", "w1:10250").output()
+        expect("client w1" in answer, f"c3 without its apiserver: {answer}")
+    finally:
+        run("c3", "mv", parked, manifest)
+    wait_for("both workers intercept 10.0.0.13 again", lambda: all("10.0.0.13" in _rules(name) for name in WORKERS))
+    wait_until_settled(lab)
+    for worker in WORKERS:
+        _expect_apiserver_at(worker, "10.0.0.13")
+
+
+def interception_rules(lab: Lab) -> None:
+    run("w2", "nft", "delete", "table", "inet", "gotunnel")
+    wait_for("the rules are back", lambda: "10.0.0.11" in _rules("w2"))
+    _expect_apiserver_at("w2", "10.0.0.11")
+    crashed = tunnel.pid("w2")
+    tunnel.crash("w2")
+    expect("10.0.0.11" in _rules("w2"), "the rules went away with a crash")
+    wait_for("the client runs again", lambda: tunnel.pid("w2") != crashed)
+    wait_until_settled(lab)
+    _expect_apiserver_at("w2", "10.0.0.11")
+
+
+def _is_offline(target: str) -> bool:
+    answer = tunnel.connect("c1", target, b"GET /name HTTP/1.0\r\n\r\n")
+    expect(answer.startswith("503 ") and "w2" in answer, f"CONNECT {target} gave {answer!r}")
+    return True
+
+
+def offline_worker(lab: Lab) -> None:
+    target = f"{probes.pod_address(Probe('w2'))}:8080"
+    manual.step("w2", "remove-client")
+    try:
+        expect(not _rules("w2"), "the rules are still there after a stop")
+        expect("17000" not in run("w2", "ip", "rule"), "the routing rule is still there after a stop")
+        wait_for("c1 knows that w2 is offline", partial(_is_offline, target))
+        # A server that forgot w2 over a restart would dial the pod's address in the controllers' network.
+        crashed = tunnel.pid("c1")
+        tunnel.crash("c1")
+        wait_for("the server runs again", lambda: tunnel.pid("c1") != crashed)
+        tunnel.wait_for_route("c1", "c1:10250", "directly")
+        _is_offline(target)
+    finally:
+        manual.step("w2", "client")
+    wait_until_settled(lab)
+
+
+def kubeconfig_certificate(lab: Lab) -> None:
+    file = "/etc/gotunnel/secrets/kubeconfig"
+    shell("c1", f"/usr/share/doc/gotunnel/cluster/kubernetes/make-kubeconfig --certificate {file}")
+    expect("token:" not in host_path("c1", file).read_text(), "the kubeconfig still has a token")
+    crashed = tunnel.pid("c1")
+    tunnel.crash("c1")
+    wait_for("the server runs again", lambda: tunnel.pid("c1") != crashed)
+    # Only the cluster can tell the server of this address.
+    tunnel.wait_for_route("c1", f"{probes.cluster_address(Probe('w1'))}:80", "client w1")
+    wait_until_settled(lab)
+
+
+def removal(lab: Lab) -> None:
+    """The way back, on one controller. It leaves the lab unfit for other checks."""
+    host = lab.controllers[-1]
+    manual.set_apiserver_settings(manual.apiserver_settings(selector=False))
+    manual.rewrite_apiserver_manifest(host)
+    expect("egress" not in manual.apiserver_command_line(host), f"the apiserver of {host} still has the selector")
+    manual.step(host, "remove-server")
+    manual.step(host, "remove-rbac")
+    expect(tunnel.control(host, "status").code != 0, f"the server of {host} still runs")
+    for node in lab.controllers:
+        read_log(Probe(node).name, host)

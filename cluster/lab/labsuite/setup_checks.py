@@ -1,0 +1,56 @@
+"""The checks that build the cluster. All others need them."""
+
+import hashlib
+
+from . import manual, probes, tunnel
+from .lab import DIRECTORY, WORKERS, Lab, expect, get, kubelab, run
+
+
+def controllers(lab: Lab) -> None:
+    lab.boot()
+    manual.set_up_controllers(lab)
+    for host in lab.controllers:
+        expect("--egress-selector-config-file" in manual.apiserver_command_line(host), f"{host} has no selector")
+
+
+def first_worker(lab: Lab) -> None:
+    # Without this, everything that follows could pass with no tunnel at all.
+    for address in ("10.0.0.11", "203.0.113.11"):
+        direct = kubelab("exec", "w1", "curl", "-sk", "--connect-timeout", "1", f"https://{address}:6443/livez")
+        expect(direct.code != 0, f"w1 reaches {address}:6443 without the tunnel")
+    manual.add_worker(lab, "w1")
+
+
+def _controller_state(host: str) -> set[str]:
+    """Every file that the host has changed in /etc, /usr and /opt, and the ids of its daemons."""
+    state = {
+        f"{file} {hashlib.sha256(file.read_bytes()).hexdigest()[:12]}"
+        for overlay in ("etc", "usr", "opt")
+        for file in (DIRECTORY / host / overlay).rglob("*")
+        if file.is_file()
+    }
+    for daemon in ("kube-apiserver", "kubelet", "containerd"):
+        state.add(f"{daemon} on {host}: pid {run(host, 'busybox', 'pidof', daemon).strip()}")
+    return state | {f"gotunnel-server on {host}: pid {tunnel.pid(host)}"}
+
+
+def second_worker(lab: Lab) -> None:
+    before = {host: _controller_state(host) for host in lab.controllers}
+    manual.add_worker(lab, "w2")
+    for host in lab.controllers:
+        changes = before[host] ^ _controller_state(host)
+        expect(not changes, f"adding w2 changed {sorted(changes)}")
+    for worker in WORKERS:
+        status = get("node", worker)["status"]
+        expect(status["daemonEndpoints"]["kubeletEndpoint"]["Port"] == 10250, f"{worker}'s kubelet is not on 10250")
+        shared = {"type": "InternalIP", "address": "192.168.1.10"}
+        expect(shared in status["addresses"], f"{worker} has the addresses {status['addresses']}")
+
+
+def pods(lab: Lab) -> None:
+    probes.start(probes.all_probes(lab))
+    # Each server learns of the endpoints by its own watch.
+    for probe in probes.all_probes(lab):
+        target = f"{probes.cluster_address(probe)}:80"
+        for host in lab.controllers:
+            tunnel.wait_for_route(host, target, f"client {probe.node}" if probe.node in WORKERS else "directly")

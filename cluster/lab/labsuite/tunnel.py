@@ -1,0 +1,73 @@
+"""Asks the gotunnel daemons in the lab, and crashes them."""
+
+import contextlib
+import json
+import socket
+from collections.abc import Iterator
+from typing import Any
+
+from .lab import TIMEOUT, Result, expect, host_path, kubelab, run, wait_for
+
+
+def role(host: str) -> str:
+    return "server" if host.startswith("c") else "client"
+
+
+def control(host: str, *arguments: str) -> Result:
+    return kubelab("exec", host, "gotunnelctl", *arguments, "--socket", f"/run/gotunnel/{role(host)}.sock")
+
+
+def query(host: str, subject: str) -> Any:
+    return json.loads(control(host, subject, "--json").output())
+
+
+def pid(host: str) -> str:
+    return host_path(host, f"/run/gotunnel-{role(host)}.pid").read_text().strip()
+
+
+def crash(host: str) -> None:
+    """SIGKILL. The lab's systemctl starts the daemon again after half a second, as its unit would."""
+    run(host, "sh", "-c", f"kill -KILL {pid(host)}")
+
+
+def wait_for_route(server: str, target: str, via: str) -> None:
+    def routed() -> bool:
+        answer = control(server, "open-test", target).output()
+        expect(via in answer, answer.strip())
+        return True
+
+    wait_for(f"{server} reaches {target} ({via})", routed)
+
+
+def intercepts(worker: str, address: str) -> bool:
+    return any(row["destination"].startswith(f"{address}:") for row in query(worker, "routes"))
+
+
+def wait_for_interception(worker: str, address: str) -> None:
+    wait_for(f"{worker} intercepts {address}", lambda: intercepts(worker, address))
+
+
+def linked_servers(worker: str) -> set[str]:
+    return {link["server"] for link in query(worker, "status")["links"] if link["state"] in ("active", "standby")}
+
+
+@contextlib.contextmanager
+def _egress_connection(server: str) -> Iterator[socket.socket]:
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(TIMEOUT)
+        connection.connect(str(host_path(server, "/run/gotunnel-egress/egress.sock")))
+        yield connection
+
+
+def connect(server: str, target: str, request: bytes = b"") -> str:
+    """CONNECT as the apiserver sends it. Returns all that the target sends, or for a refusal its code and reason."""
+    with _egress_connection(server) as connection, connection.makefile("rb") as answer:
+        connection.sendall(f"CONNECT {target} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
+        status = answer.readline().decode().strip().removeprefix("HTTP/1.1 ")
+        if not status.startswith("200"):
+            return status
+        while answer.readline().strip():
+            pass
+        if request:
+            connection.sendall(request)
+        return answer.read().decode().strip()
