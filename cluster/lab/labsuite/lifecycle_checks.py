@@ -4,14 +4,13 @@ from functools import partial
 
 from . import manual, probes, tunnel
 from .kubelet_checks import read_log
-from .lab import WORKERS, Lab, expect, host_path, kubelab, run, shell, wait_for
+from .lab import WORKERS, Lab, expect, host_path, kubectl, kubelab, run, shell, wait_for
 from .probes import Probe
-from .service_checks import user_of
 
 
 def _expect_apiserver_at(worker: str, address: str) -> None:
-    answer = run(worker, "curl", "-sSk", "--max-time", "60", f"https://{address}:6443/livez/ping")
-    expect(answer == "ok", f"{worker} got {answer!r} from {address}:6443")
+    answer = run(worker, "curl", "-sSk", "--max-time", "60", f"https://{address}:6443/version")
+    expect("gitVersion" in answer, f"{worker} got {answer!r} from {address}:6443")
 
 
 def _rules(worker: str) -> str:
@@ -51,7 +50,7 @@ def kubeadm_upgrade(lab: Lab) -> None:
     for worker in WORKERS:
         pod = Probe(worker).name
         # A new kubelet listens before it knows its pods.
-        wait_for(f"the new kubelet serves {pod}", partial(user_of, pod, host))
+        wait_for(f"the new kubelet serves {pod}", partial(kubectl, "exec", pod, "--", "true", via=host))
         read_log(pod, host)
 
 
@@ -126,7 +125,8 @@ def kubeconfig_certificate(lab: Lab) -> None:
 def removal(lab: Lab) -> None:
     """The way back, on one controller. It leaves the lab unfit for other checks."""
     host = lab.controllers[-1]
-    manual.set_apiserver_settings(manual.apiserver_settings(selector=False))
+    # The flag saves a minute: the kubelet is slow to report a static pod that is identical to one it has run before.
+    manual.set_apiserver_settings(manual.apiserver_settings(selector=False, flags={"event-ttl": "3h"}))
     manual.rewrite_apiserver_manifest(host)
     expect("egress" not in manual.apiserver_command_line(host), f"the apiserver of {host} still has the selector")
     manual.step(host, "remove-server")

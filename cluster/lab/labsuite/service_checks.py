@@ -12,15 +12,15 @@ from .probes import Probe
 
 WHO_AM_I = """
 account=/var/run/secrets/kubernetes.io/serviceaccount
-curl -sS --max-time 120 --cacert $account/ca.crt -H "Authorization: Bearer $(cat $account/token)" \\
+curl -sS --max-time 60 --cacert $account/ca.crt -H "Authorization: Bearer $(cat $account/token)" \\
     -H 'Content-Type: application/json' -d '{"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}' \\
     https://10.96.0.1/apis/authentication.k8s.io/v1/selfsubjectreviews
 """
 
 
-def user_of(pod: str, via: str = "c1") -> str:
+def user_of(pod: str) -> str:
     """Whom the apiserver takes a pod for that calls it with its service account."""
-    answer = kubectl("exec", pod, "--", "sh", "-c", WHO_AM_I, via=via)
+    answer = kubelab("kubectl", "exec", pod, "--", "sh", "-c", WHO_AM_I).text
     expect("userInfo" in answer, f"{pod} got {answer!r}")
     return str(json.loads(answer)["status"]["userInfo"]["username"])
 
