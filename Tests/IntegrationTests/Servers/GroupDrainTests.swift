@@ -63,7 +63,8 @@ extension Integration {
         }
 
         @Test func theDeadlineResetsTheRest() async throws {
-            try await ServerGroup.with(GroupSetup(server: "drain_timeout: 1s")) { group in
+            // The deadline also resets new connections that were under way, so it must be well above what one takes.
+            try await ServerGroup.with(GroupSetup(server: "drain_timeout: 5s")) { group in
                 let (active, standby) = (try await group.active(), try await group.standby())
                 let left = try await group.streams(3, at: active)
                 try await group.move(to: standby)
