@@ -126,9 +126,15 @@ final class ExposureBoard: Sendable {
 
     // MARK: Checks
 
-    /// Checks every target at the interval until cancelled; `changed` is called when a verdict did.
+    /// Checks every target at the interval, unless that is zero, until cancelled; `changed` is called when a verdict did.
     func run(interval: @escaping @Sendable () -> Duration, group: any EventLoopGroup, changed: @Sendable () -> Void) async {
         while !Task.isCancelled {
+            if interval() == .zero {
+                // A reload may have turned the checks off while a target was down.
+                if self.entries.map({ self.record(nil, of: $0.settings) }).contains(true) { changed() }
+                try? await Task.sleep(for: .seconds(1))
+                continue
+            }
             if await self.checkAll(group: group) { changed() }
             // A reload may have made it shorter.
             let begin = ContinuousClock.now

@@ -189,6 +189,7 @@ final class ClientSession: SessionDelegate {
     func session(_ session: SessionDriver, received message: ControlMessage) {
         if case .register(let register) = message { self.registration.apply(register) }
         if case .routes(let claims) = message { self.routing.received(claims) }
+        if case .elsewhere(let services) = message { self.routing.healthyElsewhere = Set(services.names) }
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
@@ -205,6 +206,7 @@ final class ClientSession: SessionDelegate {
         self.registration.close()
         self.routing.claim(RouteClaims())
         self.loop.forget(self)
+        if end == .resumeExpired { self.context.missing.lost(self.name) }
         self.context.logger.info("client session ended", metadata: self.logMetadata.merging(["reason": "\(end)"]) { $1 })
     }
 }

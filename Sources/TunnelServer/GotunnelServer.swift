@@ -200,8 +200,8 @@ package final class GotunnelServer: Service {
     private func announceServers() {
         // What was seen first is said first.
         self.announcing.withLock { _ in
-            let others = self.context.directory.otherServers
-            let servers = self.settings.withLock { $0.announcedServers(others) }
+            let (others, advertised) = (self.context.directory.otherServers.map(\.member), self.context.directory.advertised)
+            let servers = self.settings.withLock { $0.announcedServers(others, advertised: advertised) }
             if self.context.replacePeers(servers) { self.eachLoopNow { $0.announcePeers() } }
             self.eachLoopNow { $0.announceClusterNews() }
         }

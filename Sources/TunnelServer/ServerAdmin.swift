@@ -200,7 +200,7 @@ package struct ServerAdmin: AdminSource {
                 name: service.settings.name, healthy: service.isHealthy,
                 targets: service.targets.map {
                     ServiceStatus.Target(
-                        addr: "\($0.address)", healthy: $0.health.isHealthy, reason: $0.health.isHealthy ? nil : $0.health.reason)
+                        addr: "\($0.address)", healthy: $0.isHealthy, reason: $0.reason)
                 })
         }
     }
@@ -231,6 +231,8 @@ extension GotunnelServer: DaemonService {
         let cluster = ClusterMetrics(registry: metrics.registry)
         context.egressMetrics.observe(
             metrics.registry, hasEgress: self.settings.withLock { $0.egress != nil }, watcher: context.routing.watcher)
+        context.services.observe(metrics.registry)
+        context.missing.observe(metrics.registry, routing: context.routing, directory: context.directory)
         let counted = Mutex(0)
         metrics.registry.onScrape {
             let (values, changes) = context.cluster.metrics

@@ -24,6 +24,7 @@ final class ServerContext: Sendable {
     let cluster = ClusterHandle()
     let routing: RoutingTable
     let egressMetrics = EgressMetrics()
+    let missing = MissingClients()
     let budget: MemoryBudget
     let metrics: TransportMetrics
     let relief = Mutex(MemoryRelief())
@@ -119,6 +120,7 @@ struct ServerRules: Sendable {
     /// What the egress listener dials itself.
     var direct: [CIDR]
     var maximumClients: Int
+    var streamsPerTarget: Int
     /// Where mapped ports listen.
     var mappedPortAddress: String
     /// The longest a dial to a target may take.
@@ -140,6 +142,7 @@ struct ServerRules: Sendable {
         self.claims = try ClaimPolicy(settings.clients ?? [])
         self.direct = settings.egress?.direct ?? []
         self.maximumClients = settings.limits.clients
+        self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit
         self.mappedPortAddress = settings.exposures.bind.description
         self.dialTimeout = settings.dialTimeout
         self.session = SessionConfiguration()
@@ -156,14 +159,14 @@ extension ServerSettings {
     /// What clients are told of the servers there are: this one, with the addresses it advertises (none: where the client
     /// dialled); the members, the living first, with what they advertise, else where peers dial them; then configured peers of
     /// which nobody has heard yet.
-    func announcedServers(_ others: [(member: MemberView, record: ServerRecord?)]) -> [PeerServer] {
+    func announcedServers(_ others: [MemberView], advertised: [ServerName: [PeerAddress]] = [:]) -> [PeerServer] {
         let own = PeerServer(name: self.name, addresses: self.advertise.map(\.peerAddress))
-        let living = others.filter { $0.member.state != .dead } + others.filter { $0.member.state == .dead }
-        let members = living.map { member, record in
-            let advertised = record?.clientAddresses ?? []
+        let living = others.filter { $0.state != .dead } + others.filter { $0.state == .dead }
+        let members = living.map { member in
+            let advertised = advertised[member.name] ?? []
             return PeerServer(name: member.name, addresses: advertised.isEmpty ? member.addresses : advertised)
         }
-        let known = Set(others.flatMap(\.member.addresses)).union(self.advertise.map(\.peerAddress))
+        let known = Set(others.flatMap(\.addresses)).union(self.advertise.map(\.peerAddress))
         let strangers = self.otherPeers.filter { !known.contains($0) }
         return [own] + members + strangers.map { PeerServer(name: "", addresses: [$0]) }
     }

@@ -121,6 +121,7 @@ final class ServerLoop: LinkHost {
     /// A session lives here from now on.
     func add(_ session: ClientSession) {
         self.byName[session.name] = session
+        self.context.missing.found(session.name)
         self.bySession[session.id] = session
         guard let route = self.routes[session.name] else { return }
         route.localBegan(session.driver)

@@ -34,6 +34,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package static let routes = FrameType(rawValue: 0x98)
     package static let node = FrameType(rawValue: 0x99)
     package static let dead = FrameType(rawValue: 0x9A)
+    package static let elsewhere = FrameType(rawValue: 0x9B)
 
     // The link (unsequenced, stream 0)
     package static let ack = FrameType(rawValue: 0x41)
@@ -54,7 +55,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package var payloadLimit: Int {
         switch self {
         case .data: Limits.framePayload
-        case .register, .registered, .services, .peers, .routes, .node, .dead, .gossip, .cluster: Limits.framePayload
+        case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .gossip, .cluster: Limits.framePayload
         case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move: Limits.streamControl
         case .ack, .ping, .pong, .close, .quickAck: Limits.unsequenced
         case .hello: Limits.hello
@@ -67,7 +68,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         switch self {
         case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset: true
         case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .gossip, .cluster: true
-        case .routes, .node, .dead: true
+        case .routes, .node, .dead, .elsewhere: true
         case .ack, .ping, .pong, .close, .quickAck, .hello, .proof, .welcome: true
         default: false
         }

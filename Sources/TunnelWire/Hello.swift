@@ -82,7 +82,7 @@ package struct ResumeRequest: Equatable, Sendable {
 package enum HelloCapability {
     /// From a server that dials: this is a control link, which carries no session.
     package static let controlLink: UInt64 = 1
-    /// The sender understands ROUTES, NODE and DEAD, streams to addresses, and the registry's records of routes.
+    /// The sender understands ROUTES, NODE, DEAD and ELSEWHERE, streams to addresses, and the registry's records of routes.
     package static let routing: UInt64 = 2
 }
 

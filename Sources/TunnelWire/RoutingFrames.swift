@@ -76,6 +76,21 @@ package struct DeadServers: WirePayload, Equatable {
     package init(reading buffer: inout ByteBuffer) throws(WireError) { self.init(try buffer.readWireHosts("dead servers")) }
 }
 
+/// ELSEWHERE: the services that the receiver has announced as unhealthy, and another of the client's servers as healthy. It
+/// replaces what the client said before on this link.
+package struct HealthyElsewhere: WirePayload, Equatable {
+    package static let frameType = FrameType.elsewhere
+
+    package private(set) var names: [String]
+
+    /// At most as many as a server announces.
+    package init(_ names: [String]) { self.names = Array(names.prefix(200)) }
+
+    package func write(into buffer: inout ByteBuffer) { buffer.writeWireHosts(self.names) }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) { self.init(try buffer.readWireHosts("services")) }
+}
+
 extension ByteBuffer {
     fileprivate mutating func writeWireHosts(_ hosts: [String]) {
         self.writeInteger(UInt16(hosts.count))

@@ -52,6 +52,7 @@ package enum ControlMessage: Equatable, Sendable {
     case routes(RouteClaims)
     case node(NodeInfo)
     case dead(DeadServers)
+    case elsewhere(HealthyElsewhere)
     /// Between servers alone; from a client it is a violation.
     case gossip(Gossip)
 
@@ -69,6 +70,7 @@ package enum ControlMessage: Equatable, Sendable {
         case .routes: self = .routes(try RouteClaims(reading: &payload))
         case .node: self = .node(try NodeInfo(reading: &payload))
         case .dead: self = .dead(try DeadServers(reading: &payload))
+        case .elsewhere: self = .elsewhere(try HealthyElsewhere(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
         case .cluster: throw WireError(.unexpected, "a frame of control links inside a session")
         default: return nil
@@ -88,6 +90,7 @@ package enum ControlMessage: Equatable, Sendable {
         case .routes(let message): message.frame()
         case .node(let message): message.frame()
         case .dead(let message): message.frame()
+        case .elsewhere(let message): message.frame()
         case .gossip(let message): message.frame()
         }
     }

@@ -22,6 +22,16 @@ import TunnelWire
         #expect(directory.otherServers.isEmpty)
     }
 
+    @Test func itsAdvertisedAddressOutlivesItsRecordUntilThen() {
+        let directory = ClusterDirectory(name: "a")
+        let record = ServerRecord(clientAddresses: [self.address], isDraining: false, software: "")
+        directory.apply(.entryChanged(owner: "b", RegistryKey(.server, "b"), .server(record)))
+        directory.apply(.entryChanged(owner: "b", RegistryKey(.server, "b"), nil))
+        #expect(directory.advertised == ["b": [self.address]])
+        directory.apply(.memberForgotten("b"))
+        #expect(directory.advertised.isEmpty)
+    }
+
     /// Also when it is being dialled at that moment, which takes long where nobody answers.
     @Test mutating func itIsDialledNoMore() {
         self.dials.learn("b", [self.address], now: self.start)

@@ -9,11 +9,12 @@ import TunnelWire
         var access = AccessDecision.allowed
         var health = StreamRouter.ServiceHealth.healthy
         var peers: [ServerName] = []
+        var unhealthyPeers: [ServerName] = []
         var isLearning = false
 
         func access(to service: String, for client: String) -> AccessDecision { self.access }
         func health(of service: String) -> StreamRouter.ServiceHealth { self.health }
-        func peers(offering service: String) -> [ServerName] { self.peers }
+        func peers(offering service: String, healthy: Bool) -> [ServerName] { healthy ? self.peers : self.unhealthyPeers }
     }
 
     private func fromClient(
@@ -43,6 +44,13 @@ import TunnelWire
         let facts = Facts(health: health, peers: ["b", "c"], isLearning: true)
         #expect(self.fromClient(facts) == .relayToPeers(["b", "c"]))
         #expect(self.code(self.fromPeer(facts)) == (health == .notOffered ? .unknownDestination : .unhealthy))
+    }
+
+    @Test func unhealthyTargetsAreTriedWhenNoneIsHealthyAnywhere() {
+        let facts = Facts(health: .unhealthy(reason: "slow"), unhealthyPeers: ["b"])
+        #expect(self.fromClient(facts) == .tryUnhealthy(service: "s", thenPeers: ["b"]))
+        #expect(self.fromPeer(facts) == .tryUnhealthy(service: "s", thenPeers: []))
+        #expect(self.fromClient(Facts(health: .notOffered, unhealthyPeers: ["b"])) == .relayToPeers(["b"]))
     }
 
     @Test func aProcessThatHasJustTakenOverWaitsForItsPeers() {

@@ -11,6 +11,7 @@ import TunnelWire
                 "0001 01 61 01bb 0001 01 62"
             ),
             (.dead(DeadServers(["c2"])), 0x9A, "0001 02 6332"),
+            (.elsewhere(HealthyElsewhere(["s"])), 0x9B, "0001 01 73"),
         ]
         for (message, type, payload) in messages {
             #expect(Array(message.frame().readableBytesView) == rawFrame(type, hex(payload)))

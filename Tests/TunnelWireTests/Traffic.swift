@@ -44,7 +44,7 @@ struct Traffic {
 
     /// The type of a sequenced frame that may name any stream, because nobody here knows it.
     private static func unknownOptionalType(using random: inout SeededRandom) -> UInt8 {
-        (UInt8(0x80)...0xBF).filter { ![0x95, 0x96, 0x98, 0x99, 0x9A].contains($0) }.randomElement(using: &random) ?? 0x80
+        (UInt8(0x80)...0xBF).filter { ![0x95, 0x96, 0x98, 0x99, 0x9A, 0x9B].contains($0) }.randomElement(using: &random) ?? 0x80
     }
 
     static func unsequencedFrame(using random: inout SeededRandom) -> [UInt8] {

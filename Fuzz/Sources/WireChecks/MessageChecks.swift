@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 18) {
+        switch Self.choose(input, of: 19) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -34,6 +34,7 @@ package enum MessageChecks {
         case 14: Self.roundTrip(RouteClaims.self, input, hosts: \.destinations) ?? Self.controlMessage(.routes, input)
         case 15: Self.roundTrip(NodeInfo.self, input, hosts: \.podCIDRs) ?? Self.controlMessage(.node, input)
         case 16: Self.roundTrip(DeadServers.self, input, hosts: \.names) ?? Self.controlMessage(.dead, input)
+        case 18: Self.roundTrip(HealthyElsewhere.self, input, hosts: \.names) ?? Self.controlMessage(.elsewhere, input)
         case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }

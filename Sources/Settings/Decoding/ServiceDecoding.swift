@@ -39,18 +39,22 @@ extension ServerDecoder {
     }
 
     private func health(_ section: Section) -> HealthSettings {
-        var health = HealthSettings()
-        health.kind = section.value("type", .word(HealthSettings.Kind.self, example: "https")) ?? health.kind
+        var health = HealthSettings(section.value("type", .word(HealthSettings.Kind.self, example: "https")) ?? .tcp)
         health.path = section.value("path", .httpPath) ?? health.path
         health.interval =
             section.value("interval", .duration(.milliseconds(100)...Duration.seconds(3_600), example: "2s")) ?? health.interval
         health.timeout =
             section.value("timeout", .duration(.milliseconds(10)...Duration.seconds(60), example: "1s")) ?? health.timeout
+        if section.has("timeout") { health.slowAfter = nil }
+        health.resetAfter =
+            section.value("reset_after", .duration(.zero...Duration.seconds(3_600), example: "10s", bareSeconds: true))
+            ?? health.resetAfter
         health.unhealthyAfter = section.value("unhealthy_after", .number(1...100, example: "2")) ?? health.unhealthyAfter
         health.insecure = section.value("insecure", .boolean) ?? health.insecure
-        if health.kind == .tcp, section.has("path") {
+        if health.kind != .http, health.kind != .https, section.has("path") {
             report.problem(
-                section.line(of: "path"), section.keyPath("path"), "a tcp check has no path", "write type: https or remove path")
+                section.line(of: "path"), section.keyPath("path"), "a \(health.kind.rawValue) check has no path",
+                "write type: https or remove path")
         }
         section.finish()
         return health

@@ -50,7 +50,7 @@ extension ServiceSettings {
     static func includingApiserver(_ services: [ServiceSettings]) -> [ServiceSettings] {
         guard !services.contains(where: { $0.name == apiserverName }) else { return services }
         var apiserver = ServiceSettings(name: apiserverName, targets: [HostPort(unchecked: .address(.loopback), port: 6_443)])
-        apiserver.health.kind = .https
+        apiserver.health = HealthSettings(.https)
         apiserver.health.path = "/readyz"
         // Its certificate does not name 127.0.0.1, and the check sends no credentials.
         apiserver.health.insecure = true

@@ -44,6 +44,8 @@ final class ServerConnection {
     /// What the server said last of the Kubernetes cluster, and of its peers.
     var nodeInfo: NodeInfo?
     var reportedDead: Set<String>?
+    /// What it was told last on this link.
+    var healthyElsewhere = HealthyElsewhere([])
     /// By the HELLO of the last link.
     private(set) var supportsRouting = false
     /// Heartbeats go unanswered, or the link was dropped for that and there is no new one.
@@ -58,6 +60,7 @@ final class ServerConnection {
     private(set) var isServerRestarting = false
     /// Why there is no link; nil while there is one.
     private(set) var downReason: String? = "dialling"
+    private var isFrozen = false
     /// Where its server is: the endpoint, until the session has followed a DNS record elsewhere.
     private(set) var place: Endpoint
     /// The server's, if an authority vouches for it.
@@ -109,6 +112,7 @@ final class ServerConnection {
     /// Hands the session over; nil when there is none. Says nothing to its owner.
     func freeze(farewell: Close) -> (about: FrozenLink, driver: FrozenDriver)? {
         self.isOver = true
+        self.isFrozen = true
         self.retry?.cancel()
         self.owner = nil
         guard let peer, let ticket, let driver = self.driver?.freeze(farewell: farewell) else { return nil }
@@ -295,6 +299,7 @@ final class ServerConnection {
         self.certificate = dialed.certificate
         self.isServerRestarting = false
         (self.supportsRouting, self.isSilent, self.reportedDead) = (dialed.peer.supportsRouting, false, nil)
+        self.healthyElsewhere = HealthyElsewhere([])
         self.downReason = nil
         self.logger.notice(
             event,
@@ -318,6 +323,8 @@ final class ServerConnection {
 
 extension ServerConnection: SessionDelegate {
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
+        // Left unanswered, it is handed over, and the next process answers it.
+        if self.isFrozen { return }
         guard let owner = self.owner else { return session.refuse(id, Refusal(.draining, "the client stops")) }
         owner.connection(self, asks: id, for: open, on: session)
     }

@@ -149,6 +149,7 @@ extension ServerLinks: ServerConnectionOwner {
         guard let path = connection.path else { return }
         self.opener.heartbeat(path, heartbeat)
         self.reviewUse(of: connection)
+        self.reportHealthyElsewhere(to: connection)
         if heartbeat.isLate { self.endSessionsOfDeadServers() }
     }
 

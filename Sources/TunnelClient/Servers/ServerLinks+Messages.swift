@@ -32,7 +32,7 @@ extension ServerLinks {
         case .dead(let dead):
             connection.reportedDead = Set(dead.names)
             self.endSessionsOfDeadServers()
-        case .register, .routes, .resumeWindow, .gossip: break
+        case .register, .routes, .elsewhere, .resumeWindow, .gossip: break
         }
     }
 

@@ -10,6 +10,16 @@ extension ServerLinks {
         if connection.supportsRouting { connection.session?.send(.routes(self.settings.routeClaims)) }
     }
 
+    /// A server resets connections that its unhealthy target does not answer only if they could be made to a healthy one.
+    func reportHealthyElsewhere(to connection: ServerConnection) {
+        let unhealthy = connection.announced?.services.filter { !$0.isHealthy }.map(\.name) ?? []
+        let message = HealthyElsewhere(
+            unhealthy.filter { name in self.table.values.contains { $0.isUp && !$0.isSilent && $0.services?[name] == true } })
+        guard connection.supportsRouting, message != connection.healthyElsewhere else { return }
+        connection.healthyElsewhere = message
+        connection.session?.send(.elsewhere(message))
+    }
+
     /// All that the servers say together: one whose apiserver is down knows less than the others.
     func nodeInfoChanged() {
         guard self.settings.kubernetes != nil, !self.isStopped else { return }

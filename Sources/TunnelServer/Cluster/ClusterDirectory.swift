@@ -32,6 +32,8 @@ final class ClusterDirectory: Sendable {
         var stale: [String: [ServerName: ClientRecord]] = [:]
         var services: [String: [ServerName: ServiceRecord]] = [:]
         var servers: [ServerName: ServerRecord] = [:]
+        /// Outlives a dead member's record. Clients would else be told to dial its address in the controllers' network.
+        var advertised: [ServerName: [PeerAddress]] = [:]
         var members: [ServerName: MemberView] = [:]
         var ports = PortTable()
         var leadership: Leadership?
@@ -67,10 +69,11 @@ final class ClusterDirectory: Sendable {
         }
     }
 
-    /// The other servers that offer a service and say that it is healthy there, by name.
-    func servers(offering service: String) -> [ServerName] {
+    /// The other servers that offer a service and say that it is healthy there, or that it is not; by name.
+    func servers(offering service: String, healthy: Bool) -> [ServerName] {
         self.state.withLock { state in
-            (state.services[service] ?? [:]).filter { $0.value.isHealthy && state.servers[$0.key]?.isDraining != true }.keys
+            (state.services[service] ?? [:]).filter { $0.value.isHealthy == healthy && state.servers[$0.key]?.isDraining != true }
+                .keys
                 .sorted()
         }
     }
@@ -84,6 +87,9 @@ final class ClusterDirectory: Sendable {
                 .map { ($0, state.servers[$0.name]) }
         }
     }
+
+    /// What each member last said that clients should dial.
+    var advertised: [ServerName: [PeerAddress]] { self.state.withLock { $0.advertised } }
 
     /// By name.
     var deadServers: [ServerName] { self.state.withLock { $0.members.values.filter { $0.state == .dead }.map(\.name).sorted() } }
@@ -236,6 +242,7 @@ final class ClusterDirectory: Sendable {
     private func set(_ name: ServerName, _ member: MemberView?) {
         let servers = self.state.withLock { state in
             state.members[name] = member
+            if member == nil { state.advertised[name] = nil }
             return state.listeners.servers
         }
         servers()
@@ -252,6 +259,7 @@ final class ClusterDirectory: Sendable {
         case (.server, let record):
             let servers = self.state.withLock { state in
                 if case .server(let server)? = record { state.servers[owner] = server } else { state.servers[owner] = nil }
+                if let server = state.servers[owner] { state.advertised[owner] = server.clientAddresses }
                 return state.listeners.servers
             }
             servers()

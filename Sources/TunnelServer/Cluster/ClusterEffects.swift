@@ -78,6 +78,7 @@ final class ClusterEffects: Sendable {
                 let bound = loop
                 loop.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
                     bound.value.relieveMemory()
+                    bound.value.resetAbandonedConnections()
                 }
                 loop.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(10), delay: .seconds(10)) { _ in
                     bound.value.routes.dropIdle()

@@ -53,6 +53,8 @@ final class RoutingTable: Sendable {
 
     var isLoading: Bool { self.watcher?.withView { !$0.isSynced } ?? false }
 
+    var offlineNodes: Set<String> { self.state.withLock { state in state.tunnelled.filter { !state.claims.isOnline(node: $0) } } }
+
     func isTunnelled(_ name: String) -> Bool { self.state.withLock { $0.tunnelled.contains(name) } }
 
     /// Forgets the names that have neither a Node nor a client, so that they can be used again. Returns the rest.

@@ -19,6 +19,8 @@ final class SessionRouting {
     private var claimed = RouteClaims()
     private(set) var allowed = RouteClaims()
     private(set) var refused: [ClaimPolicy.Refused] = []
+    /// The services that are unhealthy here and, says the client, healthy at another of its servers.
+    var healthyElsewhere: Set<String> = []
     /// The client has sent ROUTES on its present link, and so understands NODE and DEAD.
     private var isListening = false
     private var lastDead: DeadServers?
@@ -41,7 +43,7 @@ final class SessionRouting {
     func resumed(by peer: AuthenticatedPeer) {
         self.isBoundToName = peer.isBoundToName
         // It may have been downgraded in place.
-        self.isListening = false
+        (self.isListening, self.healthyElsewhere) = (false, [])
         self.claim(peer.hello.supportsRouting ? self.claimed : RouteClaims())
     }
 

@@ -16,6 +16,8 @@ final class StreamDispatcher {
         /// The client or server that asked, for the log.
         let asker: String
         let dispatcher: StreamDispatcher
+        /// The servers to ask when no target here can be dialled.
+        var fallback: [ServerName] = []
 
         init(
             _ id: StreamID, _ driver: SessionDriver, _ open: Open, _ origin: StreamRouter.Origin, _ asker: String,
@@ -52,6 +54,9 @@ final class StreamDispatcher {
         guard request.driver.isWanted(request.id) else { return }
         switch StreamRouter.route(request.open, from: request.origin, self) {
         case .dial(let service): self.dial(self.context.services.targets(for: service)[...], of: service, request)
+        case .tryUnhealthy(let service, let peers):
+            request.fallback = peers
+            self.dial(self.context.services.targets(for: service)[...], of: service, request)
         case .relayToPeers(let servers): self.relay(request, to: servers[...])
         case .relayToClient(let client): self.relay(request, toClient: client)
         case .wait: self.retry(request)
@@ -81,18 +86,34 @@ final class StreamDispatcher {
     }
 
     /// Tries one target after the other, each within the dial timeout.
-    private func dial(_ targets: ArraySlice<DialTarget>, of service: String, _ request: Request, after failure: Refusal? = nil) {
+    private func dial(
+        _ targets: ArraySlice<ServiceState.Target>, of service: String, _ request: Request, after failure: Refusal? = nil
+    ) {
         let removed = { Refusal(.unknownDestination, "this server offers no service \(service) any more") }
-        guard let target = targets.first else { return self.refuse(request, failure ?? removed()) }
+        guard let target = targets.first else {
+            return self.relay(request, to: request.fallback[...], after: failure ?? removed())
+        }
         guard self.mayAttempt(request) else { return }
-        request.driver.dial(target, timeout: self.context.currentRules.dialTimeout, for: request.id) { result in
+        let (services, rules) = (self.context.services, self.context.currentRules)
+        guard let lease = services.connections.lease(target.address, for: request.asker, limit: rules.streamsPerTarget) else {
+            let reason =
+                "\(request.asker) has its share of the connections to \(target.address) (server.limits.streams_per_target)"
+            return self.dial(targets.dropFirst(), of: service, request, after: Refusal(.busy, reason))
+        }
+        request.driver.dial(target.dialled, timeout: rules.dialTimeout, for: request.id) { result in
             switch result {
-            case .success(let socket) where self.context.services.offers(service): request.driver.serve(request.id, with: socket)
+            case .success(let socket) where services.offers(service):
+                services.record(.dial(failure: nil), of: target.address, service: service)
+                socket.lease = lease
+                request.driver.serve(request.id, with: socket)
             // A reload has reset the streams of a service that it removed, but not this one, which was not open yet.
             case .success(let socket):
                 socket.abandon()
                 self.refuse(request, removed())
-            case .failure(let refusal): self.dial(targets.dropFirst(), of: service, request, after: refusal)
+            case .failure(let refusal):
+                // Running out of file descriptors or ports here says nothing about the target.
+                if refusal.code != .busy { services.record(.dial(failure: refusal.reason), of: target.address, service: service) }
+                self.dial(targets.dropFirst(), of: service, request, after: refusal)
             }
         }
     }
@@ -143,8 +164,8 @@ extension StreamDispatcher: RoutingFacts {
 
     func health(of service: String) -> StreamRouter.ServiceHealth { self.context.services.health(of: service) }
 
-    func peers(offering service: String) -> [ServerName] {
-        self.context.directory.servers(offering: service).filter { self.lanes.driver($0) != nil }
+    func peers(offering service: String, healthy: Bool) -> [ServerName] {
+        self.context.directory.servers(offering: service, healthy: healthy).filter { self.lanes.driver($0) != nil }
     }
 
     var isLearning: Bool { self.environment.now < self.learningUntil }

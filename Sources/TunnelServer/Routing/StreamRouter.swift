@@ -5,8 +5,8 @@ import TunnelWire
 protocol RoutingFacts {
     func access(to service: String, for client: String) -> AccessDecision
     func health(of service: String) -> StreamRouter.ServiceHealth
-    /// The other servers that have a healthy target for the service and can be asked.
-    func peers(offering service: String) -> [ServerName]
+    /// The other servers that can be asked and say that the service is healthy there, or that it is not.
+    func peers(offering service: String, healthy: Bool) -> [ServerName]
     /// This process has just taken over, and may not have heard yet what the other servers offer.
     var isLearning: Bool { get }
 }
@@ -29,6 +29,8 @@ enum StreamRouter {
         case dial(service: String)
         /// Pass it on to the first of these servers that takes it.
         case relayToPeers([ServerName])
+        /// No target is known to be healthy anywhere, so the checks may be wrong: dial here, then ask these servers.
+        case tryUnhealthy(service: String, thenPeers: [ServerName])
         /// Pass it on to this client's session here.
         case relayToClient(String)
         /// Ask again in a moment.
@@ -55,16 +57,21 @@ enum StreamRouter {
     }
 
     private static func route(to service: String, mayRelay: Bool, _ facts: some RoutingFacts) -> Decision {
-        let refusal: Refusal
-        switch facts.health(of: service) {
-        case .healthy: return .dial(service: service)
-        case .unhealthy(let reason): refusal = Refusal(.unhealthy, "no target of service \(service) is healthy: \(reason)")
-        case .notOffered: refusal = Refusal(.unknownDestination, "this server offers no service \(service)")
+        let health = facts.health(of: service)
+        if health == .healthy { return .dial(service: service) }
+        let healthy = facts.peers(offering: service, healthy: true)
+        if mayRelay, !healthy.isEmpty { return .relayToPeers(healthy) }
+        if mayRelay, facts.isLearning { return .wait }
+        let unhealthy = mayRelay ? facts.peers(offering: service, healthy: false) : []
+        guard case .unhealthy(let reason) = health else {
+            let refusal = Refusal(.unknownDestination, "this server offers no service \(service)")
+            return unhealthy.isEmpty ? .refuse(refusal) : .relayToPeers(unhealthy)
         }
-        guard mayRelay else { return .refuse(refusal) }
-        let peers = facts.peers(offering: service)
-        if !peers.isEmpty { return .relayToPeers(peers) }
-        return facts.isLearning ? .wait : .refuse(refusal)
+        // The server that passed it on has a better choice.
+        guard healthy.isEmpty else {
+            return .refuse(Refusal(.unhealthy, "no target of service \(service) is healthy: \(reason)"))
+        }
+        return .tryUnhealthy(service: service, thenPeers: unhealthy)
     }
 
     // MARK: On the client's event loop

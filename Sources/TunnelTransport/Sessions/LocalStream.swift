@@ -30,6 +30,7 @@ final class LocalStream {
     let isOpenedHere: Bool
     let since: Moment
     var isOpen: Bool
+    var silence = SilenceWatch()
 
     init(
         report: ((OpenProgress) -> Void)? = nil, open: Open, isOpenedHere: Bool, since: Moment, isOpen: Bool = false

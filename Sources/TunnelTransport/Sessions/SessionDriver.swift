@@ -328,8 +328,12 @@ package final class SessionDriver {
         _ code: ResetCode, where isAffected: (Destination, _ isPassedOn: Bool) -> Bool = { _, _ in true }
     ) {
         self.finishSockets()
-        for id in self.locals.keys.sorted()
-        where self.locals[id].map({ isAffected($0.destination, $0.socket?.isRelay ?? !$0.isOpen) }) == true {
+        let affected = self.locals.filter { isAffected($1.destination, $1.socket?.isRelay ?? !$1.isOpen) }
+        self.resetStreams(affected.keys.sorted(), code)
+    }
+
+    func resetStreams(_ ids: [StreamID], _ code: ResetCode) {
+        for id in ids {
             guard let stream = self.locals.removeValue(forKey: id) else { continue }
             self.environment.metrics.reset(code)
             self.session.reset(id, code)

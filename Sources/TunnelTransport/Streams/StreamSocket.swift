@@ -49,6 +49,10 @@ package final class StreamSocket: ChannelInboundHandler {
     private(set) var bytesRead: UInt64 = 0
     private(set) var bytesWritten: UInt64 = 0
 
+    /// The local program has been sent something since it last sent anything itself.
+    private(set) var owesAnswer = false
+    /// Held for as long as the connection is open.
+    package var lease: AnyObject?
     private var onActive: ((StreamSocket) -> Void)?
     /// Called when the connection ends before it was attached to a stream.
     package var onEarlyEnd: (() -> Void)?
@@ -159,6 +163,7 @@ package final class StreamSocket: ChannelInboundHandler {
         guard let context = self.context, !self.isOutputClosed else { return }
         let count = bytes.readableBytes
         self.bytesWritten += UInt64(count)
+        self.owesAnswer = true
         self.unreported += count
         if !self.endpoint.isPlain { self.isBacklogged = true }
         guard self.isBacklogged else { return self.unsent.append(bytes) }
@@ -329,6 +334,7 @@ package final class StreamSocket: ChannelInboundHandler {
     private func detach() {
         self.context = nil
         self.descriptor = nil
+        self.lease = nil
     }
 
     package func channelActive(context: ChannelHandlerContext) {
@@ -338,6 +344,7 @@ package final class StreamSocket: ChannelInboundHandler {
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = self.unwrapInboundIn(data)
         self.bytesRead += UInt64(bytes.readableBytes)
+        self.owesAnswer = false
         if self.owner == nil { self.onEarlyBytes?(bytes.readableBytes) }
         if self.arrived == nil {
             self.arrived = bytes

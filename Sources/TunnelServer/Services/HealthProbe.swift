@@ -17,7 +17,6 @@ struct HealthProbe: Sendable {
     init(group: any EventLoopGroup) {
         self.group = group
         var configuration = HTTPClient.Configuration()
-        configuration.connectionPool.idleTimeout = .seconds(5)
         configuration.redirectConfiguration = .disallow
         // Each check is to say how the target is now. The pool would wait longer and longer between its attempts to connect, and keep an
         // HTTP/2 connection that has gone dead.
@@ -33,7 +32,8 @@ struct HealthProbe: Sendable {
     /// Nil when the target is well, otherwise what is wrong, printable.
     func check(_ target: HostPort, _ health: HealthSettings) async -> String? {
         switch health.kind {
-        case .tcp:
+        case .off: nil
+        case .tcp, .passive:
             await TCPProbe.check(host: target.host.description, port: target.port, timeout: health.timeout, group: self.group)
         case .http: await self.get("http://\(target)\(health.path)", self.strict, health.timeout)
         case .https:
@@ -43,14 +43,17 @@ struct HealthProbe: Sendable {
 
     private func get(_ url: String, _ client: HTTPClient, _ timeout: Duration) async -> String? {
         do {
-            let request = HTTPClientRequest(url: url)
+            var request = HTTPClientRequest(url: url)
+            // A connection that is kept goes on answering after the target has closed its listener.
+            request.headers.add(name: "Connection", value: "close")
             // The status says it all. A body may never end, and the timeout holds for the head alone.
             let response = try await client.execute(request, timeout: .nanoseconds(timeout.wholeNanoseconds))
             return (200..<300).contains(Int(response.status.code)) ? nil : "HTTP status \(response.status.code)"
         } catch let error as HTTPClientError where error == .deadlineExceeded || error == .connectTimeout {
             return "no answer within \(timeout.inSeconds) s"
         } catch {
-            return PrintableText.clean(String(describing: error), limit: 120)
+            return error as? HTTPClientError == .remoteConnectionClosed
+                ? "it closed the connection" : ConnectFailure(error).reason
         }
     }
 

@@ -1,0 +1,84 @@
+import Settings
+import TunnelTransport
+
+/// One service as it stands: what is known of its targets, and whose turn it is. Pure.
+struct ServiceState: Sendable {
+    struct Target: Sendable {
+        let address: HostPort
+        let dialled: DialTarget
+        fileprivate var tracker: HealthTracker
+        /// Its last check took longer than `slowAfter`, or the present one does.
+        fileprivate var isSlow = false
+
+        /// Enough checks or dials in a row have failed.
+        var hasFailed: Bool { !self.tracker.isHealthy }
+        var isHealthy: Bool { !self.hasFailed && !self.isSlow }
+        /// Why it is not healthy.
+        var reason: String? { self.hasFailed ? self.tracker.reason : self.isSlow ? "its health check is slow to answer" : nil }
+    }
+
+    let settings: ServiceSettings
+    private(set) var targets: [Target]
+    private var turn = 0
+
+    init(_ settings: ServiceSettings) {
+        self.settings = settings
+        self.targets = settings.targets.map {
+            Target(
+                address: $0, dialled: DialTarget(host: $0.host.description, port: $0.port),
+                tracker: HealthTracker(unhealthyAfter: settings.health.unhealthyAfter))
+        }
+    }
+
+    var isHealthy: Bool { self.targets.contains(where: \.isHealthy) }
+
+    /// The targets to try for one stream: the healthy ones, each time beginning with another. If there are none, the others, slow
+    /// before failed: a check that is wrong must not make an outage of its own.
+    mutating func nextTargets() -> [Target] {
+        let healthy = self.targets.filter(\.isHealthy)
+        guard !healthy.isEmpty else { return self.targets.filter { !$0.hasFailed } + self.targets.filter(\.hasFailed) }
+        self.turn = (self.turn + 1) % healthy.count
+        return self.turn == 0 ? healthy : Array(healthy[self.turn...] + healthy[..<self.turn])
+    }
+
+    /// The targets to check when the interval is over.
+    var targetsToCheck: [HostPort] {
+        switch self.settings.health.kind {
+        case .tcp, .http, .https: self.targets.map(\.address)
+        // No stream goes to a failed target while another is healthy, so none would find it back.
+        case .passive: self.targets.filter(\.hasFailed).map(\.address)
+        case .off: []
+        }
+    }
+
+    enum Observation {
+        /// A check has ended; `failure` is nil for a success.
+        case check(failure: String?, wasSlow: Bool)
+        /// A check is still waiting after `slowAfter`.
+        case checkIsSlow
+        case dial(failure: String?)
+    }
+
+    /// Returns the target if it has become healthy or unhealthy.
+    mutating func record(_ observation: Observation, of address: HostPort) -> Target? {
+        guard let index = self.targets.firstIndex(where: { $0.address == address }) else { return nil }
+        let wasHealthy = self.targets[index].isHealthy
+        switch observation {
+        case .check(let failure, let wasSlow):
+            _ = self.targets[index].tracker.record(failure: failure)
+            self.targets[index].isSlow = wasSlow
+        case .checkIsSlow: self.targets[index].isSlow = true
+        case .dial(let failure) where self.settings.health.kind == .passive:
+            _ = self.targets[index].tracker.record(failure: failure)
+        case .dial: break
+        }
+        return self.targets[index].isHealthy == wasHealthy ? nil : self.targets[index]
+    }
+
+    /// Whether a connection to this target is reset once it has gone unanswered for `resetAfter`.
+    /// - Parameter address: nil if it is not known, as for a connection that was taken over from another process.
+    func isAbandoned(_ address: HostPort?, isHealthyElsewhere: Bool) -> Bool {
+        self.settings.health.resetAfter > .zero && (self.isHealthy || isHealthyElsewhere)
+            && self.targets.allSatisfy { $0.hasFailed || address != nil && $0.address != address }
+    }
+}
