@@ -97,7 +97,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// A reload reports such a forward and goes on. Asked for more, the next process would lose all connections.
+        /// A reload reports such a forward and goes on. Since it does not listen now either, it is no reason to refuse an upgrade.
         @Test func anUpgradeOutlivesAForwardThatCannotListen() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -106,6 +106,7 @@ extension Integration {
                     "client.yaml",
                     pair.folder.read("client.yaml").replacing(
                         "  forwards:\n", with: "  forwards:\n    - {listen: \"127.0.0.1:\(echo.port)\", service: one}\n"))
+                _ = try await pair.clientAdmin.ctl("reload")
                 let result = try await pair.clientAdmin.ctl("upgrade")
                 #expect(result.end == .exit(0), "\(result)")
                 #expect(try pair.client.log.contains("a forward does not listen"))
