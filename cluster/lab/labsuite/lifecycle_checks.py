@@ -50,7 +50,7 @@ def kubeadm_upgrade(lab: Lab) -> None:
     for worker in WORKERS:
         pod = Probe(worker).name
         # A new kubelet listens before it knows its pods.
-        wait_for(f"the new kubelet serves {pod}", partial(kubectl, "exec", pod, "--", "true", via=host))
+        wait_for(f"the new kubelet serves {pod}", partial(kubectl, "exec", pod, "--", "hostname", via=host))
         read_log(pod, host)
 
 
