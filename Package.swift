@@ -78,6 +78,12 @@ let package = Package(
                 product("HummingbirdCore", "hummingbird"), product("AsyncHTTPClient", "async-http-client"),
                 product("ServiceLifecycle", "swift-service-lifecycle"),
             ], swiftSettings: strict),
+        .target(
+            name: "Kubernetes",
+            dependencies: [
+                "Settings", nioCore, nioSSL, product("Yams", "Yams"), product("AsyncHTTPClient", "async-http-client"),
+            ], swiftSettings: strict),
+        .target(name: "Intercept", dependencies: ["Settings", nioCore], swiftSettings: strict),
         .systemLibrary(name: "CEventFD"),
         .systemLibrary(name: "CMemory"),
         .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
@@ -94,16 +100,17 @@ let package = Package(
         .target(
             name: "TunnelServer",
             dependencies: [
-                "Admin", "CSpawn", "ClusterCore", "Daemon", "Identity", "Settings", "Systemd", "Timing", "TunnelSession",
-                "TunnelTransport", "TunnelWire", nioCore, nioPosix, nioSSL, product("DequeModule", "swift-collections"), logging,
+                "Admin", "CSpawn", "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Systemd", "Timing",
+                "TunnelSession", "TunnelTransport", "TunnelWire", nioCore, nioPosix, nioSSL,
+                product("DequeModule", "swift-collections"), logging,
                 product("AsyncHTTPClient", "async-http-client"),
                 product("ServiceLifecycle", "swift-service-lifecycle"),
             ], swiftSettings: strict),
         .target(
             name: "TunnelClient",
             dependencies: [
-                "Admin", "Daemon", "Identity", "Settings", "Systemd", "Timing", "TunnelSession", "TunnelTransport", "TunnelWire",
-                nioCore, nioPosix, logging, product("ServiceLifecycle", "swift-service-lifecycle"),
+                "Admin", "Daemon", "Identity", "Intercept", "Settings", "Systemd", "Timing", "TunnelSession", "TunnelTransport",
+                "TunnelWire", nioCore, nioPosix, logging, product("ServiceLifecycle", "swift-service-lifecycle"),
             ], swiftSettings: strict),
         .executableTarget(
             name: "gotunnel-server",
@@ -137,7 +144,9 @@ let package = Package(
                 product("UnixSignals", "swift-service-lifecycle"),
             ], swiftSettings: strict),
         .executableTarget(
-            name: "gotunnelctl", dependencies: ["Admin", "Identity", "Settings", argumentParser], swiftSettings: strict),
+            name: "gotunnelctl",
+            dependencies: ["Admin", "Daemon", "Identity", "Settings", "TunnelClient", "TunnelServer", argumentParser],
+            swiftSettings: strict),
         .executableTarget(
             name: "Microbenchmarks",
             dependencies: [
@@ -173,6 +182,8 @@ let package = Package(
                 product("NIOHTTP1", "swift-nio"),
             ], swiftSettings: strict),
         .testTarget(name: "SystemdTests", dependencies: ["CSystemd", "Systemd", "Timing", logging], swiftSettings: strict),
+        .testTarget(name: "KubernetesTests", dependencies: ["Kubernetes", "Settings"], swiftSettings: strict),
+        .testTarget(name: "InterceptTests", dependencies: ["Intercept", "Settings"], swiftSettings: strict),
         .testTarget(name: "SettingsTests", dependencies: ["Settings"], swiftSettings: strict),
         .testTarget(
             name: "AdminTests", dependencies: ["Admin", logging, product("CoreMetrics", "swift-metrics"), nioCore, nioPosix],
@@ -197,7 +208,8 @@ let package = Package(
         .testTarget(
             name: "TunnelServerTests",
             dependencies: [
-                "ClusterCore", "Daemon", "Identity", "Settings", "Systemd", "Timing", "TunnelServer", "TunnelSession",
+                "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Systemd", "Timing", "TunnelServer",
+                "TunnelSession",
                 "TunnelWire", logging,
             ], swiftSettings: strict),
     ]

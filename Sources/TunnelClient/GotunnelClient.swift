@@ -119,7 +119,9 @@ package final class GotunnelClient: Service {
 
     /// Serves until a graceful shutdown begins, or until it is clear that no server will ever take this client.
     package func run() async throws {
+        let interception = try await self.startInterception()
         try await self.begin()
+        let rules = Task { await interception?.run(on: self.eventLoop) }
         let checks = Task { await self.checkExposures() }
         let refusal = await self.untilEnd()
         self.draining.store(true, ordering: .relaxed)
@@ -127,6 +129,9 @@ package final class GotunnelClient: Service {
         if refusal == nil { await self.drain() }
         try? await self.onLoop { $0.stop() }
         try? await Task.sleep(for: .milliseconds(50))
+        // Not before the resets have left: they are routed by these rules.
+        rules.cancel()
+        await rules.value
         await checks.value
         self.logger.notice("client has stopped")
         if let refusal {
@@ -137,7 +142,13 @@ package final class GotunnelClient: Service {
 
     package func end() async { try? await self.group.shutdownGracefully() }
 
+    private func prefetchTargets() {
+        let hosts = self.settings.withLock { $0.exposures.map(\.target.host.description) }
+        NameResolver.ofTargets.prefetch(hosts, on: self.eventLoop)
+    }
+
     private func begin() async throws {
+        self.prefetchTargets()
         let forwards = self.settings.withLock { $0.forwards }
         let continuation = self.ending.continuation
         let worker = self.worker
@@ -206,17 +217,21 @@ package final class GotunnelClient: Service {
     private func readAgain() async throws -> [String] {
         let loaded = try SettingsLoader.loadClient(path: self.configuration, in: self.surroundings)
         let old = self.settings.withLock { $0 }
-        let change = SettingsChange.between(old, loaded.settings)
+        var change = SettingsChange.between(old, loaded.settings)
         let settings = loaded.settings.keeping(old)
         let proof = try ClientCredentials.Proof(settings, self.surroundings)
+        if try await self.onLoop({ $0.links.dialer.trust?.version.authorities }) != proof.trust?.version.authorities {
+            change.addContents(of: ["client.tls.ca"])
+        }
         let (party, worker) = (self.party, self.worker)
         let problems = try await worker.eventLoop.flatSubmit {
             worker.value.links.apply(settings, dialer: proof.dialer(settings, party: party, eventLoop: worker.eventLoop))
-            worker.value.dialTimeout = settings.dialTimeout
+            worker.value.apply(settings)
             return worker.value.forwards.apply(settings.forwards)
         }.get()
         self.settings.withLock { $0 = settings }
         self.exposures.apply(settings.exposures)
+        self.prefetchTargets()
         self.budget.setLimit(settings.memoryBudget)
         LogSetup.setLevel(settings.log.level.loggerLevel)
         self.certificates.replace(proof.expiries)
@@ -235,10 +250,15 @@ extension ClientSettings {
             merged.token = self.token
             merged.allowWeakToken = self.allowWeakToken
         }
+        if let tls = self.tls, let old = running.tls {
+            merged.tls?.rules = tls.ca == old.ca ? tls.rules : old.rules.addingDenials(of: tls.rules)
+        }
         merged.servers = self.servers
         merged.links = self.links
         merged.forwards = self.forwards
         merged.exposures = self.exposures
+        merged.addresses = self.addresses
+        merged.routes = self.routes
         merged.healthCheckInterval = self.healthCheckInterval
         merged.log.level = self.log.level
         merged.dialTimeout = self.dialTimeout

@@ -1,4 +1,5 @@
 import Identity
+import Logging
 import Settings
 import TunnelWire
 
@@ -14,9 +15,11 @@ extension GotunnelServer {
     }
 
     /// The same without a word on whether the disk takes anything, which may be otherwise when the server starts.
-    static func examineFiles(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
+    package static func examineFiles(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
         try ServerCredentials.examine(settings, surroundings)
         _ = try ServerRules(settings)
+        _ = try EgressListeners(settings.egress, surroundings)
+        _ = try KubernetesSync.table(for: settings, surroundings, logger: Logger(label: "check"))
         var rng = SystemRandomNumberGenerator()
         // A start makes a new id where there is none: then a cluster's state that is there is another installation's.
         let id = try InstallationID.load(directory: settings.stateDirectory)

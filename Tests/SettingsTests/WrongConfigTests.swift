@@ -18,7 +18,6 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
         WrongLine("links: two", "3: client.links: expected a whole number from 1 to 8, found \"two\"; write links: 2"),
         WrongLine("links: 0", "3: client.links: expected a whole number from 1 to 8, found 0; write links: 2"),
         WrongLine("links: 9", "3: client.links: expected a whole number from 1 to 8, found 9; write links: 2"),
-        WrongLine("links: \"2\"", "3: client.links: expected a whole number from 1 to 8, found \"2\"; write links: 2"),
         WrongLine("links: [2]", "3: client.links: expected a whole number from 1 to 8, found a list; write links: 2"),
         WrongLine("links:", "3: client.links: it has no value; write links: 2, or remove the line"),
         WrongLine("lnks: 2", "3: client.lnks: unknown key; did you mean links?"),
@@ -28,15 +27,16 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"soon\"; write heartbeat_timeout: 4s"),
         WrongLine(
             "heartbeat_timeout: 1d",
-            "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 4s"),
+            "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 1h"),
         WrongLine(
             "dial_timeout: 5", "3: client.dial_timeout: expected a duration from 10ms to 5m, found 5; write dial_timeout: 5s"),
         WrongLine(
             "{heartbeat_interval: 4s, heartbeat_timeout: 4s}",
             "3: client.heartbeat_timeout: it is not longer than heartbeat_interval, 4s; write heartbeat_timeout: 16s"),
         WrongLine(
-            "replay_buffer: 16MB",
-            "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16MB\"; write replay_buffer: 16MiB"),
+            "replay_buffer: 16m",
+            "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16m\"; write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"
+        ),
         WrongLine(
             "limits: {memory_budget: 8MiB}",
             "3: client.limits.memory_budget: 8MiB is less than replay_buffer, 16MiB; write memory_budget: 16MiB or more"),
@@ -86,7 +86,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.exposures[0].target: \"127.0.0.1\": it has no port; write target: \"127.0.0.1:10250\""),
         WrongLine(
             "exposures: [{name: a, target: \"::1:22\"}]",
-            "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets; write target: \"[fd00::1]:22\""),
+            "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets, and a port after them; write \"[::1]:22\" if 22 is the port, else \"[::1:22]:10250\""
+        ),
         WrongLine(
             "exposures: [{name: a, target: \"https://10.0.0.1:17000/x\"}]",
             "3: client.exposures[0].target: \"https://10.0.0.1:17000/x\": it is a URL; write target: \"10.0.0.1:17000\""),
@@ -95,11 +96,11 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.exposures[0].target: \"https://controller\": it is a URL; write target: \"127.0.0.1:10250\""),
         WrongLine(
             "exposures: [{name: a, target: \"h:70000\"}]",
-            "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; write target: \"127.0.0.1:10250\""
+            "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; correct the port"
         ),
         WrongLine(
             "exposures: [{name: a, target: \"10.0.0.256:22\"}]",
-            "3: client.exposures[0].target: \"10.0.0.256:22\": its host is neither a name nor an IP address; write target: \"10.0.0.11:22\""
+            "3: client.exposures[0].target: \"10.0.0.256:22\": its host is neither a name nor an IP address; correct the host"
         ),
         WrongLine(
             "exposures: [{name: a, target: \"b:1\"}, {name: A, target: \"b:2\"}]",
@@ -115,7 +116,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
         WrongLine(
             "remote_port: 65536",
             "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; write remote_port: 20022"),
-        WrongLine("routes: [\"10.0.0.0/8\"]", "3: client.routes: not built yet; write routes: [] or remove it"),
+        WrongLine("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
         WrongLine(
             "mirror_allow: [\"10.0.0.1/8\"]",
             "3: client.mirror_allow[0]: \"10.0.0.1/8\" has bits set after the first 8; write \"10.0.0.0/8\""),
@@ -123,7 +124,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "mirror_allow: [\"10.0.0.1\"]",
             "3: client.mirror_allow[0]: expected a range of addresses, found \"10.0.0.1\"; write \"10.0.0.1/32\""),
         WrongLine(
-            "mirror_addresses: true", "3: client.mirror_addresses: not built yet; write mirror_addresses: false or remove it"),
+            "mirror_addresses: true",
+            "3: client.mirror_addresses: interception has replaced it; remove it and write kubernetes: {}"),
         WrongLine(
             "server_pins: [abcd]",
             "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at its start"
@@ -141,7 +143,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "3: client.admin: expected a mapping (key: value), found \"/run/a.sock\"; write its keys below it, indented"),
         WrongLine(
             "admin: {addr: \"[::1\"}",
-            "3: client.admin.addr: \"[::1\": an IPv6 address needs brackets; write addr: \"[fd00::1]:1\""),
+            "3: client.admin.addr: \"[::1\": an IPv6 address needs brackets, and a port after them; write addr: \"[::1]:17081\""),
         WrongLine("tokens: []", "3: client.tokens: unknown key; write it under server:"),
     ]
 
@@ -180,8 +182,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "clients: {\"k8s-*\": {ports: [\"20999-20000\"]}}",
             "3: server.clients.\"k8s-*\".ports[0]: the range \"20999-20000\" ends before it starts; write \"20000-20999\""),
         WrongLine(
-            "clients: {\"k8s-*\": {routes: [\"10.0.0.0/8\"]}}",
-            "3: server.clients.\"k8s-*\".routes: not built yet; write routes: [] or remove it"),
+            "kubernetes: {}",
+            "3: server.kubernetes.kubeconfig: it is missing; write kubeconfig: /etc/gotunnel/kubeconfig"),
         WrongLine(
             "clients: {\"k8s-*\": {service: [a]}}", "3: server.clients.\"k8s-*\".service: unknown key; did you mean services?"),
         WrongLine(
@@ -211,8 +213,8 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "exposures: {ports: [0]}",
             "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; write \"20000-20999\""),
         WrongLine(
-            "egress: {socket: /run/gotunnel/egress.sock}",
-            "3: server.egress: not built yet; remove it (exposures with a remote_port reach the clients)"),
+            "egress: {}",
+            "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
         WrongLine(
             "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
             "3: server.cluster.engine: not built yet; write engine: embedded"),
@@ -250,7 +252,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
             "drain_timeout: -1s",
             "3: server.drain_timeout: expected a duration from 0s to 24h, found \"-1s\"; write drain_timeout: 30s"),
         WrongLine("state_dir: \"\"", "3: server.state_dir: expected a path, found \"\"; write state_dir: /var/lib/gotunnel"),
-        WrongLine("<<: {addr: \"a:1\"}", "3: server.\"<<\": unknown key; write the keys out: YAML merges are not supported"),
+        WrongLine("<<: base", "3: server.\"<<\": unknown key; write <<: *NAME, where &NAME marks a mapping"),
     ]
 
     /// Lists that could not be sent whole are refused here, in one line each, not cut on the way.
@@ -318,7 +320,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
         WrongLine("server: *a\n", "1: not valid YAML: found undefined alias; quote text that starts with *"),
         WrongLine(
             "server: {}\n---\nclient: {}\n",
-            "2: not valid YAML: but found another document; keep one document in the file (no second ---)"),
+            "3: a second YAML document; remove the --- above this line"),
         WrongLine("server: {}\n\u{1}\n", "2: not valid YAML: control characters are not allowed; remove the control characters"),
         WrongLine("? [a]\n: b\n", "1: a key that is a list or a mapping; keys are plain words"),
         WrongLine(

@@ -17,6 +17,7 @@ struct FrozenWorker: Sendable {
     var openings: [FrozenConnection]
     /// The version of the registration that was sent last.
     var registration: UInt64
+    var podCIDRs: [String]
 }
 
 /// A session with a server besides its streams.
@@ -25,6 +26,10 @@ struct FrozenLink: Codable, Sendable {
         var name: String
         var isHealthy: Bool
         var mayHedgeDial: Bool
+
+        private enum CodingKeys: String, CodingKey {
+            case name, isHealthy, mayHedgeDial
+        }
     }
 
     /// Where the server was dialled: as configured or learned, and where a name was found to lead.
@@ -35,6 +40,10 @@ struct FrozenLink: Codable, Sendable {
     /// 32 bytes.
     var secret: [UInt8]
     var announced: [Service]
+
+    private enum CodingKeys: String, CodingKey {
+        case entry, address, peer, session, secret, announced
+    }
 
     init(to endpoint: Endpoint, _ peer: ServerIdentity, _ ticket: ResumeTicket, announced: Services?) {
         self.entry = endpoint.entry.description
@@ -66,4 +75,10 @@ struct FrozenLink: Codable, Sendable {
 struct FrozenBoard: Codable, Sendable {
     /// The version of the registration that was sent last.
     var registration: UInt64
+    /// Of this machine's Node; absent in the handoff of a version without routing.
+    var podCIDRs: [String]?
+
+    private enum CodingKeys: String, CodingKey {
+        case registration, podCIDRs
+    }
 }

@@ -1,6 +1,8 @@
 import Admin
+import Identity
 import Logging
 import NIOCore
+import Settings
 import Timing
 import TunnelSession
 import TunnelTransport
@@ -43,9 +45,11 @@ extension ServerLinks: ServerConnectionOwner {
         self.plan.sessionBegan(
             connection.endpoint, server: peer.installation, name: peer.name, now: self.now, using: &self.rng)
         self.delegate?.sessionBegan(session)
+        self.sendClaims(to: connection)
         let path = self.opener.began(session, rank: self.rng.next())
         connection.path = path
         self.reachedIfWanted(connection)
+        self.verifyCertificate(of: connection)
         self.linksChanged(upAlso: connection)
         self.carryOut()
     }
@@ -68,6 +72,8 @@ extension ServerLinks: ServerConnectionOwner {
 
     func connectionResumed(_ connection: ServerConnection) {
         self.plan.linkBack(connection.endpoint, now: self.now)
+        self.verifyCertificate(of: connection)
+        self.sendClaims(to: connection)
         if let path = connection.path { self.opener.linked(path) }
         self.reachedIfWanted(connection)
         self.linksChanged()
@@ -80,10 +86,13 @@ extension ServerLinks: ServerConnectionOwner {
         self.plan.linkLost(connection.endpoint, now: self.now, using: &self.rng)
         self.linksChanged()
         self.carryOut()
+        self.endSessionsOfDeadServers()
     }
 
     func connection(_ connection: ServerConnection, cannotResume error: HandshakeError) {
-        self.note(failure: error.detail, kind: error.failure.rawValue, address: connection.endpoint.description)
+        self.note(failure: error.detail, kind: error.failure.rawValue, address: connection.place.description)
+        // The server may have moved.
+        if let step = self.plan.refresh(connection.endpoint.entry, now: self.now) { self.perform(step) }
     }
 
     func connection(_ connection: ServerConnection, ended end: SessionEnd, isReplaced: Bool) {
@@ -111,7 +120,7 @@ extension ServerLinks: ServerConnectionOwner {
     }
 
     /// A server waits longer than a client that has other links.
-    private func announceEnd(of connection: ServerConnection) {
+    func announceEnd(of connection: ServerConnection) {
         let window = self.settings.resumeWindow
         let hasOthers = self.connections.contains(where: \.isUp)
         let waited = window.length(hasOthers: hasOthers, isRestarting: connection.isServerRestarting)
@@ -120,14 +129,27 @@ extension ServerLinks: ServerConnectionOwner {
         }
     }
 
-    func otherAddresses(of connection: ServerConnection) -> [(host: String, port: Int)] {
-        self.plan.aliases(of: connection.endpoint).map(\.dialAddress)
+    func otherPlaces(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint]) {
+        (self.plan.aliases(of: connection.endpoint), self.plan.successors(of: connection.place))
+    }
+
+    /// Ends the session if its server's certificate was accepted before a reload and no longer is.
+    func verifyCertificate(of connection: ServerConnection) {
+        guard let trust = self.dialer.trust, let certificate = connection.certificate, certificate.trust != trust.version else {
+            return
+        }
+        self.environment.eventLoop.makeFutureWithTask { await trust.refusal(of: certificate) }.assumeIsolated().whenSuccess {
+            refusal in
+            guard let refusal, connection.certificate == certificate else { return }
+            connection.session?.end(.closedHere(.forbidden, refusal.description))
+        }
     }
 
     func connection(_ connection: ServerConnection, heartbeat: HeartbeatReport) {
         guard let path = connection.path else { return }
         self.opener.heartbeat(path, heartbeat)
         self.reviewUse(of: connection)
+        if heartbeat.isLate { self.endSessionsOfDeadServers() }
     }
 
     // MARK: What follows
@@ -167,7 +189,8 @@ extension ServerLinks: ServerConnectionOwner {
     /// nothing on.
     private func lacksService(_ connection: ServerConnection) -> Bool {
         guard let services = connection.announced?.services else { return false }
-        let forwarded = Set(self.settings.forwards.map(\.service))
+        var forwarded = Set(self.settings.forwards.map(\.service))
+        if self.settings.kubernetes?.interceptsApiserver == true { forwarded.insert(ServiceSettings.apiserverName) }
         return services.contains { !$0.isHealthy && forwarded.contains($0.name) }
     }
 }

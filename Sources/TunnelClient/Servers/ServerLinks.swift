@@ -15,6 +15,10 @@ protocol ServerLinksDelegate: AnyObject {
     func sessionEnded(server: String)
     func registered(_ registered: Registered, by server: String)
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open)
+    /// - Parameters:
+    ///   - cluster: the apiserver's addresses and this node's podCIDRs; nil while no server says.
+    ///   - links: the addresses at which servers are dialled.
+    func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort])
     /// Every server refused this client and none ever took it.
     func refusedEverywhere(_ reason: String)
 }
@@ -43,7 +47,7 @@ final class ServerLinks {
     /// How many links are in which state, for whoever asks from another thread.
     let counts: LinkCounts
     var rng = SystemRandomNumberGenerator()
-    private var dialer: LinkDialer
+    private(set) var dialer: LinkDialer
     /// Where what was learned is kept; nil: nowhere.
     private let file: LearnedServersFile?
     private let resolver = NameResolver.ofServers
@@ -114,7 +118,11 @@ final class ServerLinks {
         self.directory.replaceConfigured(settings.servers)
         self.plan.setLinks(settings.links)
         self.entriesChanged()
-        for connection in self.connections { self.reviewUse(of: connection) }
+        for connection in self.connections {
+            self.reviewUse(of: connection)
+            self.sendClaims(to: connection)
+            self.verifyCertificate(of: connection)
+        }
     }
 
     /// Takes no new streams from servers.
@@ -149,6 +157,7 @@ final class ServerLinks {
         self.plan.setEntries(
             self.directory.addresses, configured: self.directory.configured.count, now: self.now, using: &self.rng)
         self.forgetOldFailures()
+        self.nodeInfoChanged()
         self.carryOut()
     }
 
@@ -168,7 +177,7 @@ final class ServerLinks {
         self.planTimer()
     }
 
-    private func perform(_ step: LinkPlan.Step) {
+    func perform(_ step: LinkPlan.Step) {
         switch step {
         case .resolve(let entry): self.resolve(entry)
         case .dial(let endpoint): self.dial(endpoint)
@@ -207,7 +216,7 @@ final class ServerLinks {
 
     private func makeConnection(_ endpoint: Endpoint) -> ServerConnection {
         let connection = ServerConnection(
-            endpoint: endpoint, address: endpoint.dialAddress, configuration: self.settings.sessionConfiguration,
+            endpoint: endpoint, configuration: self.settings.sessionConfiguration,
             environment: self.environment, logger: self.logger, dialer: { self.dialer })
         connection.owner = self
         self.table[endpoint] = connection
@@ -235,6 +244,7 @@ final class ServerLinks {
         guard let connection = self.table.removeValue(forKey: endpoint) else { return }
         if let path = connection.path { self.opener.ended(path) }
         if let server = connection.peer?.name { self.delegate?.sessionEnded(server: server) }
+        if connection.nodeInfo != nil { self.nodeInfoChanged() }
     }
 
     private func planTimer() {

@@ -49,8 +49,8 @@ extension Integration {
                 "clients: {\"k8s-*\": {ports: [\"20999-20000\"]}}",
                 "3: server.clients.\"k8s-*\".ports[0]: the range \"20999-20000\" ends before it starts; write \"20000-20999\""),
             .init(
-                "clients: {\"k8s-*\": {routes: [\"10.0.0.0/8\"]}}",
-                "3: server.clients.\"k8s-*\".routes: not built yet; write routes: [] or remove it"),
+                "kubernetes: {}",
+                "3: server.kubernetes.kubeconfig: it is missing; write kubeconfig: /etc/gotunnel/kubeconfig"),
             .init(
                 "clients: {\"k8s-*\": {service: [a]}}", "3: server.clients.\"k8s-*\".service: unknown key; did you mean services?"
             ),
@@ -61,8 +61,8 @@ extension Integration {
                 "exposures: {ports: [0]}",
                 "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; write \"20000-20999\""),
             .init(
-                "egress: {socket: /run/gotunnel/egress.sock}",
-                "3: server.egress: not built yet; remove it (exposures with a remote_port reach the clients)"),
+                "egress: {}",
+                "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
             .init(
                 "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
                 "3: server.cluster.engine: not built yet; write engine: embedded"),
@@ -97,10 +97,11 @@ extension Integration {
             .init("tokens: []", "3: client.tokens: unknown key; write it under server:"),
             .init(
                 "heartbeat_timeout: 1d",
-                "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 4s"),
+                "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 1h"),
             .init(
-                "replay_buffer: 16MB",
-                "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16MB\"; write replay_buffer: 16MiB"),
+                "replay_buffer: 16m",
+                "3: client.replay_buffer: expected a size from 128KiB to 1GiB, found \"16m\"; write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"
+            ),
             .init(
                 "limits: {memory_budget: 8MiB}",
                 "3: client.limits.memory_budget: 8MiB is less than replay_buffer, 16MiB; write memory_budget: 16MiB or more"),
@@ -129,10 +130,11 @@ extension Integration {
             ),
             .init(
                 "exposures: [{name: a, target: \"::1:22\"}]",
-                "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets; write target: \"[fd00::1]:22\""),
+                "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets, and a port after them; write \"[::1]:22\" if 22 is the port, else \"[::1:22]:10250\""
+            ),
             .init(
                 "exposures: [{name: a, target: \"h:70000\"}]",
-                "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; write target: \"127.0.0.1:10250\""
+                "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; correct the port"
             ),
             .init(
                 "exposures: [{name: a, target: \"b:1\"}, {name: A, target: \"b:2\"}]",
@@ -150,9 +152,10 @@ extension Integration {
                 "server_pins: [abcd]",
                 "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at its start"
             ),
-            .init("routes: [\"10.0.0.0/8\"]", "3: client.routes: not built yet; write routes: [] or remove it"),
+            .init("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
             .init(
-                "mirror_addresses: true", "3: client.mirror_addresses: not built yet; write mirror_addresses: false or remove it"),
+                "mirror_addresses: true",
+                "3: client.mirror_addresses: interception has replaced it; remove it and write kubernetes: {}"),
         ]
 
         @Test(arguments: server)

@@ -30,10 +30,15 @@ final class ClientRoute {
 
     var isIdle: Bool { self.opener.pendingCount == 0 }
 
-    func open(_ exposure: String, for socket: StreamSocket, source: String, onRefusal: @escaping (Refusal) -> Void) {
+    /// - Parameter onOpened: told which server relays the stream; nil: none does.
+    func open(
+        _ destination: Destination, for socket: StreamSocket, source: String, onRefusal: @escaping (Refusal) -> Void,
+        onOpened: ((ServerName?) -> Void)? = nil
+    ) {
         self.lastUsed = self.environment.now
-        let destination = Destination.exposure(client: self.client, name: exposure)
-        self.opener.open(Open(destination: destination, source: source), for: socket, onRefusal: onRefusal)
+        self.opener.open(
+            Open(destination: destination, source: source, client: destination.isAddress ? self.client : nil), for: socket,
+            onRefusal: onRefusal, onOpened: onOpened.map { report in { [weak self] path in report(self?.names[path]) } })
     }
 
     func close() { self.opener.close() }
