@@ -74,7 +74,7 @@ def start(probes: list[Probe]) -> None:
         "tls.key": host_path("admin", f"{HOME}/probe.key").read_text(),
     }
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "probe"}, "stringData": files}
-    wait_for("the default ServiceAccount exists", lambda: get("serviceaccount", "default"))
+    wait_for("the default ServiceAccount exists", lambda: kubectl("get", "serviceaccount", "default"))
     kubectl("create", "-f", "-", stdin=manifest([secret, *map(_service, probes), *map(_pod, probes)]))
     wait_for("all probes are ready", lambda: _ready_endpoints() >= {probe.name for probe in probes})
 
