@@ -125,7 +125,7 @@ def kubeconfig_certificate(lab: Lab) -> None:
 def removal(lab: Lab) -> None:
     """The way back, on one controller. It leaves the lab unfit for other checks."""
     host = lab.controllers[-1]
-    # The flag makes the manifest a new one: the kubelet is slow to report a static pod that is identical to one it has run before.
+    # The flag makes the manifest a new one: the kubelet is slow to report a static pod identical to an earlier one.
     manual.set_apiserver_settings(manual.apiserver_settings(selector=False, flags={"event-ttl": "3h"}))
     manual.rewrite_apiserver_manifest(host)
     expect("egress" not in manual.apiserver_command_line(host), f"the apiserver of {host} still has the selector")
