@@ -86,7 +86,7 @@ final class FakeSource: AdminSource {
                 "/healthz", "/readyz", "/metrics", "/v1/status", "/v1/peers", "/v1/clients", "/v1/exposures", "/v1/streams",
             ] {
                 let local = try await RawHTTP.unix(socket, "GET \(path) HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-                let remote = try await RawHTTP.tcp(tcp, "GET \(path) HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+                let remote = try await RawHTTP.tcp(tcp, "GET \(path) HTTP/1.1\r\nHost: \(tcp)\r\nConnection: close\r\n\r\n")
                 #expect(local.status == 200)
                 #expect(remote.status == 200)
                 #expect(local.body == remote.body)
@@ -95,6 +95,26 @@ final class FakeSource: AdminSource {
             let metrics = try await RawHTTP.tcp(tcp, "GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
             #expect(metrics.body == "# TYPE test_total counter\ntest_total 5\n")
         }
+    }
+
+    @Test func aStrangersHostNameGetsOnlyProbesAndMetrics() async throws {
+        try await withServer { _, tcp, _ in
+            let expected = ["/v1/status": 421, "//v1/clients": 421, "/healthz": 200, "/readyz": 200, "/metrics": 200]
+            for (path, status) in expected {
+                let answer = try await RawHTTP.tcp(tcp, "GET \(path) HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n")
+                #expect(answer.status == status, "\(path)")
+            }
+        }
+    }
+
+    @Test func whichHostsAreServed() {
+        let check = HostCheck(configured: "Admin.internal")
+        let served = [
+            "10.0.0.1", "10.0.0.1:80", "[::1]:80", "[fe80::1%25eth0]", "LOCALHOST:80", "admin.internal.:80", MachineName.current,
+        ]
+        #expect(served.filter { !check.allows($0) } == [] && check.allows(nil))
+        let refused = ["a.example", "127.0.0.1.a.example:80", "localhost.a.example", "127.0.0.1%.a.example", "[a.example]"]
+        #expect(refused.filter(check.allows) == [])
     }
 
     /// NIO ends the process when a connection that it accepted is dropped before anybody took it, which a cancelled loop
@@ -168,7 +188,7 @@ final class FakeSource: AdminSource {
                 "/v1/drain", "/v1/undrain", "/v1/reload", "/v1/clients/k8s-worker-01/evict", "/v1/clients/k8s-worker-01/move",
             ] {
                 let answer = try await RawHTTP.tcp(
-                    tcp, "POST \(path) HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+                    tcp, "POST \(path) HTTP/1.1\r\nHost: \(tcp)\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
                 #expect(answer.status == 403)
                 #expect(answer.body.contains("use the admin socket"))
             }

@@ -19,6 +19,8 @@ package struct AdminListener: Sendable {
     let allowsActions: Bool
     /// The file to remove at the end, and what identifies it as ours.
     private let file: SocketFile?
+    /// The host of a TCP address as the configuration writes it: requests may name it.
+    private(set) var host: String?
 
     private struct SocketFile: Sendable {
         var path: String
@@ -62,13 +64,16 @@ package struct AdminListener: Sendable {
             close(descriptor)
             throw failure("cannot listen at", address, code)
         }
-        return AdminListener(descriptor: descriptor, place: localPlace(descriptor) ?? address, allowsActions: false, file: nil)
+        return AdminListener(
+            descriptor: descriptor, place: localPlace(descriptor) ?? address, allowsActions: false, file: nil, host: host)
     }
 
     /// Takes a socket that listens already: from socket activation or from the process before this one.
     ///
-    /// - Parameter file: the path that this process is to remove at the end; nil: the file is left in place.
-    package static func inherited(_ descriptor: CInt, file: String? = nil) throws -> AdminListener {
+    /// - Parameters:
+    ///   - file: the path that this process is to remove at the end; nil: the file is left in place.
+    ///   - host: of a TCP address, as the configuration writes it.
+    package static func inherited(_ descriptor: CInt, file: String? = nil, host: String? = nil) throws -> AdminListener {
         var family: sa_family_t = 0
         var address = sockaddr_storage()
         var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
@@ -83,7 +88,8 @@ package struct AdminListener: Sendable {
         let isUnix = Int32(family) == AF_UNIX
         let place = isUnix ? "inherited Unix socket" : localPlace(descriptor) ?? "inherited socket"
         return AdminListener(
-            descriptor: descriptor, place: file ?? place, allowsActions: isUnix, file: file.flatMap { SocketFile(path: $0) })
+            descriptor: descriptor, place: file ?? place, allowsActions: isUnix, file: file.flatMap { SocketFile(path: $0) },
+            host: host)
     }
 
     /// Removes the socket's file once the descriptor is closed here, if the file is still the one made here and nobody answers on

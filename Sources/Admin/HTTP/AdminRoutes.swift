@@ -14,10 +14,13 @@ struct AdminRoutes {
     let limits: AdminLimits
     /// On a TCP address every POST is refused.
     let allowsActions: Bool
+    /// Nil on a Unix socket, which no browser reaches.
+    var hostCheck: HostCheck?
 
     func responder() -> RouterResponder<Context> {
         let router = Router(context: Context.self, options: .autoGenerateHeadEndpoints)
         router.add(middleware: PlainErrors())
+        if let hostCheck { router.add(middleware: hostCheck) }
         addReading(to: router)
         addActions(to: router)
         return router.buildResponder()

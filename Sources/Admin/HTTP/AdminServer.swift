@@ -113,7 +113,8 @@ package struct AdminServer: Service {
 
     private func channel(for listener: AdminListener) -> HTTP1Channel {
         let routes = AdminRoutes(
-            source: source, lifecycle: lifecycle, registry: registry, limits: limits, allowsActions: listener.allowsActions)
+            source: source, lifecycle: lifecycle, registry: registry, limits: limits, allowsActions: listener.allowsActions,
+            hostCheck: listener.allowsActions ? nil : HostCheck(configured: listener.host))
         let responder = routes.responder()
         let (limits, logger) = (limits, logger)
         var configuration = HTTP1Channel.Configuration(

@@ -29,7 +29,7 @@ struct AdminSockets: Sendable {
     private mutating func open(_ address: HostPort, _ inherited: InheritedSockets) throws {
         let place = try? SocketAddress.makeAddressResolvingHost(address.host.description, port: address.port)
         let socket = inherited.take(.adminTCP, at: place)
-        self.listeners.append(try socket.map { try .inherited($0.descriptor) } ?? .tcp("\(address)"))
+        self.listeners.append(try socket.map { try .inherited($0.descriptor, host: "\(address.host)") } ?? .tcp("\(address)"))
         self.roles.append((.adminTCP, false))
     }
 
