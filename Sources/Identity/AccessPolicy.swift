@@ -51,15 +51,44 @@ package struct AccessPolicy: Sendable, Equatable {
     package static let defaultPickedPorts: [ClosedRange<UInt16>] = [20_000...20_999]
     /// The lowest fixed port that passes while the configuration names no range.
     package static let lowestUnprivilegedPort: UInt16 = 1024
+    /// What the control plane and the kubelet listen on. A worker that had one of these could keep the program from starting again
+    /// and answer in its place.
+    package static let kubernetesPorts: [UInt16: String] = [
+        2379: "etcd", 2380: "etcd", 2381: "etcd", 6443: "kube-apiserver", 10_248: "the kubelet", 10_249: "kube-proxy",
+        10_250: "the kubelet", 10_255: "the kubelet", 10_256: "kube-proxy", 10_257: "kube-controller-manager",
+        10_258: "cloud-controller-manager", 10_259: "kube-scheduler",
+    ]
 
     /// The section `server.clients`; `nil` if there is none.
     package let entries: [Entry]?
     /// `server.exposures.ports`; `nil` if not set, so that any fixed port from 1024 on passes.
     package let ports: [ClosedRange<UInt16>]?
 
-    package init(entries: [Entry]? = nil, ports: [ClosedRange<UInt16>]? = nil) {
+    /// Ports that are mapped only where the file lists them singly, each with what it is the port of.
+    package let protectedPorts: [UInt16: String]
+
+    package init(
+        entries: [Entry]? = nil, ports: [ClosedRange<UInt16>]? = nil, protectedPorts: [UInt16: String] = Self.kubernetesPorts
+    ) {
         self.entries = entries
         self.ports = ports
+        self.protectedPorts = protectedPorts
+    }
+
+    /// Whether some client may ask for any fixed port from 1024 on.
+    package var hasUnboundedPorts: Bool {
+        ports == nil && (entries ?? [Self.unrestricted]).contains { $0.ports == nil && $0.exposures?.isEmpty != true }
+    }
+
+    /// Whether this server may listen on `port` for `client`, whichever server has granted it.
+    package func mayListen(on port: UInt16, client: String) -> AccessDecision { mayListen(on: port, entry: entry(for: client)) }
+
+    private func mayListen(on port: UInt16, entry: Entry?) -> AccessDecision {
+        // Another client's entry does not count: it names the port for that client.
+        guard let user = protectedPorts[port], !((entry?.ports ?? []) + (ports ?? [])).contains(port...port) else {
+            return .allowed
+        }
+        return .refuse("mapped port \(port) is a port of \(user): choose another, or list it singly in \(Self.portsKey(entry))")
     }
 
     /// Whether `client` may open streams to `service`.
@@ -87,7 +116,15 @@ package struct AccessPolicy: Sendable, Equatable {
     /// The ranges that a picked port for `client` comes from, in the order of the file; empty if the client may have none.
     package func pickedPorts(client: String) -> [ClosedRange<UInt16>] {
         guard let entry = entry(for: client) else { return [] }
-        return entry.ports ?? ports ?? Self.defaultPickedPorts
+        return pickedPorts(entry: entry)
+    }
+
+    private func pickedPorts(entry: Entry) -> [ClosedRange<UInt16>] {
+        let excluded = protectedPorts.keys.filter { !mayListen(on: $0, entry: entry).isAllowed }.sorted()
+        return (entry.ports ?? ports ?? Self.defaultPickedPorts).flatMap { range in
+            let gaps = [Int(range.lowerBound) - 1] + excluded.filter(range.contains).map(Int.init) + [Int(range.upperBound) + 1]
+            return zip(gaps, gaps.dropFirst()).filter { $1 - $0 > 1 }.map { UInt16($0 + 1)...UInt16($1 - 1) }
+        }
     }
 
     /// The entry that stands for a missing section.
@@ -107,14 +144,15 @@ package struct AccessPolicy: Sendable, Equatable {
 
     private func mayMap(_ port: RequestedPort, entry: Entry) -> AccessDecision {
         let ranges = entry.ports ?? ports
-        let key = entry.ports == nil ? "server.exposures.ports" : "\(Self.key(entry)).ports"
+        let key = Self.portsKey(entry)
         switch port {
         case .none:
             return .allowed
         case .picked:
-            return ranges?.isEmpty == true
+            return pickedPorts(entry: entry).isEmpty
                 ? .refuse("no mapped port may be picked for this client: add a range to \(key)") : .allowed
         case .fixed(let number):
+            if case .refused(let reason) = mayListen(on: number, entry: entry) { return .refused(reason) }
             if let ranges {
                 let isInside = ranges.contains { $0.contains(number) }
                 return isInside ? .allowed : .refuse("mapped port \(number) is not in an allowed range: add it to \(key)")
@@ -122,6 +160,11 @@ package struct AccessPolicy: Sendable, Equatable {
             if number >= Self.lowestUnprivilegedPort { return .allowed }
             return .refuse("mapped port \(number) is below \(Self.lowestUnprivilegedPort): to allow it, add it to \(key)")
         }
+    }
+
+    private static func portsKey(_ entry: Entry?) -> String {
+        guard let entry, entry.ports != nil else { return "server.exposures.ports" }
+        return "\(key(entry)).ports"
     }
 
     /// The configuration key of an entry, as an operator finds it in the file.

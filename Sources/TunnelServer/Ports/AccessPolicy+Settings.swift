@@ -1,4 +1,6 @@
+import Admin
 import Identity
+import NIOCore
 import Settings
 
 extension AccessPolicy {
@@ -10,10 +12,51 @@ extension AccessPolicy {
                 exposures: try policy.exposures?.map { try Identity.NamePattern($0.description) },
                 ports: policy.ports?.map { $0.wireRange })
         }
-        self.init(entries: entries, ports: settings.exposures.ports?.map { $0.wireRange })
+        self.init(
+            entries: entries, ports: settings.exposures.ports?.map { $0.wireRange },
+            protectedPorts: settings.protectedPorts(localHosts: Settings.Host.ofThisMachine))
     }
 }
 
 extension PortRange {
     fileprivate var wireRange: ClosedRange<UInt16> { UInt16(clamping: self.first)...UInt16(clamping: self.last) }
+}
+
+extension ServerSettings {
+    /// The ports that something else on this machine needs, each with what that is.
+    ///
+    /// Addresses are not compared with `exposures.bind`: a program that is dialled at one address often listens on all, and then
+    /// cannot start while any of them is taken.
+    func protectedPorts(localHosts: Set<Settings.Host>) -> [UInt16: String] {
+        var ports = AccessPolicy.kubernetesPorts
+        let own = localHosts.union(([self.address] + self.advertise + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
+        for service in self.services {
+            for target in service.targets where target.host.isLocal(among: own) {
+                ports[UInt16(clamping: target.port)] = "service \(service.name)"
+            }
+        }
+        let listeners: [(HostPort?, String)] = [
+            (self.address, "server.addr"), (self.admin.address, "server.admin.addr"),
+            (self.egress?.listeners.address, "server.egress"),
+        ]
+        for case (let address?, let key) in listeners { ports[UInt16(clamping: address.port)] = key }
+        return ports
+    }
+}
+
+extension Settings.Host {
+    /// The addresses of this machine's interfaces, and its name.
+    fileprivate static var ofThisMachine: Set<Settings.Host> {
+        let addresses = ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress }
+        return Set((addresses + [MachineName.current]).compactMap { Settings.Host($0) })
+    }
+
+    /// Names are not resolved: rules are made at start and reload, which must not wait for DNS.
+    fileprivate func isLocal(among own: Set<Settings.Host>) -> Bool {
+        switch self {
+        case .address(let address):
+            address.unmapped.isLoopback || address.unmapped.isAny || own.contains(.address(address.unmapped))
+        case .name(let name): name == "localhost" || name.hasSuffix(".localhost") || own.contains(self)
+        }
+    }
 }

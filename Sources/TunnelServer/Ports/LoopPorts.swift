@@ -1,8 +1,13 @@
 import Daemon
+import Identity
 import Logging
 import NIOCore
 import TunnelTransport
 import TunnelWire
+
+#if canImport(Glibc)
+import Glibc
+#endif
 
 /// The mapped ports that one event loop listens on: those of the clients that live on it, whether they are linked here or with
 /// another server. Bound to the loop.
@@ -16,6 +21,8 @@ final class LoopPorts {
 
     private struct Listening {
         let holder: PortHolder
+        /// Whether this server's own rules let it listen there.
+        let access: AccessDecision
         var stage = Stage.binding
     }
 
@@ -63,7 +70,9 @@ final class LoopPorts {
     func review(_ port: UInt16) -> EventLoopFuture<Void> {
         let wanted =
             self.isClosed ? nil : self.context.directory.wantedHolder(of: port).flatMap { self.isHome($0.client) ? $0 : nil }
-        if self.table[port]?.holder == wanted, wanted != nil { return self.environment.eventLoop.makeSucceededVoidFuture() }
+        if let wanted, let current = self.table[port], current.holder == wanted, current.access == self.access(port, wanted) {
+            return self.environment.eventLoop.makeSucceededVoidFuture()
+        }
         let closed = self.close(port)
         if let wanted { self.bind(port, for: wanted) } else { self.attempts[port] = nil }
         return closed
@@ -115,8 +124,18 @@ final class LoopPorts {
 
     // MARK: Binding
 
+    /// The server that granted the port may be of an earlier version, or run other programs beside it.
+    private func access(_ port: UInt16, _ holder: PortHolder) -> AccessDecision {
+        self.context.currentRules.policy.mayListen(on: port, client: holder.client)
+    }
+
     private func bind(_ port: UInt16, for holder: PortHolder) {
-        self.table[port] = Listening(holder: holder)
+        let access = self.access(port, holder)
+        self.table[port] = Listening(holder: holder, access: access)
+        if case .refused(let reason) = access {
+            if let inherited = self.context.inherited?.sockets.take(.port(port)) { Glibc.close(inherited.descriptor) }
+            return self.failed(port, holder, reason)
+        }
         let address = self.context.currentRules.mappedPortAddress
         guard let place = try? SocketAddress(ipAddress: address, port: Int(port)) else {
             return self.failed(port, holder, "\(address) is no address to listen on")
