@@ -114,12 +114,14 @@ package struct ClusterNode: Sendable {
     }
 
     var context: AssignmentsContext {
-        AssignmentsContext(
+        var context = AssignmentsContext(
             term: self.election.term, nextRound: self.election.nextRound,
             servers: Dictionary(
                 self.members.map { ($0.name, self.isMet($0.name) ? $0.id : nil) }, uniquingKeysWith: { first, _ in first }),
             claimed: self.claims.ports, registered: self.claims.picked,
             reachable: Set(self.linked.keys).union([self.configuration.name]))
+        context.carried = self.claims.carried
+        return context
     }
 
     /// What is known of a linked member was said by the process that is linked, and not by one before it, which may have had another

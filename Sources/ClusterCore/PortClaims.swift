@@ -1,26 +1,35 @@
 import TunnelWire
 
-/// What clients' registrations say of mapped ports, anywhere in the cluster.
+/// A port that a server picked while it ran alone: the leader gives it to the same exposure again.
+struct CarriedPort: Hashable, Sendable {
+    var port: UInt16
+    var holder: GrantHolder
+}
+
+/// What clients' registrations and reservations say of mapped ports, anywhere in the cluster.
 struct PortClaims: Sendable {
     private struct Entry: Hashable, Sendable {
         var owner: ServerName
-        var client: String
+        var key: RegistryKey
     }
 
     private struct Claim: Equatable, Sendable {
         var ports: [UInt16] = []
         var picked: [GrantHolder] = []
+        var carried: [CarriedPort] = []
     }
 
-    /// How many registrations name each port: the leader gives them to nobody else.
+    /// How many registrations and reservations name each port: the leader gives them to nobody else.
     private(set) var ports: [UInt16: Int] = [:]
     /// How many registrations have an exposure whose port the leader picks: it takes none of these ports back.
     private(set) var picked: [GrantHolder: Int] = [:]
+    /// How many servers know of each port that was picked before there was this cluster.
+    private(set) var carried: [CarriedPort: Int] = [:]
     private var claims: [Entry: Claim] = [:]
 
     mutating func set(_ owner: ServerName, _ key: RegistryKey, _ record: RegistryRecord?) {
-        guard key.kind == .client else { return }
-        let entry = Entry(owner: owner, client: key.name)
+        guard key.kind == .client || key.kind == .reservations else { return }
+        let entry = Entry(owner: owner, key: key)
         var wanted = Claim()
         if case .client(let client) = record {
             for exposure in client.exposures {
@@ -31,11 +40,22 @@ struct PortClaims: Sendable {
                 }
             }
         }
+        if case .reservations(let reservations) = record {
+            for reservation in reservations.ports where !reservation.isReleased {
+                if let exposure = reservation.pickedFor {
+                    let holder = GrantHolder(client: key.name, exposure: exposure)
+                    wanted.carried.append(CarriedPort(port: reservation.port, holder: holder))
+                } else {
+                    wanted.ports.append(reservation.port)
+                }
+            }
+        }
         let before = self.claims[entry] ?? Claim()
         guard wanted != before else { return }
         self.claims[entry] = wanted == Claim() ? nil : wanted
         Self.count(wanted.ports, insteadOf: before.ports, in: &self.ports)
         Self.count(wanted.picked, insteadOf: before.picked, in: &self.picked)
+        Self.count(wanted.carried, insteadOf: before.carried, in: &self.carried)
     }
 
     private static func count<Item: Hashable>(_ items: [Item], insteadOf before: [Item], in counts: inout [Item: Int]) {

@@ -26,5 +26,6 @@ extension GotunnelServer {
         let installation = id.flatMap { WireID(bytes: $0.bytes) } ?? WireID.random(using: &rng)
         _ = try ClusterFile(directory: settings.stateDirectory, name: settings.name, installation: installation)
             .load(mayBeRenamed: settings.cluster == nil)
+        _ = try ReservationFile(directory: settings.stateDirectory).load()
     }
 }

@@ -156,6 +156,23 @@ package struct ServerAdmin: AdminSource {
         return ActionResult("the session of \(client) has ended; the client may come back")
     }
 
+    package func release(port: UInt16) async throws -> ActionResult {
+        switch self.server.context.directory.release(port) {
+        case .released(let client):
+            self.server.context.logger.notice("mapped port was released", metadata: ["client": "\(client)", "port": "\(port)"])
+            return ActionResult("port \(port) is no longer reserved for \(client)")
+        case .inUse(let holder):
+            throw AdminError(
+                409,
+                "port \(port) is in use by exposure \(holder.exposure) of client \(holder.client): "
+                    + "stop that client, or forbid it the port under server.clients, then release it")
+        case .picked(let holder):
+            throw AdminError(
+                409, "port \(port) was picked for client \(holder.client) by the leader, which takes it back after 24 h unused")
+        case .notReserved: throw AdminError.notFound("port \(port) is not reserved")
+        }
+    }
+
     package func move(client: String, to peer: String) async throws -> ActionResult {
         guard let server = Names.processName(peer) else {
             throw AdminError(400, "\(PrintableText.clean(peer)) is no server name; see gotunnelctl peers")

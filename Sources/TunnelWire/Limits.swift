@@ -21,6 +21,8 @@ package enum Limits {
     package static let text = 200
     /// Exposures in one REGISTER, results in one REGISTERED, services in one SERVICES.
     package static let listEntries = 1_024
+    /// Exposures that a server takes of one client; it refuses the rest of a longer REGISTER one by one.
+    package static let exposures = 254
     /// Servers in one PEERS.
     package static let peerServers = 64
     /// Addresses of one server in PEERS.

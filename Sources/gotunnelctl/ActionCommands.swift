@@ -78,6 +78,26 @@ struct Move: AsyncParsableCommand {
     }
 }
 
+/// `gotunnelctl release`.
+struct Release: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Free a mapped port that is reserved for an absent client.",
+        discussion: "A fixed port is kept for its client until it has been unused for 7 days. Any one server will do.")
+
+    @OptionGroup var connection: Connection
+
+    @Argument(help: "The port.")
+    var port: Int
+
+    func validate() throws {
+        guard (1...65_535).contains(port) else { throw ValidationError("\(port) is not a port from 1 to 65535") }
+    }
+
+    func run() async throws {
+        report(try await connection.client.release(port: UInt16(clamping: port)))
+    }
+}
+
 func report(_ result: ActionResult) {
     for message in result.messages { Console.write(SafeText.line(message, limit: 1000) + "\n") }
 }

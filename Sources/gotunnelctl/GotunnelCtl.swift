@@ -23,7 +23,8 @@ struct GotunnelCtl: AsyncParsableCommand {
             CommandGroup(
                 name: "Act",
                 subcommands: [
-                    Drain.self, Undrain.self, Reload.self, Upgrade.self, Stop.self, Evict.self, Move.self, ClusterCommands.self,
+                    Drain.self, Undrain.self, Reload.self, Upgrade.self, Stop.self, Evict.self, Move.self, Release.self,
+                    ClusterCommands.self,
                 ]),
             CommandGroup(name: "Prepare", subcommands: [TokenCommand.self, PKI.self, Config.self]),
         ])

@@ -21,11 +21,11 @@ import TunnelWire
         let record = ClientRecord(
             installation: WireID(high: 1, low: 1), instance: WireID(high: 1, low: 2), address: "", since: 0,
             exposures: [ExposureRecord(name: "kubelet", port: port, isHealthy: isHealthy)])
-        self.table.set(PortTable.Source(server: server, client: client), record, now: now ?? self.start)
+        self.table.set(PortTable.Source(server: server, client: client), record, now: now ?? self.start, time: 100)
     }
 
     private mutating func leave(_ client: String, at server: String, after time: Duration = .zero) {
-        self.table.set(PortTable.Source(server: server, client: client), nil, now: self.start + time)
+        self.table.set(PortTable.Source(server: server, client: client), nil, now: self.start + time, time: 100)
     }
 
     private func holder(_ client: String) -> PortHolder { PortHolder(client: client, exposure: "kubelet") }
@@ -52,14 +52,14 @@ import TunnelWire
         #expect(self.table.holder(of: 20_001) == self.holder("w1"))
         #expect(self.table.claimedAt(20_001, by: self.holder("w2")) == 10)
         self.leave("w1", at: "b")
-        #expect(self.table.holder(of: 20_001) == self.holder("w2"), "whoever is there comes before whoever left")
+        #expect(self.table.holder(of: 20_001) == nil, "it stays reserved for w1")
     }
 
     @Test mutating func aPortIsKeptForAMinute() {
         self.claim(20_001, by: "w1")
         self.leave("w1", at: "a")
         #expect(self.table.holder(of: 20_001) == self.holder("w1") && self.table.isWanted(20_001))
-        #expect(self.table.firmHolder(of: 20_001) == nil, "another client may have it")
+        #expect(self.table.firmHolder(of: 20_001) == nil)
         self.table.expire(now: self.start + .seconds(59))
         #expect(self.table.holder(of: 20_001) != nil)
         #expect(self.table.nextLingerEnd == self.start + .seconds(60))
@@ -93,7 +93,7 @@ import TunnelWire
             let record = ClientRecord(
                 installation: WireID(high: 1, low: 1), instance: WireID(high: 1, low: 2), address: "", since: 0,
                 exposures: exposures)
-            self.table.set(source, record, now: self.start)
+            self.table.set(source, record, now: self.start, time: 100)
             return self.table.takeChanged()
         }
         #expect(news == [[20_001, 20_002, 20_003], [], [20_002]])

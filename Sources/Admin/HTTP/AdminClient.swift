@@ -77,6 +77,8 @@ package struct AdminClient: Sendable {
         try await post("/v1/clients/\(Self.pathSegment(client))/evict")
     }
 
+    package func release(port: UInt16) async throws -> ActionResult { try await post("/v1/ports/\(port)/release") }
+
     package func move(client: String, to peer: String) async throws -> ActionResult {
         try await post("/v1/clients/\(Self.pathSegment(client))/move", MoveRequest(peer: peer), timeout: timeout)
     }

@@ -68,6 +68,13 @@ struct AdminRoutes {
             }
             return try await withDeadline(limit) { try await source.move(client: name, to: peer) }
         }
+        post("/v1/ports/:port/release", router) { _, context in
+            let text = context.parameters.get("port") ?? ""
+            guard let port = UInt16(text), port != 0 else {
+                throw AdminError(400, "\"\(SafeText.line(text, limit: 80))\" is not a port from 1 to 65535")
+            }
+            return try await withDeadline(limit) { try await source.release(port: port) }
+        }
         // Without a deadline of ours: the daemon bounds the attempt.
         post("/v1/open-test", router) { request, _ in
             guard let target = try await body(OpenTestRequest.self, of: request)?.target else {

@@ -22,6 +22,8 @@ package protocol AdminSource: Sendable {
     func reload() async throws -> ActionResult
     /// Ends the session of a client; it may come back. An unknown client throws 404.
     func evict(client: String) async throws -> ActionResult
+    /// Frees a mapped port that is reserved for a client that is away. Throws 404 if it is not, and 409 while it is in use.
+    func release(port: UInt16) async throws -> ActionResult
     /// Asks a client to take its streams to another server.
     func move(client: String, to peer: String) async throws -> ActionResult
     /// Founds the cluster, or changes its voters or its leader. Returns when that is done, or throws 504 when no leader answers.
@@ -49,6 +51,10 @@ extension AdminSource {
 
     package func evict(client: String) async throws -> ActionResult {
         throw AdminError.notSupported("this process has no clients to evict")
+    }
+
+    package func release(port: UInt16) async throws -> ActionResult {
+        throw AdminError.notSupported("only servers reserve ports; run this on one")
     }
 
     package func move(client: String, to peer: String) async throws -> ActionResult {

@@ -98,12 +98,18 @@ extension Assignments {
         return false
     }
 
-    /// The free port that has rested longest; those never given come first.
+    /// The port that the exposure had before there was this cluster, else the free port that has rested longest; those never given
+    /// come first.
     private func freePort(for request: PortRequest, _ context: AssignmentsContext, _ work: Batch) -> UInt16? {
+        func isFree(_ port: UInt16) -> Bool {
+            work.state.grants[port] == nil && context.claimed[port] == nil && request.allows(port)
+        }
+        let holder = GrantHolder(client: request.client, exposure: request.exposure)
+        if let port = context.carried.keys.filter({ $0.holder == holder && isFree($0.port) }).map(\.port).min() { return port }
+        let carried = Set(context.carried.keys.map(\.port))
         var best: (rested: Ballot, port: UInt16)?
         for range in self.configuration.ports {
-            for port in range where work.state.grants[port] == nil && context.claimed[port] == nil {
-                guard request.allows(port) else { continue }
+            for port in range where isFree(port) && !carried.contains(port) {
                 let rested = work.state.rested[port] ?? .zero
                 if rested == .zero { return port }
                 if best.map({ (rested, port) < ($0.rested, $0.port) }) ?? true { best = (rested, port) }

@@ -11,10 +11,12 @@ package struct AssignmentsContext: Sendable {
     package var servers: [ServerName: WireID?]
     /// Those of them that this server can reach, itself included; nil: all.
     package var reachable: Set<ServerName>?
-    /// Ports that clients' configurations claim, and how many do.
+    /// Ports that clients' configurations claim or that are reserved for them, and how often.
     package var claimed: [UInt16: Int]
     /// Exposures that are registered somewhere and want a port of the leader's, and how often.
     package var registered: [GrantHolder: Int]
+    /// Ports that are kept for the exposures that had them before there was this cluster.
+    var carried: [CarriedPort: Int] = [:]
 
     /// The voter id of a server that can be reached.
     func voter(at name: ServerName) -> WireID? {

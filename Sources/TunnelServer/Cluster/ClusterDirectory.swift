@@ -22,6 +22,8 @@ final class ClusterDirectory: Sendable {
         var servers: @Sendable () -> Void = {}
         /// Another server allows a client of its own these routes; nil: none any more.
         var routes: @Sendable (RouteClaims?, _ client: String, ServerName) -> Void = { _, _, _ in }
+        /// The reservations have changed.
+        var reservations: @Sendable () -> Void = {}
     }
 
     private struct State {
@@ -126,6 +128,36 @@ final class ClusterDirectory: Sendable {
     /// Ports of clients that did not come back are given up. To be called now and then.
     func expirePorts(now: Moment) { self.changePorts { $0.expire(now: now) } }
 
+    func conflict(on port: UInt16, for holder: PortHolder) -> String? {
+        self.state.withLock { $0.ports.conflict(on: port, for: holder) }
+    }
+
+    func carriedPort(of holder: PortHolder) -> UInt16? { self.state.withLock { $0.ports.carriedPort(of: holder) } }
+
+    func dropCarriedPort(of holder: PortHolder) {
+        self.changePorts { $0.dropCarriedPort(of: holder, time: WallClock.milliseconds) }
+    }
+
+    /// By client.
+    var reservations: [String: ReservationRecord] {
+        let reservations = self.state.withLock { $0.ports.reservations }
+        return reservations.clients.reduce(into: [:]) { $0[$1] = reservations.record(of: $1) }
+    }
+
+    func merge(_ record: ReservationRecord, of client: String) {
+        self.changePorts {
+            $0.merge(record, of: PortTable.Source(server: self.name, client: client), time: WallClock.milliseconds)
+        }
+    }
+
+    func keepOnly(_ exposures: [ExposureDeclaration], of client: String) {
+        self.changePorts { $0.keepOnly(exposures, of: client, time: WallClock.milliseconds) }
+    }
+
+    func release(_ port: UInt16) -> PortTable.Release { self.changePorts { $0.release(port, time: WallClock.milliseconds) } }
+
+    func sweepReservations() { self.changePorts { $0.sweepReservations(time: WallClock.milliseconds) } }
+
     /// Asks the leader for a port; `completion` is called on any thread, unless the request is withdrawn.
     func requestPort(_ request: PortRequest, completion: @escaping @Sendable (RequestOutcome) -> Void) -> UInt64 {
         let (id, emit) = self.state.withLock { state in
@@ -156,7 +188,7 @@ final class ClusterDirectory: Sendable {
             state.own[client] = record
             return state.emit
         }
-        self.changePorts { $0.set(PortTable.Source(server: self.name, client: client), record, now: BootClock.now) }
+        self.setPorts(of: client, at: self.name, record)
         emit(.set(RegistryKey(.client, client), record.map { .client($0) }))
     }
 
@@ -223,7 +255,11 @@ final class ClusterDirectory: Sendable {
     func apply(_ action: ClusterAction) {
         switch action {
         case .entryChanged(let owner, let key, let record): self.entryChanged(owner, key, record)
-        case .portsChanged(let ports): self.changePorts { $0.assign(ports) }
+        case .portsChanged(let ports):
+            self.changePorts { table in
+                table.assign(ports)
+                table.dropSettledCarriedPorts(time: WallClock.milliseconds)
+            }
         case .unbind(let port, let token): self.changePorts { $0.unassign(port, token: token) }
         case .memberChanged(let member): self.set(member.name, member)
         case .memberForgotten(let name): self.set(name, nil)
@@ -249,6 +285,9 @@ final class ClusterDirectory: Sendable {
         case (.service, _): self.state.withLock { $0.services[key.name]?[owner] = nil }
         case (.routes, .routes(let claims)?): self.state.withLock { $0.listeners.routes }(claims, key.name, owner)
         case (.routes, _): self.state.withLock { $0.listeners.routes }(nil, key.name, owner)
+        case (.reservations, .reservations(let reservations)?): self.merge(reservations, of: key.name)
+        // They outlive the server that told of them.
+        case (.reservations, _): break
         case (.server, let record):
             let servers = self.state.withLock { state in
                 if case .server(let server)? = record { state.servers[owner] = server } else { state.servers[owner] = nil }
@@ -271,16 +310,28 @@ final class ClusterDirectory: Sendable {
         if let own, let record, record.isGhost(of: own) {
             emit(.ghost(client: client, instance: record.instance, owner: owner))
         }
-        self.changePorts { $0.set(PortTable.Source(server: owner, client: client), record, now: BootClock.now) }
+        self.setPorts(of: client, at: owner, record)
         listener(client)
     }
 
-    private func changePorts(_ body: (inout PortTable) -> Void) {
-        let (changed, listener) = self.state.withLock { state in
-            body(&state.ports)
-            return (state.ports.takeChanged(), state.listeners.ports)
+    private func setPorts(of client: String, at server: ServerName, _ record: ClientRecord?) {
+        let source = PortTable.Source(server: server, client: client)
+        self.changePorts { $0.set(source, record, now: BootClock.now, time: WallClock.milliseconds) }
+    }
+
+    private func changePorts<Value: Sendable>(_ body: (inout PortTable) -> Value) -> Value {
+        let (value, changed, hasReserved, listeners) = self.state.withLock { state in
+            let value = body(&state.ports)
+            let reservations = state.ports.takeChangedReservations()
+            // Under the lock, or one thread's older record could overtake another's. It is only queued.
+            for (client, record) in reservations {
+                state.emit(.set(RegistryKey(.reservations, client), record.map { .reservations($0) }))
+            }
+            return (value, state.ports.takeChanged(), !reservations.isEmpty, state.listeners)
         }
-        if !changed.isEmpty { listener(changed) }
+        if !changed.isEmpty { listeners.ports(changed) }
+        if hasReserved { listeners.reservations() }
+        return value
     }
 }
 

@@ -73,6 +73,9 @@ final class ClusterEffects: Sendable {
             context.directory.expirePorts(now: BootClock.now)
             context.directory.challengeGhosts()
         }
+        self.control.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .minutes(1)) { [context] _ in
+            context.directory.sweepReservations()
+        }
         for loop in self.context.loops {
             loop.eventLoop.execute {
                 let bound = loop

@@ -19,10 +19,11 @@ final class ServerCluster: Sendable {
     private let effects: ClusterEffects
     private let group: MultiThreadedEventLoopGroup
     private let context: ServerContext
+    private let reservations: ReservationWriter
 
     private init(
         door: NIOLoopBound<any ControlHost>, proof: PeerProof, runtime: NIOLoopBound<ClusterRuntime>, effects: ClusterEffects,
-        group: MultiThreadedEventLoopGroup, context: ServerContext
+        group: MultiThreadedEventLoopGroup, context: ServerContext, reservations: ReservationWriter
     ) {
         self.door = door
         self.proof = proof
@@ -30,6 +31,7 @@ final class ServerCluster: Sendable {
         self.effects = effects
         self.group = group
         self.context = context
+        self.reservations = reservations
     }
 
     /// Everything but running: `start` does that.
@@ -60,8 +62,15 @@ final class ServerCluster: Sendable {
             return (NIOLoopBound(runtime, eventLoop: control), NIOLoopBound<any ControlHost>(links, eventLoop: control))
         }.get()
         context.cluster.connect(made.0)
-        context.directory.connect(effects.listeners) { [context] in context.cluster.post($0) }
-        return ServerCluster(door: made.1, proof: proof, runtime: made.0, effects: effects, group: group, context: context)
+        let writer = ReservationWriter(file: ReservationFile(directory: settings.stateDirectory), logger: context.logger) {
+            [directory = context.directory] in directory.reservations
+        }
+        var listeners = effects.listeners
+        listeners.reservations = { writer.schedule() }
+        context.directory.connect(listeners) { [context] in context.cluster.post($0) }
+        for (client, record) in plan.reservations { context.directory.merge(record, of: client) }
+        return ServerCluster(
+            door: made.1, proof: proof, runtime: made.0, effects: effects, group: group, context: context, reservations: writer)
     }
 
     /// Begins to take part. The mapped ports that are known from the disk are known before this returns.
@@ -76,11 +85,28 @@ final class ServerCluster: Sendable {
     }
 
     /// Dials the peers that the configuration names, this server itself left out. A cluster that is not founded yet is to be theirs.
+    /// Called at the start and after each reload, when the rules are in force, so the mapped ports are checked against them too.
     func setPeers(_ settings: ServerSettings) {
-        let runtime = self.runtime
+        let (runtime, logger) = (self.runtime, self.context.logger)
         runtime.eventLoop.execute {
             runtime.value.links.configure(settings.otherPeers)
             runtime.value.handle(.configured(peers: settings.cluster?.peers.map(\.peerAddress) ?? []))
+            let voters = runtime.value.currentView.leadership?.voters.voters.map(\.name)
+            guard voters == [settings.name], !settings.otherPeers.isEmpty else { return }
+            logger.warning(
+                "this server is the only voter of its cluster: naming peers gives them no vote",
+                metadata: [
+                    "mend": """
+                    gotunnelctl cluster add NAME for each; to join another cluster instead, stop this server and move \
+                    \(settings.stateDirectory)/cluster.state away
+                    """
+                ])
+        }
+        for loop in self.context.loops { loop.eventLoop.execute { loop.value.ports.reviewAll() } }
+        if self.context.currentRules.policy.hasUnboundedPorts {
+            logger.warning(
+                "no range of mapped ports is set: a client may take any free port from 1024 on",
+                metadata: ["mend": "server.exposures.ports: [20000-20999]"])
         }
     }
 
@@ -95,6 +121,7 @@ final class ServerCluster: Sendable {
                 effects.end()
             }
         }
+        await self.reservations.close()
         // What was said is on its way; a moment lets it leave.
         try? await Task.sleep(for: .milliseconds(20))
     }
@@ -103,6 +130,7 @@ final class ServerCluster: Sendable {
     func stop() async {
         await self.context.cluster.stop()
         self.effects.end()
+        await self.reservations.close()
         // The good-byes are on their way; a moment lets them leave.
         try? await Task.sleep(for: .milliseconds(20))
     }

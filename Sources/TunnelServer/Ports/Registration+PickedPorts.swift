@@ -29,11 +29,15 @@ extension Registration {
 
     private func request(_ holder: PortHolder) -> UInt64 {
         let bound = NIOLoopBound(WeakRegistration(self), eventLoop: self.driver.environment.eventLoop)
+        let allowed = self.context.currentRules.policy.pickedPorts(client: holder.client)
+        // Asked for by number: the leader may be of an earlier version, or not have heard of it yet.
+        let carried = self.context.directory.carriedPort(of: holder).flatMap { port in
+            allowed.contains { $0.contains(port) } ? [port...port] : nil
+        }
         let request = PortRequest(
-            client: holder.client, installation: self.peer.installation, exposure: holder.exposure,
-            allowed: self.context.currentRules.policy.pickedPorts(client: holder.client))
+            client: holder.client, installation: self.peer.installation, exposure: holder.exposure, allowed: carried ?? allowed)
         return self.context.directory.requestPort(request) { outcome in
-            bound.eventLoop.execute { bound.value.registration?.answered(holder.exposure, outcome) }
+            bound.eventLoop.execute { bound.value.registration?.answered(holder.exposure, outcome, wasCarried: carried != nil) }
         }
     }
 
@@ -42,7 +46,7 @@ extension Registration {
         init(_ registration: Registration) { self.registration = registration }
     }
 
-    private func answered(_ exposure: String, _ outcome: RequestOutcome) {
+    private func answered(_ exposure: String, _ outcome: RequestOutcome, wasCarried: Bool) {
         guard !self.isClosed, var entry = self.table[exposure], entry.request != nil else { return }
         entry.request = nil
         switch outcome {
@@ -55,6 +59,7 @@ extension Registration {
                     "client": "\(self.client)", "exposure": "\(exposure)", "port": "\(port.port)",
                     "token": "\(port.token.term).\(port.token.sequence)",
                 ])
+        case .refused where wasCarried: self.context.directory.dropCarriedPort(of: self.holder(of: entry))
         case .refused(let reason):
             entry.problem = reason
             self.refusal = reason

@@ -38,6 +38,8 @@ final class Registration {
     let context: ServerContext
     private unowned let loop: ServerLoop
     private(set) var table: [String: Entry] = [:]
+    /// The first exposure beyond the limit. It is refused for all the rest, which keeps the answer short.
+    private var surplus: String?
     /// What the leader said instead of giving this client another port.
     var refusal: String?
     /// When it is asked again.
@@ -74,12 +76,15 @@ final class Registration {
         guard !self.isClosed, register.version >= self.version else { return }
         self.version = register.version
         self.hasRegistered = true
-        let wanted = Dictionary(register.exposures.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+        let exposures = Array(register.exposures.prefix(Limits.exposures))
+        let wanted = Dictionary(exposures.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+        self.surplus = register.exposures.dropFirst(Limits.exposures).first { wanted[$0.name] == nil }?.name
+        self.context.directory.keepOnly(Array(wanted.values), of: self.client)
         for (name, entry) in self.table where wanted[name].map({ !$0.asksTheSame(as: entry.declaration) }) ?? true {
             self.drop(entry)
             self.table[name] = nil
         }
-        for declaration in register.exposures where wanted[declaration.name] == declaration { self.adopt(declaration) }
+        for declaration in exposures where wanted[declaration.name] == declaration { self.adopt(declaration) }
         self.settle()
     }
 
@@ -177,8 +182,8 @@ final class Registration {
 
     private func claim(_ port: UInt16, for holder: PortHolder, _ entry: inout Entry) {
         let directory = self.context.directory
-        if let other = directory.firmHolder(of: port), other != holder {
-            entry.problem = "port \(port) belongs to exposure \(other.exposure) of client \(other.client)"
+        if let conflict = directory.conflict(on: port, for: holder) {
+            entry.problem = conflict
             entry.claimedAt = nil
             return
         }
@@ -264,7 +269,9 @@ final class Registration {
 
     private func answer(_ version: UInt64) {
         guard !self.isClosed, version == self.version else { return }
-        let results = self.entries.map(self.result)
+        let tooMany = "a client may have \(Limits.exposures) exposures: this one and those after it are ignored; remove some"
+        var results = self.entries.map(self.result)
+        if let name = self.surplus { results.append(ExposureResult(name: name, mappedPort: nil, problem: tooMany)) }
         self.told = Dictionary(results.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
         self.driver.send(.registered(Registered(version: version, results: results)))
     }

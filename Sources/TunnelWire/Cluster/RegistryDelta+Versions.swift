@@ -1,4 +1,4 @@
-/// The registry in a cluster where some servers predate records of routes.
+/// The registry in a cluster where some servers predate records of routes and of reservations.
 ///
 /// Such a server rejects a delta that has one, so it is sent none. But it passes on what it has as if nothing were missing, and
 /// whoever believed that would never ask for the routes again. So it is believed only about its own entries; everybody hears the
@@ -9,8 +9,8 @@ extension RegistryDelta {
         var delta = self
         delta.knowsRoutes = true
         guard !peerKnowsRoutes else { return delta }
-        for index in delta.parts.indices where delta.parts[index].entries.contains(where: { $0.key.kind == .routes }) {
-            delta.parts[index].entries.removeAll { $0.key.kind == .routes }
+        for index in delta.parts.indices where delta.parts[index].entries.contains(where: { $0.key.kind.needsRouting }) {
+            delta.parts[index].entries.removeAll { $0.key.kind.needsRouting }
             delta.omitsRoutes = true
         }
         return delta

@@ -12,6 +12,11 @@ package struct RegistryKey: Hashable, Comparable, Sendable {
         /// What the owner allows a client of its own to be the way to; its record is a `RouteClaims`. Only servers with
         /// ``HelloCapability/routing`` can read it.
         case routes = 4
+        /// The ports kept for a client, linked or not; its record is a `ReservationRecord`. As new as `routes`.
+        case reservations = 5
+
+        /// Whether only servers with ``HelloCapability/routing`` can read it.
+        var needsRouting: Bool { self == .routes || self == .reservations }
     }
 
     package var kind: Kind
@@ -44,6 +49,7 @@ package enum RegistryRecord: Equatable, Sendable {
     case service(ServiceRecord)
     case server(ServerRecord)
     case routes(RouteClaims)
+    case reservations(ReservationRecord)
 
     package var kind: RegistryKey.Kind {
         switch self {
@@ -51,6 +57,7 @@ package enum RegistryRecord: Equatable, Sendable {
         case .service: .service
         case .server: .server
         case .routes: .routes
+        case .reservations: .reservations
         }
     }
 
@@ -61,6 +68,7 @@ package enum RegistryRecord: Equatable, Sendable {
         case .service(let record): record.write(into: &buffer)
         case .server(let record): record.write(into: &buffer)
         case .routes(let record): record.write(into: &buffer)
+        case .reservations(let record): record.write(into: &buffer)
         }
     }
 
@@ -70,6 +78,7 @@ package enum RegistryRecord: Equatable, Sendable {
         case .service: self = .service(try ServiceRecord(reading: &buffer))
         case .server: self = .server(try ServerRecord(reading: &buffer))
         case .routes: self = .routes(try RouteClaims(reading: &buffer))
+        case .reservations: self = .reservations(try ReservationRecord(reading: &buffer))
         }
     }
 }

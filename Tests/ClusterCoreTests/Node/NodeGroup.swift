@@ -17,14 +17,16 @@ struct NodeGroup {
     private(set) var wakeUps = 0
 
     /// - Parameter peers: what the file of a server says of its peers, where that is not all of them.
-    init(_ names: [ServerName], peers: [ServerName: [PeerAddress]] = [:], isAlone: Bool = false) {
+    init(
+        _ names: [ServerName], peers: [ServerName: [PeerAddress]] = [:], isAlone: Bool = false, ports: [ClosedRange<UInt16>] = []
+    ) {
         for name in names {
             let own = Self.identity(name)
             self.nodes[name] = ClusterNode(
                 configuration: ClusterConfiguration(
                     name: name, id: own.id, instance: own.instance, addresses: [Self.address(name)],
                     peers: peers[name] ?? names.map(Self.address), isAlone: isAlone, electionTimeout: .milliseconds(100),
-                    ports: []),
+                    ports: ports),
                 stored: nil, now: self.now, rng: &self.rng)
             self.feed(.timer, to: name)
         }
@@ -40,6 +42,8 @@ struct NodeGroup {
 
     /// Who says of himself that he leads.
     var leaders: [ServerName] { self.nodes.keys.sorted().filter { self.nodes[$0]?.leadership.role == .leader } }
+
+    func mappedPorts(at name: ServerName) -> [MappedPort] { self.nodes[name]?.mappedPorts ?? [] }
 
     /// What the event brings about happens at once, at all servers.
     mutating func feed(_ event: ClusterEvent, to name: ServerName) {

@@ -48,6 +48,20 @@ extension Integration.HostileTests {
         }
     }
 
+    @Test("more exposures than a client may have", .timeLimit(.minutes(2)))
+    func tooManyExposures() async throws {
+        try await HostileSite.attack { site in
+            let session = try await site.intrude()
+            let exposures = (0..<300).map { ExposureDeclaration(name: "web-\($0)", mappedPort: nil, isHealthy: true) }
+            try await session.link.send(Register(version: 1, exposures: exposures))
+            var payload = try await session.link.next(.registered)
+            let results = try Registered(reading: &payload).results
+            #expect(results.count { $0.problem == nil } == 254)
+            #expect(results.last?.problem?.hasPrefix("a client may have 254 exposures") == true)
+            await session.link.close()
+        }
+    }
+
     /// A server that judged every exposure for every port would be busy for a minute, and nobody else would be served.
     @Test("registrations without end", .timeLimit(.minutes(2)))
     func incessantRegistrations() async throws {

@@ -7,7 +7,7 @@ extension Integration {
             ["gotunnel-server"], ["gotunnel-client"], ["gotunnelctl"], ["gotunnelctl", "status"], ["gotunnelctl", "peers"],
             ["gotunnelctl", "clients"], ["gotunnelctl", "exposures"], ["gotunnelctl", "streams"], ["gotunnelctl", "leader"],
             ["gotunnelctl", "drain"], ["gotunnelctl", "undrain"], ["gotunnelctl", "reload"], ["gotunnelctl", "evict"],
-            ["gotunnelctl", "upgrade"], ["gotunnelctl", "stop"],
+            ["gotunnelctl", "upgrade"], ["gotunnelctl", "stop"], ["gotunnelctl", "release"],
             ["gotunnelctl", "move"], ["gotunnelctl", "token"], ["gotunnelctl", "token", "new"], ["gotunnelctl", "token", "list"],
             ["gotunnelctl", "pki"], ["gotunnelctl", "pki", "init"], ["gotunnelctl", "pki", "issue"], ["gotunnelctl", "config"],
             ["gotunnelctl", "config", "check"], ["gotunnelctl", "config", "example"], ["gotunnelctl", "config", "migrate"],
@@ -49,7 +49,7 @@ extension Integration {
             ["gotunnel-server", "--nope"], ["gotunnel-client", "--nope"], ["gotunnel-server", "nope"],
             ["gotunnel-client", "--config"],
             ["gotunnelctl", "--nope"], ["gotunnelctl", "nope"], ["gotunnelctl", "evict"],
-            ["gotunnelctl", "status", "--interval", "0"],
+            ["gotunnelctl", "status", "--interval", "0"], ["gotunnelctl", "release", "0"],
             ["gotunnelctl", "pki", "issue", "--role", "king"], ["gotunnelctl", "token", "new", "--client", "not a name"],
         ])
         func wrongUsageExits64(_ command: [String]) async throws {

@@ -1,0 +1,27 @@
+import ClusterCore
+import Foundation
+import Identity
+import TunnelWire
+
+/// `standalone` in the state directory: says that `cluster.state` was last used without `server.cluster`.
+///
+/// The state alone cannot tell. A cluster with one voter looks the same, and may have learners that depend on its id.
+struct StandaloneMarker {
+    private let path: String
+
+    init(directory: String) { self.path = "\(directory)/standalone" }
+
+    /// - Parameter generation: of the process that starts.
+    func write(id: WireID, generation: UInt64) throws(IdentityProblem) {
+        try StateFile.write(Array("\(id) \(generation)\n".utf8), to: self.path, mode: 0o600)
+    }
+
+    /// Earlier versions leave the file in place when they run with peers, so it counts only up to the generation that it names.
+    func covers(id: WireID, generation: UInt64) -> Bool {
+        guard let file = try? StateFile.read(self.path, as: .open) else { return false }
+        let words = String(decoding: file.bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        return words.count == 2 && words[0] == id.description && UInt64(words[1]).map { generation <= $0 } == true
+    }
+
+    func remove() { try? FileManager.default.removeItem(atPath: self.path) }
+}

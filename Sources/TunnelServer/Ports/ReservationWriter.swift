@@ -1,0 +1,79 @@
+import Dispatch
+import Logging
+import Synchronization
+import TunnelWire
+
+/// Keeps the `ReservationFile` up to date on a queue of its own: no registration waits for the disk.
+final class ReservationWriter: Sendable {
+    private struct State {
+        var isDirty = false
+        var isScheduled = false
+        var isFailing = false
+        var isClosed = false
+    }
+
+    /// Between two writes, so that a client that keeps changing its ports cannot keep the disk from `cluster.state`.
+    private static let spacing = 1.0
+
+    private let file: ReservationFile
+    private let logger: Logger
+    private let snapshot: @Sendable () -> [String: ReservationRecord]
+    private let queue = DispatchQueue(label: "gotunnel.port-reservations")
+    private let state = Mutex(State())
+
+    init(file: ReservationFile, logger: Logger, snapshot: @escaping @Sendable () -> [String: ReservationRecord]) {
+        self.file = file
+        self.logger = logger
+        self.snapshot = snapshot
+    }
+
+    /// The reservations have changed.
+    func schedule() {
+        let wasScheduled = self.state.withLock { state in
+            defer { (state.isDirty, state.isScheduled) = (true, true) }
+            return state.isScheduled
+        }
+        if !wasScheduled { self.queue.async { self.work() } }
+    }
+
+    /// Writes what is pending, and nothing after it: the state directory is the next process's then. Waits for 2 s at most,
+    /// because a disk that does not answer must not hold up a stop.
+    func close() async {
+        let (done, finish) = AsyncStream.makeStream(of: Void.self)
+        self.queue.async {
+            self.writeIfDirty()
+            self.state.withLock { $0.isClosed = true }
+            finish.finish()
+        }
+        DispatchQueue.global().asyncAfter(deadline: .now() + 2) { finish.finish() }
+        for await _ in done {}
+    }
+
+    private func work() {
+        let isDue = self.state.withLock { state in
+            state.isScheduled = state.isDirty && !state.isClosed
+            return state.isScheduled
+        }
+        guard isDue else { return }
+        self.writeIfDirty()
+        self.queue.asyncAfter(deadline: .now() + Self.spacing) { self.work() }
+    }
+
+    private func writeIfDirty() {
+        let (isDue, wasFailing) = self.state.withLock { state in
+            defer { state.isDirty = false }
+            return (state.isDirty && !state.isClosed, state.isFailing)
+        }
+        guard isDue else { return }
+        do {
+            try self.file.save(self.snapshot())
+            self.state.withLock { $0.isFailing = false }
+            if wasFailing { self.logger.notice("port reservations are written again") }
+        } catch {
+            self.state.withLock { ($0.isDirty, $0.isFailing) = (true, true) }
+            guard !wasFailing else { return }
+            self.logger.error(
+                "port reservations cannot be written: a restart would lose new ones", metadata: ["reason": "\(error)"])
+        }
+    }
+}

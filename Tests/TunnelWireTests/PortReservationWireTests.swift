@@ -1,0 +1,24 @@
+import NIOCore
+import Testing
+import TunnelWire
+
+@Suite struct PortReservationWireTests {
+    private let entry = RegistryEntry(
+        key: RegistryKey(.reservations, "w1"), version: 1,
+        record: .reservations(
+            ReservationRecord(
+                ports: (1...UInt16(ReservationRecord.limit)).map {
+                    PortReservation(
+                        port: $0, claimedAt: 1, updatedAt: 2, isReleased: $0 > 254,
+                        pickedFor: $0 <= 64 ? String(repeating: "abc.", count: 63) + "a" : nil)
+                })))
+
+    @Test func theLargestRecordIsReadBack() { #expect(self.entry.sendableSize != nil) }
+
+    @Test func anEarlierVersionIsSentNone() {
+        let part = RegistryDelta.Part(owner: "a", generation: 1, base: 0, upTo: 1, asOf: 1, collected: 0, entries: [self.entry])
+        let delta = RegistryDelta(parts: [part])
+        #expect(delta.prepared(forPeerKnowingRoutes: false).parts.map(\.entries) == [[]])
+        #expect(delta.prepared(forPeerKnowingRoutes: true).parts == [part])
+    }
+}
