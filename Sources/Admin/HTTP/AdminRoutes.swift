@@ -14,10 +14,13 @@ struct AdminRoutes {
     let limits: AdminLimits
     /// On a TCP address every POST is refused.
     let allowsActions: Bool
+    /// Nil on a Unix socket, which no browser reaches.
+    var hostCheck: HostCheck?
 
     func responder() -> RouterResponder<Context> {
         let router = Router(context: Context.self, options: .autoGenerateHeadEndpoints)
         router.add(middleware: PlainErrors())
+        if let hostCheck { router.add(middleware: hostCheck) }
         addReading(to: router)
         addActions(to: router)
         return router.buildResponder()
@@ -64,6 +67,13 @@ struct AdminRoutes {
                 throw AdminError(400, "say where to: a body {\"peer\": \"NAME\"} is expected")
             }
             return try await withDeadline(limit) { try await source.move(client: name, to: peer) }
+        }
+        post("/v1/ports/:port/release", router) { _, context in
+            let text = context.parameters.get("port") ?? ""
+            guard let port = UInt16(text), port != 0 else {
+                throw AdminError(400, "\"\(SafeText.line(text, limit: 80))\" is not a port from 1 to 65535")
+            }
+            return try await withDeadline(limit) { try await source.release(port: port) }
         }
         // Without a deadline of ours: the daemon bounds the attempt.
         post("/v1/open-test", router) { request, _ in
