@@ -35,7 +35,7 @@ package enum ConfigExamples {
           services:
             apiserver:
               targets: ["127.0.0.1:6443"]
-              health: {type: https, path: /readyz, interval: 2s, timeout: 1s, unhealthy_after: 2, insecure: true}
+              health: {type: https, path: /readyz, interval: 2s, unhealthy_after: 2, insecure: true}
 
           # Who may do what. Left out: every client, any service, exposures in the range below.
           # Once it is there, a client that matches no entry is refused.

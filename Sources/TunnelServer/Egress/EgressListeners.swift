@@ -31,7 +31,7 @@ final class EgressListeners: Sendable {
             return
         }
         self.tls = try StartupError.naming("server.egress.tls") {
-            let credentials = surroundings.environment["CREDENTIALS_DIRECTORY"]
+            let credentials = surroundings.credentialsDirectory
             return try EgressTLS(
                 try ServerCertificate.load(certificate: certificate, key: key, credentials: credentials),
                 clientCA: try surroundings.files.read(authority, limit: 1 << 20).bytes)
