@@ -22,7 +22,8 @@ extension Integration {
                     backend = nil
                     let reason = try await Self.expectService(healthy: false, pair)
                     #expect(!reason.isEmpty && reason.utf8.count <= 200, "\(reason)")
-                    try await Self.expectRefusal(pair, code: "unhealthy")
+                    // The only target is tried although it is unhealthy.
+                    try await Self.expectRefusal(pair, code: "connection_refused")
                     #expect(try pair.server.log.contains("service target is unhealthy"))
                     backend = try await HealthBackend.start(kind: kind, port: port, in: folder)
                     try await Self.expectService(healthy: true, pair)

@@ -34,7 +34,8 @@ extension Integration {
             ),
             .init(
                 "services: {a: {targets: [\"a:1\"], health: {type: htps}}}",
-                "3: server.services.a.health.type: expected one of tcp, http, https, found \"htps\"; write type: https"),
+                "3: server.services.a.health.type: expected one of tcp, http, https, passive, none, found \"htps\"; write type: https"
+            ),
             .init(
                 "services: {a: {targets: [\"a:1\"], health: {type: http, path: readyz}}}",
                 "3: server.services.a.health.path: expected a path that starts with /, found \"readyz\"; write path: /readyz"),

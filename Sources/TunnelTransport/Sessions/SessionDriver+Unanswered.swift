@@ -1,0 +1,16 @@
+import TunnelWire
+
+extension SessionDriver {
+    /// Resets the streams to a destination here whose program has left them unanswered for `timeout`. Returns how many.
+    /// - Parameter isSuspect: told the lease of a stream's socket; the time counts only while it says yes.
+    package func resetUnanswered(to destination: Destination, after timeout: Duration, isSuspect: (AnyObject?) -> Bool) -> Int {
+        let now = self.environment.now
+        let silent = self.locals.filter { _, stream in
+            guard stream.destination == destination, let socket = stream.socket, !socket.isRelay else { return false }
+            let isWaiting = socket.owesAnswer && isSuspect(socket.lease)
+            return stream.silence.look(isWaiting: isWaiting, bytesRead: socket.bytesRead, now: now).map { $0 >= timeout } ?? false
+        }
+        if !silent.isEmpty { self.resetStreams(silent.keys.sorted(), .other) }
+        return silent.count
+    }
+}
