@@ -88,7 +88,7 @@ struct RunningClusterReaderTests {
             ),
             Wrong(
                 text: "cluster: x\nservers: [{name: a}]\nprobe: {every: 1ms, url: http://a/}",
-                message: "c.yaml:3: probe.every: expected a duration from 10ms to 1m, found \"1ms\"; write every: 100ms"),
+                message: "c.yaml:3: probe.every: expected a duration from 10ms to 1m, found \"1ms\"; write every: 10ms"),
         ])
     func wrong(_ wrong: Wrong) {
         let error = #expect(throws: SettingsError.self) { try RunningClusterReader.read(wrong.text, file: "c.yaml") }
