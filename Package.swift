@@ -16,6 +16,9 @@ let logging = product("Logging", "swift-log")
 
 let package = Package(
     name: "gotunnel",
+    products: ["gotunnel-server", "gotunnel-client", "gotunnelctl", "gotunnel-chaos"].map {
+        .executable(name: $0, targets: [$0])
+    },
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
@@ -47,7 +50,7 @@ let package = Package(
             dependencies: [
                 "ClusterCore", "Timing", "TunnelWire", product("DequeModule", "swift-collections"),
                 product("HeapModule", "swift-collections"),
-            ], swiftSettings: strict),
+            ], path: "chaos/Sources/Simulation", swiftSettings: strict),
         .target(
             name: "TunnelSession",
             dependencies: [
@@ -120,14 +123,14 @@ let package = Package(
             name: "gotunnel-client",
             dependencies: ["Admin", "Daemon", "Settings", "TunnelClient", "TunnelWire", argumentParser],
             swiftSettings: strict),
-        .target(name: "ChaosCore", dependencies: ["Settings", "Timing"], swiftSettings: strict),
+        .target(name: "ChaosCore", dependencies: ["Settings", "Timing"], path: "chaos/Sources/ChaosCore", swiftSettings: strict),
         .target(
             name: "ApiserverTraffic",
             dependencies: [
                 "ChaosCore", "Identity", nioCore, nioPosix, nioSSL, product("NIOHTTP1", "swift-nio"),
                 product("NIOTLS", "swift-nio"),
                 product("NIOHTTP2", "swift-nio-http2"),
-            ], swiftSettings: strict),
+            ], path: "chaos/Sources/ApiserverTraffic", swiftSettings: strict),
         .target(
             name: "ChaosHarness",
             dependencies: [
@@ -135,14 +138,14 @@ let package = Package(
                 "TunnelClient", "TunnelServer",
                 "TunnelWire",
                 nioCore, nioPosix, nioSSL, product("NIOHTTP1", "swift-nio"), product("NIOTLS", "swift-nio"), logging,
-            ], swiftSettings: strict),
+            ], path: "chaos/Sources/ChaosHarness", swiftSettings: strict),
         .executableTarget(
             name: "gotunnel-chaos",
             dependencies: [
                 "Admin", "ApiserverTraffic", "ChaosCore", "ChaosHarness", "ClusterCore", "Identity", "Settings", "Simulation",
                 nioCore, argumentParser,
                 product("UnixSignals", "swift-service-lifecycle"),
-            ], swiftSettings: strict),
+            ], path: "chaos/Sources/gotunnel-chaos", swiftSettings: strict),
         .executableTarget(
             name: "gotunnelctl",
             dependencies: ["Admin", "Daemon", "Identity", "Settings", "TunnelClient", "TunnelServer", argumentParser],
@@ -153,7 +156,7 @@ let package = Package(
                 "Admin", "ClusterCore", "Daemon", "Timing", "TunnelSession", "TunnelTransport", "TunnelWire", nioCore,
                 argumentParser,
                 product("Benchmark", "swift-benchmark"), product("OrderedCollections", "swift-collections"),
-            ], swiftSettings: strict),
+            ], path: "bench/Sources/Microbenchmarks", swiftSettings: strict),
         .testTarget(name: "TunnelWireTests", dependencies: ["TunnelWire", nioCore], swiftSettings: strict),
         .testTarget(
             name: "ClusterCoreTests",
