@@ -17,8 +17,8 @@ GROUPS = [
     ("killed", RED, {"kill", "kill_and_lose_disk", "reboot", "replace_voter"}),
     ("stopped or hung", ORANGE, {"stop", "hang", "starve", "clock"}),
     ("cut, lossy or slow", BLUE, {"cut", "cut_one_way", "ring", "flap", "loss", "rate", "delay", "reset"}),
-    ("out of files or disk", PURPLE, {"exhaust_files", "fill_disk"}),
-    ("operated on", GREEN, {"restart", "upgrade", "drain", "move", "rotate_token", "drop_fleet"}),
+    ("out of file descriptors or disk", PURPLE, {"exhaust_files", "fill_disk"}),
+    ("operator action", GREEN, {"restart", "upgrade", "drain", "move", "rotate_token", "drop_fleet"}),
 ]
 
 
@@ -63,7 +63,7 @@ def draw(run, paths):
         for fault in run.faults:
             axes.axvspan(fault["there"], max(fault["ended"], fault["there"] + run.length / 800), color=GREY, alpha=0.12, lw=0)
     panels[-1].xaxis.set_major_formatter(FuncFormatter(clock))
-    panels[-1].set_xlabel("time since the traffic was complete; grey: while a fault is at work", fontsize=8)
+    panels[-1].set_xlabel("time since all workloads started; grey: a fault is active", fontsize=8)
     title(figure, run)
     for path in paths:
         figure.savefig(path, dpi=120)
@@ -74,9 +74,9 @@ def title(figure, run):
     if run.broken:
         verdict, colour = "broken: " + ", ".join(run.broken), RED
     elif run.void:
-        verdict, colour = "not judged: " + ", ".join(run.void), ORANGE
+        verdict, colour = "inconclusive: " + ", ".join(run.void), ORANGE
     else:
-        verdict, colour = "every promise held", GREEN
+        verdict, colour = "all expectations held", GREEN
     figure.suptitle(run.title, x=0.06, y=0.985, ha="left", fontsize=13, fontweight="bold")
     figure.text(
         0.06, 1 - 0.44 / figure.get_figheight(), f"{run.name}, seed {run.seed}, {run.date}, {run.machine}", fontsize=8, color="#444444", va="top")
@@ -91,9 +91,9 @@ def victims_of(run):
 
 
 def draw_faults(axes, run, victims):
-    heading(axes, "What was done, and to whom")
+    heading(axes, "Faults")
     if not run.faults:
-        nothing(axes, "nothing at all")
+        nothing(axes, "none")
         axes.set_yticks([])
         return
     rows = {name: row for row, name in enumerate(victims)}
@@ -112,11 +112,11 @@ def draw_faults(axes, run, victims):
 
 
 def draw_leaders(axes, run):
-    heading(axes, "Who led")
+    heading(axes, "Leader")
     servers = run.servers()
     stretches = run.leaders()
     if not stretches:
-        nothing(axes, "nobody was asked")
+        nothing(axes, "no status was recorded")
         return
     rows = {name: row for row, name in enumerate(servers)}
     for leader, start, end in stretches:
@@ -124,20 +124,16 @@ def draw_leaders(axes, run):
             axes.axvspan(start, end, color=RED, alpha=0.35, lw=0)
         else:
             axes.barh(rows[leader], end - start, left=start, height=0.7, color=SKY, lw=0)
-    for life in run.lives:
-        if life["name"] in rows and life.get("ended") is not None:
-            back = min((o["started"] for o in run.lives if o["name"] == life["name"] and o["started"] > life["ended"]), default=None)
-            until = (back if back is not None else run.began + run.length) - run.began
-            start = life["ended"] - run.began
-            if 0 <= start <= run.length:
-                axes.plot([start, until], [rows[life["name"]]] * 2, color="black", lw=1.2, solid_capstyle="butt")
+    for name, start, end in run.outages():
+        if name in rows:
+            axes.plot([start, end], [rows[name]] * 2, color="black", lw=1.2, solid_capstyle="butt")
     axes.set_yticks(range(len(servers)), servers)
     axes.set_ylim(len(servers) - 0.4, -0.6)
-    axes.text(1, 1.02, "red: nobody led   black: not running", transform=axes.transAxes, ha="right", va="bottom", fontsize=7, color="#444444")
+    axes.text(1, 1.02, "red: no leader   black: down, stopped or hung", transform=axes.transAxes, ha="right", va="bottom", fontsize=7, color="#444444")
 
 
 def draw_availability(axes, run):
-    heading(axes, "Short requests that were answered")
+    heading(axes, "Short requests: success rate")
     clients = run.availability()
     if not clients:
         nothing(axes, "no requests were made")
@@ -159,20 +155,20 @@ def draw_availability(axes, run):
 
 
 def draw_latencies(axes, run):
-    heading(axes, "How long short requests took")
+    heading(axes, "Short requests: latency")
     drawn = False
-    for kind, colour, text in (("new", BLUE, "on a new connection"), ("get", GREEN, "on a kept one")):
+    for kind, colour, text in (("new", BLUE, "new connection"), ("get", GREEN, "kept-alive connection")):
         points = run.latencies(kind)
         if not points:
             continue
         drawn = True
         times = [p[0] + run.step / 2 for p in points]
-        axes.plot(times, [p[1] * 1000 for p in points], color=colour, lw=0.9, ls=":", label=f"{text}: half of them")
-        axes.plot(times, [p[2] * 1000 for p in points], color=colour, lw=1.2, label="99 %")
-        axes.plot(times, [p[3] * 1000 for p in points], ".", color=colour, ms=3, label="the slowest")
+        axes.plot(times, [p[1] * 1000 for p in points], color=colour, lw=0.9, ls=":", label=f"{text}: p50")
+        axes.plot(times, [p[2] * 1000 for p in points], color=colour, lw=1.2, label=f"{text}: p99")
+        axes.plot(times, [p[3] * 1000 for p in points], ".", color=colour, ms=3, label=f"{text}: max")
     control = run.latencies("new", control=True)
     if control:
-        axes.plot([p[0] + run.step / 2 for p in control], [p[2] * 1000 for p in control], color=GREY, lw=1, label="past the tunnel: 99 %")
+        axes.plot([p[0] + run.step / 2 for p in control], [p[2] * 1000 for p in control], color=GREY, lw=1, label="bypassing the tunnel: p99")
     if not drawn:
         nothing(axes, "no requests were answered")
         return
@@ -181,13 +177,13 @@ def draw_latencies(axes, run):
         axes.text(run.length, limit * 1000, text + " ", fontsize=7, ha="right", va="bottom", color=RED if outcome == "broken" else "#444444")
     axes.set_yscale("log")
     axes.yaxis.set_major_formatter(FuncFormatter(milliseconds))
-    axes.legend(fontsize=7, ncols=4, loc="upper left", frameon=False, columnspacing=1)
+    axes.legend(fontsize=7, ncols=3, loc="upper left", frameon=False, columnspacing=1)
     low, high = axes.get_ylim()
-    axes.set_ylim(low, high * 4)
+    axes.set_ylim(low, high * (high / low) ** 0.35)  # headroom for the legend
 
 
 def draw_streams(axes, run):
-    heading(axes, "Long streams (watches, exec, streams to kubelets), and how late events came")
+    heading(axes, "Long streams (watches, exec, streams to kubelets) and event delay")
     line, broken = run.streams()
     if len(line) < 3 and not run.lateness():
         nothing(axes, "there were none")
@@ -201,10 +197,10 @@ def draw_streams(axes, run):
     other.tick_params(labelsize=8)
     late = run.lateness()
     other.step([p[0] for p in late], [p[1] * 1000 for p in late], where="post", color=ORANGE, lw=1)
-    other.set_ylabel("late", fontsize=8, color=ORANGE)
+    other.set_ylabel("delay", fontsize=8, color=ORANGE)
     other.yaxis.set_major_formatter(FuncFormatter(milliseconds))
     other.set_ylim(bottom=0)
     for time, harm in run.harms():
         axes.axvline(time, color=RED, lw=1.2)
         axes.text(time, axes.get_ylim()[1], f" {harm}", fontsize=7, color=RED, va="top")
-    axes.text(1, 1.02, f"red: {len(broken)} broken, {len(run.harms())} harmed", transform=axes.transAxes, ha="right", va="bottom", fontsize=7, color=RED if broken or run.harms() else "#444444")
+    axes.text(1, 1.02, f"red: {len(broken)} reset, {len(run.harms())} integrity errors", transform=axes.transAxes, ha="right", va="bottom", fontsize=7, color=RED if broken or run.harms() else "#444444")

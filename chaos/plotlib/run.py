@@ -5,6 +5,7 @@ import re
 from collections import defaultdict
 
 SHORT = ("new", "get")
+UNRESPONSIVE = ("kill", "kill_and_lose_disk", "stop", "hang")
 
 
 def quantile(values, share):
@@ -78,20 +79,36 @@ class Run:
 
     # ---- who led ----
 
+    def outages(self) -> list[tuple[str, float, float]]:
+        """(process, from, until) for each stretch in which a process was not running, or was stopped or hung."""
+        outages = [
+            (name, fault["there"], fault["ended"])
+            for fault in self.faults if fault["action"] in UNRESPONSIVE for name in fault["victims"]
+        ]
+        for life in self.lives:
+            if life.get("ended") is not None:
+                # In an upgrade the next process starts before this one ends, which leaves no gap.
+                later = [o["started"] for o in self.lives if o["name"] == life["name"] and o["started"] > life["started"]]
+                outages.append((life["name"], life["ended"] - self.began, min(later, default=math.inf) - self.began))
+        return [(name, start, min(end, self.length)) for name, start, end in outages if 0 <= start < min(end, self.length)]
+
     def leaders(self):
-        """(server, from, until) for each stretch in which views named one leader; a server of None is a gap."""
-        stretches = []
-        for view in self.views:
-            time = view["t"] - self.began
+        """(server, from, until) for each stretch with one leader; a server of None is a gap."""
+        outages = self.outages()
+        # A view repeats a server's last answer for a while, so an outage overrides it, from the instant at which it begins.
+        events = [(view["t"] - self.began, view["servers"]) for view in self.views]
+        events += [(start, None) for _, start, _ in outages]
+        stretches, servers = [], []
+        for time, view in sorted(events, key=lambda event: event[0]):
+            servers = servers if view is None else view
             if not 0 <= time <= self.length:
                 continue
-            leading = [s for s in view["servers"] if s["role"] in ("leader", "single")]
+            down = {name for name, start, end in outages if start <= time < end}
+            leading = [s for s in servers if s["role"] in ("leader", "single") and s["name"] not in down]
             leader = max(leading, key=lambda s: s["term"])["name"] if leading else None
-            if stretches and stretches[-1][0] == leader:
+            if stretches:
                 stretches[-1][2] = time
-            else:
-                if stretches:
-                    stretches[-1][2] = time
+            if not stretches or stretches[-1][0] != leader:
                 stretches.append([leader, time, time])
         if stretches:
             stretches[-1][2] = self.length
@@ -139,6 +156,9 @@ class Run:
 
     # ---- long streams ----
 
+    def streams_opened(self) -> int:
+        return sum(o["kind"] in ("watch", "exec") and o["what"] == "opened" for o in self._observations)
+
     def streams(self):
         """(open streams by time, times of broken ones)."""
         change = defaultdict(int)
@@ -156,7 +176,7 @@ class Run:
             elif o["what"] == "ended":
                 if time < 0:
                     opened -= 1
-                else:
+                elif time < self.length:  # later ones end because the workloads are stopped
                     change[time] -= 1
                     broken.append(time)
         line = [(0.0, opened)]
