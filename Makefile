@@ -15,8 +15,9 @@ build:  ## builds the release programs into ./bin
 	@scripts/setup build
 	@scripts/build
 
-demo: build  ## three servers and a client: a link breaks, the leader is killed; under a minute
-	@scripts/setup demo
+demo:  ## three servers and a client: a link breaks, the leader is killed; under a minute
+	@scripts/setup build demo
+	@scripts/build gotunnel-server gotunnel-client gotunnelctl
 	@demo/run
 
 demo-kubernetes: build  ## workers behind NAT join a kubeadm cluster on this machine (needs root)
@@ -52,17 +53,17 @@ bench: build  ## measures beside two HAProxy, plain TCP and no relay, 20 minutes
 	@scripts/setup bench
 	@bench/run $(BENCH)
 
-microbench: build  ## times the frame codec, the session and the registry without sockets (MICROBENCH="--filter ACK ...")
+microbench:  ## times the frame codec, the session and the registry without sockets (MICROBENCH="--filter ACK ...")
+	@scripts/setup build
+	@scripts/build Microbenchmarks
 	@.build-release/release/Microbenchmarks times $(MICROBENCH)
 
 profile: build  ## says where client and server spend their time under each load (needs root)
 	@scripts/setup bench profile
 	@bench/profile
 
-hot-functions: build  ## finds the functions that are linked side by side, and links anew
-	@scripts/setup bench profile
-	@bench/hot-functions
-	@scripts/build
+hot-functions:
+	@echo "hot-functions: no longer needed: the programs are linked without a symbol order"
 
 continuity: build  ## takes servers away under traffic and judges what is noticed (CONTINUITY="--only kill ...")
 	@scripts/setup continuity

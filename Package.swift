@@ -67,7 +67,7 @@ let package = Package(
         .target(
             name: "TunnelTransport",
             dependencies: [
-                "CEventFD", "Timing", "TunnelWire", "TunnelSession", "Identity", nioCore, nioPosix, nioSSL,
+                "Timing", "TunnelWire", "TunnelSession", "Identity", nioCore, nioPosix, nioSSL,
                 product("NIOTLS", "swift-nio"),
                 product("NIOConcurrencyHelpers", "swift-nio"), product("CoreMetrics", "swift-metrics"),
                 product("DequeModule", "swift-collections"),
@@ -87,7 +87,6 @@ let package = Package(
                 "Settings", nioCore, nioSSL, product("Yams", "Yams"), product("AsyncHTTPClient", "async-http-client"),
             ], swiftSettings: strict),
         .target(name: "Intercept", dependencies: ["Settings", nioCore], swiftSettings: strict),
-        .systemLibrary(name: "CEventFD"),
         .systemLibrary(name: "CMemory"),
         .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
         .target(name: "Systemd", dependencies: ["CSystemd", "Timing", logging], swiftSettings: strict),

@@ -69,7 +69,6 @@ package final class GotunnelClient: Service {
             let environment = TransportEnvironment(
                 eventLoop: loop, budget: budget, metrics: metrics, isHedging: !Faults.isOn(.hedgingOff))
             LoopLag.watch(environment)
-            if settings.isLowLatency { environment.startPolling(logger: logger) }
             let worker = ClientWorker(
                 settings: settings, dialer: dialer, servers: servers, exposures: exposures, environment: environment,
                 counts: counts, inherited: inheritance?.sockets, logger: logger)

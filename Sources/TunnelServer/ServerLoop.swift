@@ -54,7 +54,6 @@ final class ServerLoop: LinkHost {
         self.ports.onVerdict = { [weak self] holder in self?.byName[holder.client]?.portSettled(of: holder.exposure) }
         self.watchLanes()
         LoopLag.watch(self.environment)
-        if context.currentRules.session.isLowLatency { environment.startPolling(logger: context.logger) }
     }
 
     private final class WeakLoop {

@@ -10,7 +10,7 @@ struct AckSchedule: Sendable {
     private var isForced = false
     private var quickUntil = Moment.distantPast
 
-    /// For so long after a QUICK_ACK, so many bytes are enough.
+    /// For `quickSpan` after a QUICK_ACK, acknowledge every `quickBytes`. Only 0.1.0 sends it, and holds bulk back until the ACK.
     static let quickSpan = Duration.milliseconds(100)
     static let quickBytes: UInt64 = 16_384
 

@@ -44,7 +44,7 @@ extension Session {
         case .ping:
             self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
-            self.onPong(mark: try payload.readWire(UInt64.self, "mark"), now: now)
+            self.heartbeat.pongReceived(mark: try payload.readWire(UInt64.self, "mark"), now: now)
         case .quickAck:
             self.acks.quicken(now: now)
         case .close:
@@ -55,12 +55,6 @@ extension Session {
             return try self.onControl(header.type, payload)
         }
         return nil
-    }
-
-    private mutating func onPong(mark: UInt64, now: Moment) {
-        self.heartbeat.pongReceived(mark: mark, now: now)
-        guard self.configuration.isLowLatency, let sample = self.heartbeat.sample else { return }
-        if self.bulk.measured(roundTrip: sample) { self.heartbeat.probe() }
     }
 
     private mutating func onControl(_ type: FrameType, _ payload: ByteBuffer) throws(WireError) -> SessionEvent? {
@@ -86,7 +80,6 @@ extension Session {
             throw WireError(.creditExceeded, "\(bytes.readableBytes) bytes on stream \(id)")
         }
         self.outstanding += bytes.readableBytes
-        self.bulk.received(bytes.readableBytes, on: id)
         return .data(id, bytes)
     }
 

@@ -6,7 +6,7 @@ import TunnelWire
 extension Session {
     /// The next frame for a link that is writable, nil when there is nothing to send.
     ///
-    /// The rest of a frame that the last link cut comes first. Then what is not sequenced (ACK, PONG, PING, QUICK_ACK), what must
+    /// The rest of a frame that the last link cut comes first. Then what is not sequenced (ACK, PONG, PING), what must
     /// be sent again, control frames, credit, and at last data, each stream in its turn.
     package mutating func nextWrite(now: Moment, pool: BufferPool? = nil) -> ByteBuffer? {
         guard self.isAttached else { return nil }
@@ -49,7 +49,7 @@ extension Session {
             self.heartbeat.pingSent(now: now)
             return self.word(.ping, UInt64(bitPattern: now.nanoseconds))
         }
-        return self.bulk.requestsQuickAcks(now: now) ? LinkFrames.quickAck : nil
+        return nil
     }
 
     /// These are many and gone when the next is due, so they share a buffer.
@@ -93,20 +93,13 @@ extension Session {
     /// idle come first, as in RFC 8290 (4.1 and 4.2), so that a byte typed into a shell does not wait for bulk. For a stream that is alone
     /// only the length of a frame counts.
     private mutating func nextData(now: Moment, pool: BufferPool?) -> ByteBuffer? {
-        let admitsBulk = self.bulk.admits(unacknowledged: self.replay.unacknowledged, now: now)
         guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
-        while let (id, isFresh) = self.nextInTurn(admitsBulk: admitsBulk) {
+        while let (id, isFresh) = self.nextInTurn() {
             guard let place = self.streams.place(of: id) else { continue }
-            let isBulk = self.streams[place].burst.length(now: now) >= self.configuration.bulkBytes
-            if isBulk, !admitsBulk, self.streams[place].outbound.bytes > BulkWindow.smallMessage {
-                self.deferred.append(id)
-                continue
-            }
             self.streams[place].isScheduled = false
             guard self.streams[place].isSendable else { continue }
             let isBeginning = !self.streams[place].isInTurn
-            guard let frame = self.dataFrame(id, at: place, isFresh: isFresh, now: now, pool: pool) else { continue }
-            self.bulk.sent(frame.readableBytes - Limits.frameHeader, on: id, isBulk: isBulk, now: now)
+            guard let frame = self.dataFrame(id, at: place, isFresh: isFresh, pool: pool) else { continue }
             if isFresh { self.freshBytes += frame.readableBytes } else if isBeginning { self.freshBytes = 0 }
             return self.sequence(frame, isControl: false)
         }
@@ -114,19 +107,15 @@ extension Session {
     }
 
     /// Every new stream is fresh, and new ones may come without end: after eight turns' worth of them one of the others has its own.
-    private mutating func nextInTurn(admitsBulk: Bool) -> (id: StreamID, isFresh: Bool)? {
-        if self.freshBytes >= 8 * self.turn, let id = self.longestWaiting(admitsBulk: admitsBulk) { return (id, false) }
+    private mutating func nextInTurn() -> (id: StreamID, isFresh: Bool)? {
+        if self.freshBytes >= 8 * self.turn, let id = self.ring.popFirst() { return (id, false) }
         if let id = self.fresh.popFirst() { return (id, true) }
-        return self.longestWaiting(admitsBulk: admitsBulk).map { ($0, false) }
-    }
-
-    private mutating func longestWaiting(admitsBulk: Bool) -> StreamID? {
-        (admitsBulk ? self.deferred.popFirst() : nil) ?? self.ring.popFirst()
+        return self.ring.popFirst().map { ($0, false) }
     }
 
     /// A fresh stream has its turn in one frame. The turns of the ring may take several, between which fresh ones can go.
     private mutating func dataFrame(
-        _ id: StreamID, at place: StreamTable.Place, isFresh: Bool, now: Moment, pool: BufferPool?
+        _ id: StreamID, at place: StreamTable.Place, isFresh: Bool, pool: BufferPool?
     ) -> ByteBuffer? {
         let isAlone = self.scheduledStreams == 0
         var limit = self.streams[place].sendCredit
@@ -140,7 +129,6 @@ extension Session {
         self.queuedFootprint += self.streams[place].outbound.footprint - before
         let length = frame.readableBytes - Limits.frameHeader
         self.streams[place].sendCredit -= length
-        self.streams[place].burst.sent(length, now: now)
         self.sendRate?.spend(length)
         self.keepTurn(id, at: place, isAlone: isAlone, spent: length)
         self.markHungry(id, at: place)

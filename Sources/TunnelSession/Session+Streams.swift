@@ -47,9 +47,6 @@ extension Session {
     /// the peer would take for a good end.
     package func hasLastWords(_ id: StreamID) -> Bool { self.streams[id].map { $0.isSendable && !$0.isLocalFinished } ?? false }
 
-    /// Lets bulk go that waits for an acknowledgement: last words cannot wait.
-    package mutating func liftBulkWindow() { self.bulk.lift() }
-
     /// Bytes read from the local program, before its `finish`. A buffer that is mostly empty is copied, so that it pins
     /// nothing.
     ///
@@ -160,7 +157,7 @@ extension Session {
     /// Whether more than one stream has bytes to send; nil while none has, which says nothing of those that send all the time.
     package var isCompeting: Bool? { self.scheduledStreams == 0 ? nil : self.scheduledStreams > 1 }
 
-    var scheduledStreams: Int { self.fresh.count + self.deferred.count + self.ring.count }
+    var scheduledStreams: Int { self.fresh.count + self.ring.count }
 
     private var hasRoom: Bool { self.isAttached && self.replay.footprint < self.configuration.replayBuffer }
 

@@ -24,9 +24,6 @@ package struct Session: Sendable {
     /// Streams that had a turn and wait for the next, in order. One that has sent all it had stays until its turn comes,
     /// so that nobody is fresh more often than the others have turns.
     var ring: Deque<StreamID> = []
-    /// Bulk streams whose turn came while the bulk window was full, in order.
-    var deferred: Deque<StreamID> = []
-    var bulk = BulkWindow()
     /// What the fresh ones have sent since a stream of the ring began a turn.
     var freshBytes = 0
     /// Control frames that are not sequenced yet.
@@ -193,7 +190,6 @@ package struct Session: Sendable {
         self.detachedAt = nil
         self.acks.linkAttached(self.received)
         self.heartbeat.linkAttached(now: now)
-        self.bulk = BulkWindow()
         if self.isWindowUnsaid { self.sayResumeWindow() }
     }
 
@@ -230,7 +226,7 @@ package struct Session: Sendable {
         if let resumeDeadline = self.resumeDeadline { return resumeDeadline }
         guard self.isAttached else { return nil }
         let beat = self.heartbeat.deadline(hasStreams: !self.streams.isEmpty)
-        let sending = self.scheduledStreams == 0 ? nil : Moment.earlier(self.sendRate?.opensAt, self.bulk.deadline)
+        let sending = self.scheduledStreams == 0 ? nil : self.sendRate?.opensAt
         let crediting = self.creditDue.isEmpty && self.postponedCredit.isEmpty ? nil : self.creditRate?.opensAt
         return Moment.earlier(beat, Moment.earlier(self.acks.deadline, Moment.earlier(sending, crediting)))
     }
@@ -240,7 +236,6 @@ package struct Session: Sendable {
         if let resumeDeadline = self.resumeDeadline { return now >= resumeDeadline ? .resumeExpired : nil }
         guard self.isAttached else { return nil }
         self.acks.timePassed(self.received, now: now)
-        self.bulk.timePassed(now: now)
         self.sendRate?.fill(now: now)
         self.creditRate?.fill(now: now)
         self.heartbeat.timePassed(now: now, hasStreams: !self.streams.isEmpty)

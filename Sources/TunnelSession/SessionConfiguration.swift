@@ -32,10 +32,8 @@ package struct SessionConfiguration: Sendable {
     package var quantum = 16_384 - 8
     /// What the session may send, and separately what it gives credit for, in bytes a second; 0: no bound.
     package var bandwidth = 0
-    /// Whether bulk gives up some throughput so that small messages do not wait behind it.
+    /// Whether the link is paced, so that small messages do not queue behind bulk at the bottleneck.
     package var isLowLatency = true
-    /// A stream that has sent so much without a pause is bulk.
-    package var bulkBytes = 1 << 20
     /// An acknowledgement waits at most this long …
     package var acknowledgementDelay: Duration = .milliseconds(20)
 

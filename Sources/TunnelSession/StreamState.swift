@@ -45,7 +45,6 @@ struct StreamState: Sendable {
     var deficit = 0
     /// Much is left of the present turn: the next visit goes on with it.
     var isInTurn = false
-    var burst = Burst()
 
     /// Whether there are bytes that may be sent now.
     var isSendable: Bool { self.phase == .open && !self.outbound.isEmpty && self.sendCredit > 0 }

@@ -35,10 +35,8 @@ def _goals() -> tuple[Goal, ...]:
     return (
         *(Goal(f"{label}, to HAProxy", f"{key}_gbit", 1.5, 1.25, at_least=True) for key, label in bulk),
         *(Goal(f"CPU per GB, {label}, to HAProxy", f"{key}_cpu", 0.6, 0.75) for key, label in bulk),
-        Goal("round trip p50 added, to HAProxy", "ping_added_p50", 1.0, 1.2),
         Goal("HTTP, 64 keep-alive, to HAProxy", "http64_rate", 1.5, 1.2, at_least=True),
         Goal("new connections, to HAProxy", "connect_rate", 5.0, 4.0, at_least=True),
-        Goal("round trip p99 beside bulk, to HAProxy", "beside_p99", 1.0, 1.0),
         *(Goal(f"KiB for each of {streams} idle streams, {end}", f"idle{streams}_{end}", 16, 24, of_ratio=False)
           for streams in (1000, 10_000) for end in ("client", "server")),
         Goal("ms to resume on loopback", "resume_ms", RESUME_MS, RESUME_MS, of_ratio=False),

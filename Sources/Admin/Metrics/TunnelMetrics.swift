@@ -79,7 +79,7 @@ package struct TunnelMetrics: Sendable {
         _ = registry.counter("gotunnel_links_lost_total", help: "Links that broke or were closed by the other end.")
         _ = registry.counter("gotunnel_accept_pauses_total", help: "Pauses of 100 ms that listeners made for lack of files.")
         _ = registry.counter(
-            "gotunnel_event_loop_idle_turns_total", help: "Turns in which an event loop polled and found nothing to do.")
+            "gotunnel_event_loop_idle_turns_total", help: "Always 0: event loops do not busy-poll.")
         _ = registry.counter(
             "gotunnel_protocol_violations_total", help: "Sessions ended because the far side broke the protocol.",
             labels: [("kind", "malformed")])

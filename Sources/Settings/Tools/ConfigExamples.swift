@@ -49,7 +49,7 @@ package enum ConfigExamples {
           drain_timeout: 30s                   # what streams have to end in, on SIGTERM
           dial_timeout: 3s
           replay_buffer: 16MiB                 # kept of each session, to resume it after its link broke
-          low_latency: true                    # bulk gives way to small messages
+          low_latency: true                    # pace links to keep queues short
           resume_window: [5s, 30s]             # clients say how long; the second value counts until they have
           limits: {clients: 10000, streams_per_client: 16384, handshakes: 512, memory_budget: 512MiB, bandwidth_per_client: 0}
 

@@ -88,7 +88,6 @@ extension SessionDriver: LinkOwner {
 
     private func streamWanted(_ id: StreamID, _ open: Open) {
         self.environment.metrics.streamsOpenedByPeer.increment()
-        self.environment.poller.opening()
         self.locals[id] = LocalStream(open: open, isOpenedHere: false, since: self.environment.now)
         self.wanted.append((id, open))
     }
@@ -143,7 +142,6 @@ extension SessionDriver: LinkOwner {
         swap(&sockets, &self.dirty)
         // A keystroke does not wait until a download is written.
         for socket in sockets where socket.hasLittle {
-            self.environment.poller.message()
             socket.flush()
         }
         for socket in sockets where socket.isDirty { socket.flush() }

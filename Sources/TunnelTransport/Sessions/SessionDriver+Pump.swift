@@ -10,7 +10,6 @@ extension SessionDriver {
     func planPump() {
         guard !self.isPumpPlanned, !self.isEnded else { return }
         self.isPumpPlanned = true
-        self.environment.poller.worked()
         // A closure that captures nothing but `self` is not allocated.
         self.loop.execute { self.loop.execute { self.endTurn() } }
     }
@@ -35,7 +34,6 @@ extension SessionDriver {
         self.isPumping = true
         self.session.pressure = self.environment.budget.pressure
         let now = self.environment.now
-        self.environment.poller.worked()
         self.chooseTurn()
         if let link = self.link {
             while link.isWritable, self.writeBatch(to: link, now: now) {}

@@ -10,7 +10,6 @@ extension SessionDriver: StreamSocketOwner {
         // Nor does a question wait for company where there was none last time, as between a program and its only connection.
         self.reads += 1
         let isAlone = self.reads == 1 && self.wasReadOnce && !self.isPumpPlanned
-        if bytes.readableBytes < BufferPool.small { self.environment.poller.message() }
         let mayReadOn = self.session.send(id, bytes, pool: self.environment.pool)
         if isFull || isAlone, !self.isPumping, !self.isReadingLink { self.pump() } else { self.planPump() }
         return mayReadOn
@@ -32,7 +31,6 @@ extension SessionDriver: StreamSocketOwner {
         if !isClean, self.session.isLive(id) {
             // A program that refuses a request often says why and resets at once. What the link takes now goes ahead of the RESET.
             if !self.isReadingLink, self.session.hasLastWords(id) {
-                self.session.liftBulkWindow()
                 self.pump()
             }
             self.environment.metrics.reset(.connectionReset)

@@ -291,7 +291,6 @@ package final class SessionDriver {
             throw error
         }
         self.environment.metrics.streamsOpenedLocally.increment()
-        self.environment.poller.opening()
         let now = self.environment.now
         self.locals[id] = LocalStream(report: report, open: open, isOpenedHere: true, since: now)
         self.openings.append((id, now + Self.openTimeout))

@@ -9,7 +9,6 @@ package final class TransportEnvironment {
     package let pool: BufferPool
     package let budget: MemoryBudget
     package let metrics: TransportMetrics
-    package let poller: BusyPoller
     /// See ``HedgedOpener``.
     let isHedging: Bool
     let sizing = ReadSizing()
@@ -21,7 +20,6 @@ package final class TransportEnvironment {
         self.pool = BufferPool()
         self.budget = budget
         self.metrics = metrics
-        self.poller = BusyPoller(eventLoop: eventLoop, idleTurns: metrics.idleTurns)
         self.dialer = TargetDialer(eventLoop: eventLoop, allocator: StreamReadAllocator(pool: self.pool, sizing: self.sizing))
     }
 

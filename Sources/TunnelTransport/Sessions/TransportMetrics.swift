@@ -37,7 +37,6 @@ package final class TransportMetrics: Sendable {
     let acceptPauses = Counter(label: "gotunnel_accept_pauses_total")
     let handshakes = Counter(label: "gotunnel_handshakes_total", dimensions: [("result", "accepted")])
     let loopLag = Recorder(label: "gotunnel_event_loop_lag_seconds", aggregate: true)
-    let idleTurns = Counter(label: "gotunnel_event_loop_idle_turns_total")
     private let acceptHedges = Counter(label: "gotunnel_hedged_opens_total", dimensions: [("stage", "accept")])
     private let dialHedges = Counter(label: "gotunnel_hedged_opens_total", dimensions: [("stage", "dial")])
     private let failovers = Counter(label: "gotunnel_failovers_total")

@@ -32,6 +32,5 @@ struct SimulationPlan {
         self.cuts = random.pick([0, random.int(1...10), random.int(10...60), random.int(60...150)])
         self.drains = random.chance(10)
         self.isShortOfMemory = random.chance(15)
-        self.configuration.bulkBytes = random.pick([1 << 20, 20_000, 1])
     }
 }
