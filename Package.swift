@@ -6,13 +6,45 @@ let strict: [SwiftSetting] = [
     .swiftLanguageMode(.v6), .treatAllWarnings(as: .error), .define("FAULTS", .when(configuration: .debug)),
 ]
 
-func product(_ name: String, _ package: String) -> Target.Dependency { .product(name: name, package: package) }
+/// The modules that come from each package, so that a target can list what it imports by name.
+let externalModules = [
+    "async-http-client": ["AsyncHTTPClient"],
+    "hummingbird": ["Hummingbird", "HummingbirdCore"],
+    "swift-argument-parser": ["ArgumentParser"],
+    "swift-asn1": ["SwiftASN1"],
+    "swift-benchmark": ["Benchmark"],
+    "swift-certificates": ["X509"],
+    "swift-collections": ["DequeModule", "HeapModule", "OrderedCollections"],
+    "swift-crypto": ["Crypto"],
+    "swift-http-types": ["HTTPTypes"],
+    "swift-log": ["Logging"],
+    "swift-metrics": ["CoreMetrics", "Metrics"],
+    "swift-nio": ["NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix", "NIOTLS"],
+    "swift-nio-extras": ["NIOHTTPTypes"],
+    "swift-nio-http2": ["NIOHTTP2"],
+    "swift-nio-ssl": ["NIOSSL"],
+    "swift-service-lifecycle": ["ServiceLifecycle", "UnixSignals"],
+    "Yams": ["Yams"],
+]
 
-let nioCore = product("NIOCore", "swift-nio")
-let nioPosix = product("NIOPosix", "swift-nio")
-let nioSSL = product("NIOSSL", "swift-nio-ssl")
-let argumentParser = product("ArgumentParser", "swift-argument-parser")
-let logging = product("Logging", "swift-log")
+func dependencies(_ modules: [String]) -> [Target.Dependency] {
+    modules.map { module in
+        externalModules.first { $0.value.contains(module) }.map { .product(name: module, package: $0.key) }
+            ?? .target(name: module)
+    }
+}
+
+func library(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
+    .target(name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: strict)
+}
+
+func program(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
+    .executableTarget(name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: strict)
+}
+
+func tests(_ name: String, _ modules: [String]) -> Target {
+    .testTarget(name: name, dependencies: dependencies(modules), swiftSettings: strict)
+}
 
 let package = Package(
     name: "gotunnel",
@@ -40,179 +72,130 @@ let package = Package(
         .package(url: "https://github.com/google/swift-benchmark", from: "0.1.2"),
     ],
     targets: [
-        .target(name: "Timing", swiftSettings: strict),
-        .target(name: "TunnelWire", dependencies: [nioCore], swiftSettings: strict),
-        .target(
-            name: "ClusterCore", dependencies: ["Timing", "TunnelWire", product("DequeModule", "swift-collections")],
-            swiftSettings: strict),
-        .target(
-            name: "Simulation",
-            dependencies: [
-                "ClusterCore", "Timing", "TunnelWire", product("DequeModule", "swift-collections"),
-                product("HeapModule", "swift-collections"),
-            ], path: "chaos/Sources/Simulation", swiftSettings: strict),
-        .target(
-            name: "TunnelSession",
-            dependencies: [
-                "Timing", "TunnelWire", nioCore, product("DequeModule", "swift-collections"),
-                product("HeapModule", "swift-collections"),
-            ],
-            swiftSettings: strict),
-        .target(
-            name: "Identity",
-            dependencies: [
-                product("Crypto", "swift-crypto"), product("X509", "swift-certificates"), product("SwiftASN1", "swift-asn1"),
-            ], swiftSettings: strict),
-        .target(name: "Settings", dependencies: [product("Yams", "Yams")], swiftSettings: strict),
-        .target(
-            name: "TunnelTransport",
-            dependencies: [
-                "Timing", "TunnelWire", "TunnelSession", "Identity", nioCore, nioPosix, nioSSL,
-                product("NIOTLS", "swift-nio"),
-                product("NIOConcurrencyHelpers", "swift-nio"), product("CoreMetrics", "swift-metrics"),
-                product("DequeModule", "swift-collections"),
-            ], swiftSettings: strict),
-        .target(
-            name: "Admin",
-            dependencies: [
-                nioCore, nioPosix, product("NIOHTTP1", "swift-nio"), logging, product("CoreMetrics", "swift-metrics"),
-                product("HTTPTypes", "swift-http-types"), product("NIOHTTPTypes", "swift-nio-extras"),
-                product("Hummingbird", "hummingbird"),
-                product("HummingbirdCore", "hummingbird"), product("AsyncHTTPClient", "async-http-client"),
-                product("ServiceLifecycle", "swift-service-lifecycle"),
-            ], swiftSettings: strict),
-        .target(
-            name: "Kubernetes",
-            dependencies: [
-                "Settings", nioCore, nioSSL, product("Yams", "Yams"), product("AsyncHTTPClient", "async-http-client"),
-            ], swiftSettings: strict),
-        .target(name: "Intercept", dependencies: ["Settings", nioCore], swiftSettings: strict),
         .systemLibrary(name: "CMemory"),
-        .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
-        .target(name: "Systemd", dependencies: ["CSystemd", "Timing", logging], swiftSettings: strict),
         .systemLibrary(name: "CSpawn"),
-        .target(
-            name: "Daemon",
-            dependencies: [
-                "Admin", "CMemory", "CSpawn", "Identity", "Settings", "Systemd", "Timing", "TunnelSession", "TunnelTransport",
-                "TunnelWire",
-                logging, nioCore, product("Metrics", "swift-metrics"), product("ServiceLifecycle", "swift-service-lifecycle"),
-                product("UnixSignals", "swift-service-lifecycle"),
-            ], swiftSettings: strict),
-        .target(
-            name: "TunnelServer",
-            dependencies: [
-                "Admin", "CSpawn", "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Systemd", "Timing",
-                "TunnelSession", "TunnelTransport", "TunnelWire", nioCore, nioPosix, nioSSL,
-                product("DequeModule", "swift-collections"), logging,
-                product("AsyncHTTPClient", "async-http-client"),
-                product("ServiceLifecycle", "swift-service-lifecycle"),
-            ], swiftSettings: strict),
-        .target(
-            name: "TunnelClient",
-            dependencies: [
-                "Admin", "Daemon", "Identity", "Intercept", "Settings", "Systemd", "Timing", "TunnelSession", "TunnelTransport",
-                "TunnelWire", nioCore, nioPosix, logging, product("ServiceLifecycle", "swift-service-lifecycle"),
-            ], swiftSettings: strict),
-        .executableTarget(
-            name: "gotunnel-server",
-            dependencies: ["Admin", "Daemon", "Settings", "TunnelServer", "TunnelWire", argumentParser],
-            swiftSettings: strict),
-        .executableTarget(
-            name: "gotunnel-client",
-            dependencies: ["Admin", "Daemon", "Settings", "TunnelClient", "TunnelWire", argumentParser],
-            swiftSettings: strict),
-        .target(name: "ChaosCore", dependencies: ["Settings", "Timing"], path: "chaos/Sources/ChaosCore", swiftSettings: strict),
-        .target(
-            name: "ApiserverTraffic",
-            dependencies: [
-                "ChaosCore", "Identity", nioCore, nioPosix, nioSSL, product("NIOHTTP1", "swift-nio"),
-                product("NIOTLS", "swift-nio"),
-                product("NIOHTTP2", "swift-nio-http2"),
-            ], path: "chaos/Sources/ApiserverTraffic", swiftSettings: strict),
-        .target(
-            name: "ChaosHarness",
-            dependencies: [
-                "Admin", "ApiserverTraffic", "CSpawn", "ChaosCore", "ClusterCore", "Daemon", "Identity", "Settings", "Timing",
-                "TunnelClient", "TunnelServer",
-                "TunnelWire",
-                nioCore, nioPosix, nioSSL, product("NIOHTTP1", "swift-nio"), product("NIOTLS", "swift-nio"), logging,
-            ], path: "chaos/Sources/ChaosHarness", swiftSettings: strict),
-        .executableTarget(
-            name: "gotunnel-chaos",
-            dependencies: [
-                "Admin", "ApiserverTraffic", "ChaosCore", "ChaosHarness", "ClusterCore", "Identity", "Settings", "Simulation",
-                nioCore, argumentParser,
-                product("UnixSignals", "swift-service-lifecycle"),
-            ], path: "chaos/Sources/gotunnel-chaos", swiftSettings: strict),
-        .executableTarget(
-            name: "gotunnelctl",
-            dependencies: ["Admin", "Daemon", "Identity", "Settings", "TunnelClient", "TunnelServer", argumentParser],
-            swiftSettings: strict),
-        .executableTarget(
-            name: "Microbenchmarks",
-            dependencies: [
-                "Admin", "ClusterCore", "Daemon", "Timing", "TunnelSession", "TunnelTransport", "TunnelWire", nioCore,
-                argumentParser,
-                product("Benchmark", "swift-benchmark"), product("OrderedCollections", "swift-collections"),
-            ], path: "bench/Sources/Microbenchmarks", swiftSettings: strict),
-        .testTarget(name: "TunnelWireTests", dependencies: ["TunnelWire", nioCore], swiftSettings: strict),
-        .testTarget(
-            name: "ClusterCoreTests",
-            dependencies: ["ClusterCore", "Timing", "TunnelWire", nioCore, product("HeapModule", "swift-collections")],
-            swiftSettings: strict),
-        .testTarget(
-            name: "SimulationTests", dependencies: ["ClusterCore", "Simulation", "Timing", "TunnelWire"], swiftSettings: strict),
-        .testTarget(
-            name: "TunnelSessionTests",
-            dependencies: ["Timing", "TunnelSession", "TunnelWire", nioCore, product("DequeModule", "swift-collections")],
-            swiftSettings: strict),
-        .testTarget(
-            name: "IdentityTests",
-            dependencies: [
-                "Identity", product("Crypto", "swift-crypto"), product("X509", "swift-certificates"),
-                product("SwiftASN1", "swift-asn1"),
-            ], swiftSettings: strict),
-        .testTarget(
-            name: "ApiserverTrafficTests", dependencies: ["ApiserverTraffic", "ChaosCore", nioCore, nioPosix],
-            swiftSettings: strict),
-        .testTarget(name: "ChaosCoreTests", dependencies: ["ChaosCore", "Settings"], swiftSettings: strict),
-        .testTarget(
-            name: "ChaosHarnessTests",
-            dependencies: [
-                "Admin", "ChaosCore", "ChaosHarness", "Settings", nioCore, nioPosix, product("NIOEmbedded", "swift-nio"),
-                product("NIOHTTP1", "swift-nio"),
-            ], swiftSettings: strict),
-        .testTarget(name: "SystemdTests", dependencies: ["CSystemd", "Systemd", "Timing", logging], swiftSettings: strict),
-        .testTarget(name: "KubernetesTests", dependencies: ["Kubernetes", "Settings"], swiftSettings: strict),
-        .testTarget(name: "InterceptTests", dependencies: ["Intercept", "Settings"], swiftSettings: strict),
-        .testTarget(name: "SettingsTests", dependencies: ["Settings"], swiftSettings: strict),
-        .testTarget(
-            name: "AdminTests", dependencies: ["Admin", logging, product("CoreMetrics", "swift-metrics"), nioCore, nioPosix],
-            swiftSettings: strict),
-        .testTarget(
-            name: "TunnelTransportTests",
-            dependencies: [
-                "Timing", "TunnelTransport", "TunnelSession", "TunnelWire", "Identity", nioCore, nioPosix, nioSSL,
-                product("NIOTLS", "swift-nio"), product("NIOEmbedded", "swift-nio"), product("CoreMetrics", "swift-metrics"),
-                product("NIOConcurrencyHelpers", "swift-nio"), product("Crypto", "swift-crypto"),
-            ], swiftSettings: strict),
-        .testTarget(
-            name: "IntegrationTests",
-            dependencies: [
-                "CSpawn", "ChaosHarness", "Identity", "TunnelTransport", "TunnelWire", nioCore, nioPosix, nioSSL,
-                product("NIOTLS", "swift-nio"), product("Crypto", "swift-crypto"),
-            ], swiftSettings: strict),
-        .testTarget(
-            name: "TunnelClientTests",
-            dependencies: ["Timing", "TunnelClient", "TunnelSession", "TunnelWire", "Settings", logging],
-            swiftSettings: strict),
-        .testTarget(
-            name: "TunnelServerTests",
-            dependencies: [
-                "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Systemd", "Timing", "TunnelServer",
-                "TunnelSession",
-                "TunnelWire", logging,
-            ], swiftSettings: strict),
+        .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
+
+        // The product.
+        library("AdminClient", ["AdminModel", "AdminServer", "Support", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
+        library("AdminModel", ["Support"]),
+        library(
+            "AdminServer",
+            [
+                "AdminModel", "Observability", "Support", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
+                "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
+            ]),
+        library("ClusterCore", ["Support", "TunnelWire", "DequeModule", "NIOCore"]),
+        library(
+            "Daemon",
+            [
+                "AdminModel", "AdminServer", "CMemory", "Identity", "Observability", "Settings", "Support", "Systemd",
+                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore", "ServiceLifecycle",
+                "UnixSignals",
+            ]),
+        library("Identity", ["Support", "Crypto", "SwiftASN1", "X509"]),
+        library("Intercept", ["Settings", "NIOCore"]),
+        library("Kubernetes", ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
+        library("Observability", ["AdminModel", "Support", "CoreMetrics", "Logging"]),
+        library("Settings", ["Support", "Yams"]),
+        library("Support", ["CSpawn"]),
+        library("Systemd", ["CSystemd", "Support", "Logging"]),
+        library(
+            "TunnelClient",
+            [
+                "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd",
+                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
+            ]),
+        library(
+            "TunnelServer",
+            [
+                "AdminModel", "AdminServer", "ClusterCore", "Daemon", "Identity", "Kubernetes", "Observability", "Settings",
+                "Support", "Systemd", "TunnelSession", "TunnelTransport", "TunnelWire", "AsyncHTTPClient", "DequeModule",
+                "Logging", "NIOCore", "NIOPosix", "NIOSSL", "ServiceLifecycle",
+            ]),
+        library("TunnelSession", ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
+        library(
+            "TunnelTransport",
+            [
+                "Identity", "Support", "TunnelSession", "TunnelWire", "CoreMetrics", "DequeModule", "NIOConcurrencyHelpers",
+                "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
+            ]),
+        library("TunnelWire", ["NIOCore"]),
+        program("gotunnel-client", ["Daemon", "Settings", "Support", "TunnelClient", "TunnelWire", "ArgumentParser"]),
+        program("gotunnel-server", ["Daemon", "Settings", "Support", "TunnelServer", "TunnelWire", "ArgumentParser"]),
+        program(
+            "gotunnelctl",
+            [
+                "AdminClient", "AdminModel", "Daemon", "Identity", "Settings", "Support", "TunnelClient", "TunnelServer",
+                "ArgumentParser",
+            ]),
+
+        // The test harness.
+        library(
+            "ApiserverTraffic", in: "chaos/Sources",
+            ["ChaosCore", "Identity", "NIOCore", "NIOHTTP1", "NIOHTTP2", "NIOPosix", "NIOSSL", "NIOTLS"]),
+        library("ChaosCore", in: "chaos/Sources", ["Settings", "Support"]),
+        library(
+            "ChaosHarness", in: "chaos/Sources",
+            [
+                "AdminClient", "AdminModel", "ApiserverTraffic", "CSpawn", "ChaosCore", "Identity", "Settings", "Support",
+                "TunnelClient", "TunnelServer", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "NIOTLS",
+            ]),
+        library("Simulation", in: "chaos/Sources", ["ClusterCore", "Support", "TunnelWire", "DequeModule"]),
+        program(
+            "gotunnel-chaos", in: "chaos/Sources",
+            [
+                "ApiserverTraffic", "ChaosCore", "ChaosHarness", "ClusterCore", "Identity", "Settings", "Simulation", "Support",
+                "ArgumentParser", "NIOCore", "UnixSignals",
+            ]),
+
+        // Benchmarks.
+        program(
+            "Microbenchmarks", in: "bench/Sources",
+            [
+                "AdminModel", "ClusterCore", "Daemon", "Support", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections",
+            ]),
+
+        // Tests.
+        tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
+        tests("ApiserverTrafficTests", ["ApiserverTraffic", "ChaosCore", "NIOCore", "NIOPosix"]),
+        tests("ChaosCoreTests", ["ChaosCore", "Settings"]),
+        tests(
+            "ChaosHarnessTests",
+            ["AdminModel", "ChaosCore", "ChaosHarness", "Settings", "Support", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
+        tests("ClusterCoreTests", ["ClusterCore", "Support", "TunnelWire", "NIOCore"]),
+        tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
+        tests(
+            "IntegrationTests",
+            [
+                "CSpawn", "ChaosHarness", "Identity", "Support", "TunnelTransport", "TunnelWire", "Crypto", "NIOCore", "NIOPosix",
+                "NIOSSL", "NIOTLS",
+            ]),
+        tests("InterceptTests", ["Intercept", "Settings"]),
+        tests("KubernetesTests", ["Kubernetes", "Settings"]),
+        tests("SettingsTests", ["Settings", "Support"]),
+        tests("SimulationTests", ["ClusterCore", "Simulation", "Support", "TunnelWire"]),
+        tests("SystemdTests", ["Support", "Systemd", "Logging"]),
+        tests(
+            "TunnelClientTests",
+            [
+                "Daemon", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging",
+                "NIOCore",
+            ]),
+        tests(
+            "TunnelServerTests",
+            [
+                "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer",
+                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+            ]),
+        tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
+        tests(
+            "TunnelTransportTests",
+            [
+                "Identity", "Support", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto", "NIOConcurrencyHelpers",
+                "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
+            ]),
+        tests("TunnelWireTests", ["Support", "TunnelWire", "NIOCore"]),
     ]
 )

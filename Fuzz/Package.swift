@@ -27,18 +27,19 @@ let package = Package(
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
-        library("Timing", []),
+        .systemLibrary(name: "CSpawn"),
+        library("Support", ["CSpawn"]),
         library("TunnelWire", [nio]),
         library(
             "TunnelSession",
             [
-                "Timing", "TunnelWire", nio, .product(name: "DequeModule", package: "swift-collections"),
+                "Support", "TunnelWire", nio, .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "HeapModule", package: "swift-collections"),
             ]),
-        library("Settings", [.product(name: "Yams", package: "Yams")]),
+        library("Settings", ["Support", .product(name: "Yams", package: "Yams")]),
         library("FuzzEntry", []),
         library("WireChecks", ["TunnelWire", nio]),
-        library("SessionChecks", ["Timing", "TunnelSession", "TunnelWire", nio]),
+        library("SessionChecks", ["Support", "TunnelSession", "TunnelWire", nio]),
         library("SettingsChecks", ["Settings"]),
         fuzzTarget("FrameDecoderFuzz", checks: "WireChecks"),
         fuzzTarget("HandshakeMessagesFuzz", checks: "WireChecks"),

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What a server's part in its cluster depends on. All but the peers is fixed for the life of the process.

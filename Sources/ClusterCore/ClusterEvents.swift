@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// How the last link to a peer ended.

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What the leader does beside the assignments.
@@ -8,7 +8,7 @@ extension ClusterNode {
     static let spreadSlack = 10
 
     mutating func grantDrain(
-        _ id: UInt64, to name: ServerName, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ id: UInt64, to name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         guard self.assignments.isServing, self.drains.take(name, draining: self.draining, now: now) else { return }
         let answer = AssignmentsMessage.answer(id: id, .done)
@@ -28,13 +28,13 @@ extension ClusterNode {
     }
 
     /// A leader that drains lets another one lead: what an operator has tied to the lead is of no use where nothing new is taken.
-    mutating func yieldLead(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func yieldLead(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         guard self.election.isLeading, self.draining.contains(self.configuration.name), let heir = self.heir(nil) else { return }
         self.perform(self.election.transfer(to: heir), now, &rng)
     }
 
     /// Has a server with far more than its share of the clients send some to the one with the fewest. A hint: they go at leisure.
-    mutating func spread(_ now: Moment) {
+    mutating func spread(_ now: Instant) {
         guard self.election.isLeading, now >= self.spreadAt else { return }
         self.spreadAt = now + Self.spreadInterval
         let draining = self.draining

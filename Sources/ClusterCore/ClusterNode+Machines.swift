@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What the machines want done, and what each is told of the others.
@@ -6,7 +6,7 @@ extension ClusterNode {
     // MARK: Messages
 
     mutating func receive(
-        _ message: ClusterMessage, from name: ServerName, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ message: ClusterMessage, from name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         guard self.linked[name] != nil, !self.hasLeft else { return }
         switch message {
@@ -32,7 +32,7 @@ extension ClusterNode {
     }
 
     /// Members are exchanged before the registry is: by then a server that lost its disk knows which generation is its.
-    private mutating func sync(_ name: ServerName, _ now: Moment) {
+    private mutating func sync(_ name: ServerName, _ now: Instant) {
         guard !self.synced.contains(name), self.membership.hasSynced(with: name) else { return }
         self.synced.insert(name)
         self.perform(self.registry.joined(name, now: now))
@@ -41,7 +41,7 @@ extension ClusterNode {
     }
 
     private mutating func follow(
-        _ heartbeat: LeaderHeartbeat, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ heartbeat: LeaderHeartbeat, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         guard heartbeat.term == self.election.term, self.election.leader == heartbeat.leader.name, !self.election.isLeading else {
             return
@@ -51,7 +51,7 @@ extension ClusterNode {
     }
 
     mutating func receive(
-        _ message: AssignmentsMessage, from name: ServerName, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ message: AssignmentsMessage, from name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         switch message {
         case .write(_, let ballot, _), .install(let ballot, _):
@@ -70,7 +70,7 @@ extension ClusterNode {
 
     /// Sends to a peer, or gives to this server itself.
     private mutating func send(
-        _ message: AssignmentsMessage, to name: ServerName, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ message: AssignmentsMessage, to name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         guard name == self.configuration.name else { return self.send(.assignments(message), to: name) }
         self.receive(message, from: name, now, &rng)
@@ -89,7 +89,7 @@ extension ClusterNode {
     // MARK: Membership
 
     mutating func perform(
-        _ actions: [MembershipAction], _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ actions: [MembershipAction], _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         for action in actions {
             switch action {
@@ -105,7 +105,7 @@ extension ClusterNode {
         }
     }
 
-    private mutating func changed(_ view: MemberView, _ now: Moment) {
+    private mutating func changed(_ view: MemberView, _ now: Instant) {
         self.actions.append(.memberChanged(view))
         guard view.name != self.configuration.name else { return }
         switch view.state {
@@ -128,18 +128,18 @@ extension ClusterNode {
         }
     }
 
-    mutating func set(_ key: RegistryKey, _ record: RegistryRecord?, _ now: Moment) {
+    mutating func set(_ key: RegistryKey, _ record: RegistryRecord?, _ now: Instant) {
         self.claims.set(self.configuration.name, key, record)
         self.perform(self.registry.set(key, record, peers: self.registryPeers, now: now))
     }
 
     // MARK: Election
 
-    mutating func electionTimer(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func electionTimer(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.perform(self.election.onTimer(self.electorate, now: now, rng: &rng), now, &rng)
     }
 
-    mutating func perform(_ actions: [ElectionAction], _ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func perform(_ actions: [ElectionAction], _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         for (index, action) in actions.enumerated() {
             switch action {
             case .send(let message, let name): self.send(.election(message), to: name)
@@ -169,7 +169,7 @@ extension ClusterNode {
 
     // MARK: Assignments
 
-    mutating func perform(_ actions: [AssignmentsAction], _ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func perform(_ actions: [AssignmentsAction], _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         for (index, action) in actions.enumerated() {
             switch action {
             case .send(let message, let name): self.send(message, to: name, now, &rng)
@@ -210,7 +210,7 @@ extension ClusterNode {
         return true
     }
 
-    mutating func stored(_ ticket: UInt64, _ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func stored(_ ticket: UInt64, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.store.stored(ticket)
         while let (term, step) = self.store.next() {
             // What was promised in a term that is over interests nobody any more.

@@ -1,11 +1,11 @@
-import Timing
+import Support
 import TunnelWire
 
 extension ClusterNode {
     // MARK: Links
 
     mutating func link(
-        _ peer: PeerIdentity, hasMissedWords: Bool = false, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ peer: PeerIdentity, hasMissedWords: Bool = false, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         self.linked[peer.name] = peer
         self.unsync(peer.name)
@@ -13,7 +13,7 @@ extension ClusterNode {
     }
 
     mutating func unlink(
-        _ name: ServerName, _ ending: LinkEnding, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ name: ServerName, _ ending: LinkEnding, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         self.linked[name] = nil
         self.unsync(name)
@@ -27,7 +27,7 @@ extension ClusterNode {
     }
 
     /// Says good-bye: to the members, and to the voters by handing over the lead.
-    mutating func leave(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func leave(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         if self.election.isLeading, let heir = self.heir(nil) { self.perform(self.election.transfer(to: heir), now, &rng) }
         self.perform(self.membership.leave(now: now), now, &rng)
         self.hasLeft = true
@@ -35,7 +35,7 @@ extension ClusterNode {
     }
 
     /// Says that another process of this server takes over, and hands over the lead meanwhile.
-    mutating func restart(within span: Duration, _ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func restart(within span: Duration, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         if self.election.isLeading, let heir = self.heir(nil) { self.perform(self.election.transfer(to: heir), now, &rng) }
         self.perform(self.membership.restarting(until: now + span, now: now), now, &rng)
         self.hasLeft = true
@@ -45,14 +45,14 @@ extension ClusterNode {
     // MARK: Requests
 
     mutating func request(
-        _ id: UInt64, _ request: LeaderRequest, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ id: UInt64, _ request: LeaderRequest, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         self.requests.add(id, request, now)
         self.repeatRequests(now, &rng)
     }
 
     /// Asks the leader of now what is not answered yet.
-    mutating func repeatRequests(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func repeatRequests(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         guard let leader = self.election.leader else { return self.requests.postpone(now) }
         for (id, request) in self.requests.due(leader: leader, term: self.election.term, now: now) {
             if leader == self.configuration.name {
@@ -64,7 +64,7 @@ extension ClusterNode {
     }
 
     mutating func administer(
-        _ id: UInt64, _ command: ClusterCommand, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ id: UInt64, _ command: ClusterCommand, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         guard command == .found else { return self.request(id, .command(self.meant(by: command)), now, &rng) }
         guard self.assignments.state.voters.epoch == 0 else {
@@ -93,7 +93,7 @@ extension ClusterNode {
     }
 
     mutating func transfer(
-        _ id: UInt64, _ target: ServerName?, askedBy name: ServerName, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ id: UInt64, _ target: ServerName?, askedBy name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         guard self.election.isLeading else { return }
         let outcome: RequestOutcome

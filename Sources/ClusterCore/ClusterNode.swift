@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// One server's part in its cluster: membership, registry, election and assignments put together. None of the four knows of
@@ -22,13 +22,13 @@ package struct ClusterNode: Sendable {
     var synced: Set<ServerName> = []
     /// What others asked the registry before that: it comes by another connection than their members.
     var earlyQuestions: [ServerName: RegistryMessage] = [:]
-    var requests = RequestBook()
+    var requests = PendingRequests()
     var claims = PortClaims()
     var drains: DrainTurn
     /// When the leader next looks whether a server has far more than its share of the clients.
-    var spreadAt: Moment
+    var spreadAt: Instant
     /// The founding that an operator asked for: who has to agree, and who asked.
-    var founding: (founders: Electorate.Founders, id: UInt64, until: Moment)?
+    var founding: (founders: Electorate.Founders, id: UInt64, until: Instant)?
     /// The new generation is on disk: only then does anybody hear of this life.
     var isBorn = false
     var hasLeft = false
@@ -38,7 +38,7 @@ package struct ClusterNode: Sendable {
 
     /// - Parameter stored: what the life before left on disk; nil: an empty disk.
     package init(
-        configuration: ClusterConfiguration, stored: StoredState?, now: Moment, rng: inout some RandomNumberGenerator
+        configuration: ClusterConfiguration, stored: StoredState?, now: Instant, rng: inout some RandomNumberGenerator
     ) {
         let stored = stored ?? StoredState()
         self.configuration = configuration
@@ -66,14 +66,14 @@ package struct ClusterNode: Sendable {
     // MARK: Reading
 
     /// When `timer` is due.
-    package var deadline: Moment? {
-        guard self.isBorn else { return self.store.last == 0 ? Moment(nanoseconds: .min) : nil }
-        var deadline = Moment.earlier(self.membership.deadline, self.registry.deadline)
-        deadline = Moment.earlier(deadline, self.hasLeft ? nil : self.election.deadline)
-        deadline = Moment.earlier(deadline, self.assignments.deadline)
-        deadline = Moment.earlier(deadline, self.founding?.until)
-        deadline = Moment.earlier(deadline, self.election.isLeading ? self.spreadAt : nil)
-        return Moment.earlier(deadline, self.requests.deadline)
+    package var deadline: Instant? {
+        guard self.isBorn else { return self.store.last == 0 ? Instant(nanoseconds: .min) : nil }
+        var deadline = Instant.earlier(self.membership.deadline, self.registry.deadline)
+        deadline = Instant.earlier(deadline, self.hasLeft ? nil : self.election.deadline)
+        deadline = Instant.earlier(deadline, self.assignments.deadline)
+        deadline = Instant.earlier(deadline, self.founding?.until)
+        deadline = Instant.earlier(deadline, self.election.isLeading ? self.spreadAt : nil)
+        return Instant.earlier(deadline, self.requests.deadline)
     }
 
     /// By name, this server included.
@@ -104,7 +104,7 @@ package struct ClusterNode: Sendable {
     }
 
     /// Until when this server leads for certain; nil: it does not.
-    package var leaseEnds: Moment? { self.election.leaseEnds }
+    package var leaseEnds: Instant? { self.election.leaseEnds }
 
     var electorate: Electorate {
         Electorate(
@@ -136,7 +136,7 @@ package struct ClusterNode: Sendable {
     // MARK: Events
 
     package mutating func on(
-        _ event: ClusterEvent, now: Moment, rng: inout some RandomNumberGenerator
+        _ event: ClusterEvent, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ClusterAction] {
         if !self.isBorn {
             self.beforeBirth(event, now, &rng)
@@ -153,7 +153,7 @@ package struct ClusterNode: Sendable {
         return self.actions
     }
 
-    private mutating func handle(_ event: ClusterEvent, _ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    private mutating func handle(_ event: ClusterEvent, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         switch event {
         case .timer: self.timer(now, &rng)
         case .linked(let peer): self.link(peer, now, &rng)
@@ -182,7 +182,7 @@ package struct ClusterNode: Sendable {
     }
 
     /// The new generation has to be on disk before anybody hears of it, or the next life could be taken for this one.
-    private mutating func beforeBirth(_ event: ClusterEvent, _ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    private mutating func beforeBirth(_ event: ClusterEvent, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         if self.store.last == 0 { self.save() }
         switch event {
         case .linked(let peer): self.linked[peer.name] = peer
@@ -210,7 +210,7 @@ package struct ClusterNode: Sendable {
         self.configuredFounders = self.configuration.founders
     }
 
-    private mutating func timer(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    private mutating func timer(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         if let due = self.membership.deadline, due <= now {
             self.perform(self.membership.onTimer(now: now, rng: &rng), now, &rng)
         }

@@ -1,7 +1,7 @@
-import Admin
 import Foundation
 import Identity
 import Logging
+import Observability
 import ServiceLifecycle
 import Synchronization
 
@@ -35,7 +35,7 @@ package final class CertificateWatch: Service {
     package func report(at now: Date) {
         for expiry in self.expiries.withLock({ $0 }) {
             let details = Logger.Metadata.event(.certificateEnds)
-                .with("file", expiry.file).with("ends", expiry.date.formatted(.iso8601)).with("mend", expiry.mend)
+                .with("file", expiry.file).with("ends", expiry.date.formatted(.iso8601)).with("mend", expiry.hint)
             switch expiry.stage(at: now) {
             case .distant: break
             case .near: self.logger.warning("certificate ends soon", metadata: details)

@@ -6,7 +6,7 @@ extension CertificateTrust {
     /// - Parameter own: the certificate that this process shows, if the configuration names one.
     package init(_ file: StateFile, rules: CertificateRules, own: ServerCertificate?) throws {
         let rules = Rules(
-            clusters: rules.clusters, deniedNames: try rules.deniedNames.map { try Identity.NamePattern($0.description) },
+            clusters: rules.clusters, deniedNames: rules.deniedNames,
             deniedSerials: Set(rules.deniedSerials.map(\.description)))
         try self.init(pem: file.text, place: file.path, rules: rules, ownCluster: own?.identity?.cluster)
     }

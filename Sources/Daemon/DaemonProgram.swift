@@ -1,7 +1,8 @@
-import Admin
+import AdminServer
 import Foundation
 import Logging
 import Metrics
+import Observability
 import ServiceLifecycle
 import Settings
 import Systemd
@@ -15,10 +16,10 @@ import Glibc
 
 /// The life of a daemon's process, from the command line to the exit code.
 package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
-    package typealias Load = @Sendable (_ path: String, Surroundings) throws(SettingsError) -> LoadedSettings<Settings>
-    package typealias Examine = @Sendable (LoadedSettings<Settings>, Surroundings, Check) throws -> Void
+    package typealias Load = @Sendable (_ path: String, ConfigEnvironment) throws(SettingsError) -> LoadedSettings<Settings>
+    package typealias Examine = @Sendable (LoadedSettings<Settings>, ConfigEnvironment, Check) throws -> Void
     package typealias Make =
-        @Sendable (LoadedSettings<Settings>, Surroundings, Inheritance, Logger) async throws -> any DaemonService
+        @Sendable (LoadedSettings<Settings>, ConfigEnvironment, InheritedState, Logger) async throws -> any DaemonService
 
     private let name: String
     private let load: Load
@@ -57,17 +58,17 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         OpenFileLimit.raise()
         // What stands here now is what the next program is to be started with.
         let program = Self.ownProgram
-        let inheritance: Inheritance
+        let inheritedState: InheritedState
         do throws(SystemdError) {
-            inheritance = try Inheritance.receive(program: self.name, known: self.handoffKinds)
+            inheritedState = try InheritedState.receive(program: self.name, known: self.handoffKinds)
         } catch {
             Self.say("\(self.name) cannot take over what the service manager gave it: \(error)")
             return StartupError.Code.internalError.rawValue
         }
-        let surroundings = Surroundings.current(environment: environment)
+        let configEnvironment = ConfigEnvironment.current(environment: environment)
         let loaded: LoadedSettings<Settings>
         do throws(SettingsError) {
-            loaded = try self.load(try ConfigLocator.locate(argument: configuration, in: surroundings), surroundings)
+            loaded = try self.load(try ConfigLocator.locate(argument: configuration, in: configEnvironment), configEnvironment)
         } catch {
             for line in error.lines { Self.say(line) }
             return StartupError.Code.configuration.rawValue
@@ -75,7 +76,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         if let check {
             for notice in loaded.notices { print(notice.rendered) }
             do {
-                try self.examine(loaded, surroundings, check)
+                try self.examine(loaded, configEnvironment, check)
                 if check == .start {
                     try Self.expectName(environment[NextProgram.nameVariable], loaded.settings)
                     // Version 0.1.0 does not say which ports are its own.
@@ -94,7 +95,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         let setup = NextProgram.Setup(
             name: self.name, program: program, arguments: CommandLine.arguments, environment: environment,
             configuration: loaded.path, ownName: loaded.settings.name)
-        return await self.serve(loaded, surroundings, inheritance, setup)
+        return await self.serve(loaded, configEnvironment, inheritedState, setup)
     }
 
     /// The other ends know the sessions that are to go on by the name of the process that has them.
@@ -112,40 +113,41 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     }
 
     private func serve(
-        _ loaded: LoadedSettings<Settings>, _ surroundings: Surroundings, _ inheritance: Inheritance, _ setup: NextProgram.Setup
+        _ loaded: LoadedSettings<Settings>, _ configEnvironment: ConfigEnvironment, _ inheritedState: InheritedState,
+        _ setup: NextProgram.Setup
     ) async -> Int32 {
         let registry = MetricsRegistry()
         let journal = DaemonLog.bootstrap(loaded.settings.log)
         defer { journal?.flush(timeout: .seconds(1)) }
         MetricsSystem.bootstrap(RegistryMetricsFactory(registry))
         let logger = Logger(label: self.name)
-        let supervisor = Supervisor(inheritance.manager, logger: logger)
+        let supervisor = Supervisor(inheritedState.manager, logger: logger)
         supervisor.announce()
-        inheritance.announce(logger)
+        inheritedState.announce(logger)
         for notice in loaded.notices { logger.notice("configuration", metadata: ["note": "\(notice.rendered)"]) }
         Self.chooseCongestionControl(loaded.settings.congestionControl, logger)
         do {
             let metrics = TunnelMetrics(registry: registry)
             metrics.observeProcess()
-            let daemon = try await self.make(loaded, surroundings, inheritance, logger)
+            let daemon = try await self.make(loaded, configEnvironment, inheritedState, logger)
             // Only a daemon that can be has a socket. One that has connections does not give them up for it.
-            let sockets = try AdminSockets(loaded.settings.admin, inherited: inheritance.sockets) { error in
-                guard inheritance.handoff != nil else { throw error }
+            let sockets = try AdminSockets(loaded.settings.admin, inherited: inheritedState.sockets) { error in
+                guard inheritedState.handoff != nil else { throw error }
                 logger.error(
                     "the admin API does not listen; restart the service when that is mended", metadata: ["reason": "\(error)"])
             }
-            inheritance.handoff?.finish(logger)
+            inheritedState.handoff?.finish(logger)
             daemon.observe(metrics)
             daemon.certificates.observe(metrics)
             supervisor.observe(metrics)
-            let succession = Succession(setup, supervisor: supervisor, journal: journal, logger: logger)
+            let upgrades = UpgradeCoordinator(setup, supervisor: supervisor, journal: journal, logger: logger)
             let admin = AdminServer(
-                source: daemon.admin, lifecycle: succession, registry: registry, listeners: sockets.listeners, logger: logger)
+                source: daemon.admin, lifecycle: upgrades, registry: registry, listeners: sockets.listeners, logger: logger)
             let group = self.group(daemon, admin, supervisor, logger)
-            succession.serve(daemon, admin: sockets) { await group.triggerGracefulShutdown() }
-            if setup.environment[Succession.endingVariable] != nil { await group.triggerGracefulShutdown() }
+            upgrades.serve(daemon, admin: sockets) { await group.triggerGracefulShutdown() }
+            if setup.environment[UpgradeCoordinator.endingVariable] != nil { await group.triggerGracefulShutdown() }
             try await group.run()
-            await succession.finish()
+            await upgrades.finish()
             // Its questions would go to event loops that are gone.
             supervisor.stopWatching()
             // Not before the admin API has ended, which asks it things to the last.

@@ -1,5 +1,6 @@
-import Admin
+import AdminModel
 import Logging
+import Observability
 import ServiceLifecycle
 import Settings
 import Systemd

@@ -52,7 +52,7 @@ package enum ListenCheck {
         }
         guard code != 0 else { return }
         let failure = ListenFailure(IOError(errnoCode: code, reason: "bind"))
-        throw StartupError("\(problem): \(failure.reason); \(failure.mend)", .configuration)
+        throw StartupError("\(problem): \(failure.reason); \(failure.hint)", .configuration)
     }
 }
 

@@ -1,5 +1,5 @@
-import Admin
 import Logging
+import Observability
 import TunnelWire
 
 /// Logs streams that could not be opened: each destination and cause once a minute, so that a target that is down does not

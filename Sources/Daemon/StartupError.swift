@@ -1,5 +1,6 @@
 import Identity
 import Settings
+import Support
 
 /// Why a daemon does not start, with the exit code that says so to systemd.
 package struct StartupError: Error, CustomStringConvertible {
@@ -27,7 +28,7 @@ extension StartupError {
         switch error {
         // A full disk or a missing right may pass, so a supervisor is to try again.
         case let problem as IdentityProblem where problem.kind == .system: Code.unavailable.rawValue
-        case is SettingsError, is SecretTrouble, is IdentityProblem, is TokenError, is TokenRingError, is NamePatternError:
+        case is SettingsError, is SecretError, is IdentityProblem, is TokenError, is TokenRingError, is NamePatternError:
             Code.configuration.rawValue
         default: Code.internalError.rawValue
         }

@@ -1,5 +1,6 @@
-import Admin
-import Timing
+import AdminModel
+import Observability
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire

@@ -1,3 +1,5 @@
+import Support
+
 /// Yes, or no with the reason.
 package enum AccessDecision: Sendable, Equatable {
     case allowed
@@ -6,7 +8,7 @@ package enum AccessDecision: Sendable, Equatable {
 
     package var isAllowed: Bool { self == .allowed }
 
-    static func refuse(_ reason: String) -> AccessDecision { .refused(PrintableText.sanitize(reason)) }
+    static func refuse(_ reason: String) -> AccessDecision { .refused(PrintableText.clean(reason)) }
 }
 
 /// The mapped port that an exposure asks for.
@@ -96,7 +98,7 @@ package struct AccessPolicy: Sendable, Equatable {
         decide(for: client) { entry in
             guard let allowed = entry.services, !allowed.contains(where: { $0.matches(service) }) else { return .allowed }
             return .refuse(
-                "service \(PrintableText.quoted(service)) is not allowed to client \(PrintableText.quoted(client)): "
+                "service \(HostName.quoted(service)) is not allowed to client \(HostName.quoted(client)): "
                     + "add it to \(Self.key(entry)).services")
         }
     }
@@ -106,7 +108,7 @@ package struct AccessPolicy: Sendable, Equatable {
         decide(for: client) { entry in
             if let allowed = entry.exposures, !allowed.contains(where: { $0.matches(name) }) {
                 return .refuse(
-                    "exposure \(PrintableText.quoted(name)) is not allowed to client \(PrintableText.quoted(client)): "
+                    "exposure \(HostName.quoted(name)) is not allowed to client \(HostName.quoted(client)): "
                         + "add it to \(Self.key(entry)).exposures")
             }
             return mayMap(port, entry: entry)
@@ -137,7 +139,7 @@ package struct AccessPolicy: Sendable, Equatable {
 
     private func decide(for client: String, _ judge: (Entry) -> AccessDecision) -> AccessDecision {
         guard let entry = entry(for: client) else {
-            return .refuse("no pattern under server.clients matches client \(PrintableText.quoted(client)): add one for it")
+            return .refuse("no pattern under server.clients matches client \(HostName.quoted(client)): add one for it")
         }
         return judge(entry)
     }
@@ -169,6 +171,6 @@ package struct AccessPolicy: Sendable, Equatable {
 
     /// The configuration key of an entry, as an operator finds it in the file.
     private static func key(_ entry: Entry) -> String {
-        "server.clients.\(PrintableText.quoted(entry.clients.description))"
+        "server.clients.\(HostName.quoted(entry.clients.description))"
     }
 }

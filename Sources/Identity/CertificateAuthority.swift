@@ -52,11 +52,11 @@ package struct CertificateAuthority: Sendable {
         let key = try PEMText.privateKey(keyPEM, place: place)
         guard certificate.publicKey == key.publicKey else {
             throw IdentityProblem(
-                .mismatch, at: place, "has a key that does not belong to its certificate", mend: "restore both files")
+                .mismatch, at: place, "has a key that does not belong to its certificate", hint: "restore both files")
         }
         guard let cluster = cluster(of: certificate) else {
             throw IdentityProblem(
-                .damaged, at: place, "is not an authority of gotunnel's", mend: "make one with `gotunnelctl pki init`")
+                .damaged, at: place, "is not an authority of gotunnel's", hint: "make one with `gotunnelctl pki init`")
         }
         return CertificateAuthority(
             certificatePEM: certificatePEM, keyPEM: keyPEM, cluster: cluster, certificate: certificate, key: key)
@@ -78,7 +78,7 @@ package struct CertificateAuthority: Sendable {
         guard now < certificate.notValidAfter else {
             throw IdentityProblem(
                 .expired, at: "the authority of \(cluster)", "ended on \(certificate.notValidAfter.formatted(.iso8601))",
-                mend: "make another with `gotunnelctl pki init`")
+                hint: "make another with `gotunnelctl pki init`")
         }
         var names: [GeneralName] = [.uniformResourceIdentifier(identity.description)]
         for hostName in hostNames { names.append(try CertificateTemplate.hostName(hostName)) }
@@ -111,7 +111,7 @@ package struct CertificateAuthority: Sendable {
         do {
             return try make()
         } catch {
-            throw IdentityProblem(.damaged, at: place, "cannot be signed (\(error))", mend: "check the authority's files")
+            throw IdentityProblem(.damaged, at: place, "cannot be signed (\(error))", hint: "check the authority's files")
         }
     }
 }

@@ -36,7 +36,7 @@ package struct CertificateExpiry: Sendable, Equatable {
     }
 
     /// What to do about it, in one line.
-    package var mend: String {
+    package var hint: String {
         switch holder {
         case .own:
             "issue another with gotunnelctl pki issue, which overwrites none, put it in the place of this one and run gotunnelctl reload "

@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import Support
 
 /// SHA-256 of a certificate's DER encoding: what a client pins, and what a handshake's transcript names.
 package struct CertificateFingerprint: Sendable, Hashable, CustomStringConvertible {
@@ -33,7 +34,7 @@ package struct CertificateFingerprint: Sendable, Hashable, CustomStringConvertib
         /// Printable.
         package let text: String
 
-        init(_ text: String) { self.text = PrintableText.sanitize(text, limit: 100) }
+        init(_ text: String) { self.text = PrintableText.clean(text, limit: 100) }
 
         package var description: String {
             "\"\(text)\" is not the SHA-256 of a certificate: 64 hex digits are needed, as gotunnel-server logs them at its start"

@@ -1,3 +1,4 @@
+import Support
 import X509
 
 /// What a certificate of the cluster says its holder is.
@@ -51,7 +52,7 @@ package struct CertificateIdentity: Sendable, Hashable, CustomStringConvertible 
         let parts = uri.dropFirst(Self.scheme.count).split(separator: "/", omittingEmptySubsequences: false)
         guard uri.hasPrefix(Self.scheme), parts.count == 3, let role = CertificateRole(rawValue: String(parts[1])),
             HostName.isValid(parts[0]), HostName.isValid(parts[2])
-        else { throw .malformed(PrintableText.sanitize(uri, limit: 100)) }
+        else { throw .malformed(PrintableText.clean(uri, limit: 100)) }
         self.cluster = String(parts[0])
         self.role = role
         self.name = String(parts[2])

@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import Support
 import SwiftASN1
 @_spi(FixedExpiryValidationTime) import X509
 
@@ -50,7 +51,7 @@ package struct CertificateTrust: Sendable {
             guard case .isCertificateAuthority = try? certificate.extensions.basicConstraints else {
                 throw IdentityProblem(
                     .damaged, at: place, "contains a certificate that is not a certificate authority's",
-                    mend: "use the ca.crt that `gotunnelctl pki init` made")
+                    hint: "use the ca.crt that `gotunnelctl pki init` made")
             }
         }
         var rules = rules
@@ -92,7 +93,7 @@ package struct CertificateTrust: Sendable {
         let result = await verifier.validate(leaf: leaf, intermediates: CertificateStore(certificates.dropFirst()))
         if case .couldNotValidate(let failures) = result {
             let reason = failures.first.map { String(describing: $0.policyFailureReason) }
-            throw .untrusted(PrintableText.sanitize(reason ?? "no certificate authority known here signed it", limit: 120))
+            throw .untrusted(PrintableText.clean(reason ?? "no certificate authority known here signed it", limit: 120))
         }
         let identity: CertificateIdentity
         do { identity = try CertificateIdentity(leaf) } catch { throw .identity(error) }
@@ -197,7 +198,7 @@ package enum CertificateRefusal: Error, Equatable, CustomStringConvertible {
         case .identity(let error): error.description
         case .wrongRole(let found, let needed): "the certificate is a \(found.rawValue)'s, a \(needed.rawValue)'s is needed"
         case .wrongCluster(let found):
-            "the certificate is for another cluster, \(PrintableText.quoted(found)): to accept it, list it in tls.cluster"
+            "the certificate is for another cluster, \(HostName.quoted(found)): to accept it, list it in tls.cluster"
         case .denied(let name, let key): "the certificate of \(name) is denied by tls.\(key)"
         }
     }

@@ -1,3 +1,5 @@
+import Support
+
 /// The names of clients, servers, services, exposures and clusters: RFC 1123 host names in lower case.
 package enum HostName {
     /// In bytes (RFC 1035, 2.3.4).
@@ -13,8 +15,8 @@ package enum HostName {
     static func check(_ name: String, what: String) throws(IdentityProblem) {
         guard isValid(name) else {
             throw IdentityProblem(
-                .badName, at: PrintableText.quoted(name), "is not a valid \(what)",
-                mend: "use lower-case letters, digits, hyphens and dots (RFC 1123)")
+                .badName, at: HostName.quoted(name), "is not a valid \(what)",
+                hint: "use lower-case letters, digits, hyphens and dots (RFC 1123)")
         }
     }
 
@@ -30,4 +32,7 @@ package enum HostName {
         }
         return last != hyphen
     }
+
+    /// In double quotes, and short enough that a message with three names fits `PrintableText.limit`.
+    static func quoted(_ name: some StringProtocol) -> String { "\"" + PrintableText.clean(name, limit: 32) + "\"" }
 }

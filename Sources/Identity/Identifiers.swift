@@ -65,7 +65,7 @@ package struct InstallationID: RandomIdentifier {
         guard let id = InstallationID(hex: text.hasSuffix("\n") ? text.dropLast() : text[...]) else {
             throw IdentityProblem(
                 .damaged, at: path, "is not an installation id (32 hex digits)",
-                mend: "restore it, or remove it to start as a new installation without the old one's names and ports")
+                hint: "restore it, or remove it to start as a new installation without the old one's names and ports")
         }
         return id
     }

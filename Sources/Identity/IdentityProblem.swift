@@ -24,16 +24,16 @@ package struct IdentityProblem: Error, Equatable, CustomStringConvertible {
     /// A path, or what else the problem is about.
     package let place: String
     package let problem: String
-    package let mend: String
+    package let hint: String
 
     /// - Parameter place: the file, directory or value that is wrong.
-    package init(_ kind: Kind, at place: String, _ problem: String, mend: String) {
+    package init(_ kind: Kind, at place: String, _ problem: String, hint: String) {
         self.kind = kind
         self.place = place
         self.problem = problem
-        self.mend = mend
+        self.hint = hint
     }
 
     /// One line.
-    package var description: String { "\(place) \(problem): \(mend)" }
+    package var description: String { "\(place) \(problem): \(hint)" }
 }

@@ -10,7 +10,7 @@ enum PEMText {
         guard !certificates.isEmpty, certificates.count == documents.count else {
             throw IdentityProblem(
                 .damaged, at: place, "does not consist of certificates in PEM form",
-                mend: "restore it; it starts with -----BEGIN CERTIFICATE-----")
+                hint: "restore it; it starts with -----BEGIN CERTIFICATE-----")
         }
         return certificates
     }
@@ -21,7 +21,7 @@ enum PEMText {
         guard let document = documents?.first, let key = try? Certificate.PrivateKey(pemDocument: document) else {
             throw IdentityProblem(
                 .damaged, at: place, "is not an unencrypted private key in PEM form",
-                mend: "restore it; it starts with -----BEGIN PRIVATE KEY-----")
+                hint: "restore it; it starts with -----BEGIN PRIVATE KEY-----")
         }
         return key
     }

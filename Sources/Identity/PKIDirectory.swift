@@ -23,12 +23,12 @@ package struct PKIDirectory: Sendable {
 
     /// The authority that ``initialise(cluster:at:)`` made here.
     package func authority() throws(IdentityProblem) -> CertificateAuthority {
-        let mend = "make an authority with `gotunnelctl pki init`"
+        let hint = "make an authority with `gotunnelctl pki init`"
         guard let certificate = try StateFile.read(authorityCertificate, as: .open) else {
-            throw IdentityProblem(.missing, at: authorityCertificate, "does not exist", mend: mend)
+            throw IdentityProblem(.missing, at: authorityCertificate, "does not exist", hint: hint)
         }
         guard let key = try StateFile.read(authorityKey) else {
-            throw IdentityProblem(.missing, at: authorityKey, "does not exist", mend: mend)
+            throw IdentityProblem(.missing, at: authorityKey, "does not exist", hint: hint)
         }
         return try CertificateAuthority.load(certificatePEM: certificate.text, keyPEM: key.text, place: path)
     }
@@ -51,7 +51,7 @@ package struct PKIDirectory: Sendable {
 
     private func refuseExisting(_ paths: [String]) throws(IdentityProblem) {
         for path in paths where StateFile.exists(path) {
-            throw IdentityProblem(.exists, at: path, "already exists", mend: "remove it first if it is no longer needed")
+            throw IdentityProblem(.exists, at: path, "already exists", hint: "remove it first if it is no longer needed")
         }
     }
 }

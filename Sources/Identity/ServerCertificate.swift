@@ -61,7 +61,7 @@ package struct ServerCertificate: Sendable {
         guard let key else {
             throw IdentityProblem(
                 .missing, at: keyPath, "is missing while \(certificateFile) is there",
-                mend: "restore it, or remove \(certificateFile) for a new pair (clients that pin the old one need the new pin)")
+                hint: "restore it, or remove \(certificateFile) for a new pair (clients that pin the old one need the new pin)")
         }
         return try ServerCertificate(certificate: certificate, key: key)
     }
@@ -72,12 +72,12 @@ package struct ServerCertificate: Sendable {
     package static func load(
         certificate certificatePath: String, key keyPath: String, credentials: String? = nil
     ) throws(IdentityProblem) -> ServerCertificate {
-        let mend = "correct the path in the configuration"
+        let hint = "correct the path in the configuration"
         guard let certificate = try StateFile.read(certificatePath, as: .open) else {
-            throw IdentityProblem(.missing, at: certificatePath, "does not exist", mend: mend)
+            throw IdentityProblem(.missing, at: certificatePath, "does not exist", hint: hint)
         }
         guard let key = try StateFile.read(keyPath, as: .secret(exempt: credentials)) else {
-            throw IdentityProblem(.missing, at: keyPath, "does not exist", mend: mend)
+            throw IdentityProblem(.missing, at: keyPath, "does not exist", hint: hint)
         }
         return try ServerCertificate(certificate: certificate, key: key)
     }
@@ -86,12 +86,12 @@ package struct ServerCertificate: Sendable {
         let chain = try PEMText.certificates(certificate.text, place: certificate.path)
         let privateKey = try PEMText.privateKey(key.text, place: key.path)
         guard let leaf = chain.first, let der = try? PEMText.der(leaf) else {
-            throw IdentityProblem(.damaged, at: certificate.path, "cannot be encoded again", mend: "restore it")
+            throw IdentityProblem(.damaged, at: certificate.path, "cannot be encoded again", hint: "restore it")
         }
         guard leaf.publicKey == privateKey.publicKey else {
             throw IdentityProblem(
                 .mismatch, at: key.path, "does not belong to the certificate in \(certificate.path)",
-                mend: "restore the file that was changed, or remove both for a new pair")
+                hint: "restore the file that was changed, or remove both for a new pair")
         }
         certificatePEM = certificate.text
         keyPEM = key.text
@@ -108,7 +108,7 @@ package struct ServerCertificate: Sendable {
         guard let key = try? P256.Signing.PrivateKey(pemRepresentation: file.text) else {
             throw IdentityProblem(
                 .damaged, at: file.path, "is not an ECDSA P-256 key in PEM form",
-                mend: "restore it, or remove it for a new pair (clients that pin the old certificate need the new pin)")
+                hint: "restore it, or remove it for a new pair (clients that pin the old certificate need the new pin)")
         }
         return key
     }
@@ -123,7 +123,7 @@ package struct ServerCertificate: Sendable {
             pem = try PEMText.text(
                 template.sign(publicKey: key.publicKey, issuer: nil, issuerKey: Certificate.PrivateKey(key), at: now))
         } catch {
-            throw IdentityProblem(.damaged, at: path, "cannot be made (\(error))", mend: "report this")
+            throw IdentityProblem(.damaged, at: path, "cannot be made (\(error))", hint: "report this")
         }
         try StateFile.write(Array(pem.utf8), to: path, mode: 0o644)
         let keyPath = path.dropLast(certificateFile.count) + keyFile

@@ -28,18 +28,18 @@ package struct StateFile: Sendable {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
-            throw .system(path, "cannot be opened", mend: "let this user read it")
+            throw .system(path, "cannot be opened", hint: "let this user read it")
         }
         defer { close(descriptor) }
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw .system(path, "cannot be examined", mend: "check the file system") }
+        guard fstat(descriptor, &status) == 0 else { throw .system(path, "cannot be examined", hint: "check the file system") }
         guard status.st_mode & S_IFMT == S_IFREG else {
-            throw IdentityProblem(.damaged, at: path, "is not a regular file", mend: "put a file there, or remove it")
+            throw IdentityProblem(.damaged, at: path, "is not a regular file", hint: "put a file there, or remove it")
         }
         if case .secret(let exempt) = secrecy, isTooOpen(status, path), !isInside(exempt, path) {
             throw IdentityProblem(
                 .tooOpen, at: path, "holds a secret but its mode is \(octal(status.st_mode & 0o7777)), so others may read it",
-                mend: "chmod 600 it, and replace the secret if others may have read it")
+                hint: "chmod 600 it, and replace the secret if others may have read it")
         }
         return StateFile(path: path, bytes: try contents(of: descriptor, path: path, maximumSize: maximumSize))
     }
@@ -62,7 +62,7 @@ package struct StateFile: Sendable {
         let temporary = "\(path).new-\(String(UInt64.random(in: .min ... .max), radix: 16))"
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
-            throw .system(path, "cannot be made", mend: "let this user write to \(directory)")
+            throw .system(path, "cannot be made", hint: "let this user write to \(directory)")
         }
         let isComplete = writeAll(bytes, to: descriptor) && fchmod(descriptor, mode) == 0 && fsync(descriptor) == 0
         let isInPlace = isComplete && rename(temporary, path) == 0
@@ -70,7 +70,7 @@ package struct StateFile: Sendable {
         close(descriptor)
         guard isInPlace else {
             unlink(temporary)
-            throw .system(path, "cannot be written", code: code, mend: "make room, and let this user write to \(directory)")
+            throw .system(path, "cannot be written", code: code, hint: "make room, and let this user write to \(directory)")
         }
         try syncDirectory(directory)
     }
@@ -99,7 +99,7 @@ package struct StateFile: Sendable {
             try makeDirectory(above)
             if mkdir(path, 0o700) == 0 || errno == EEXIST { return }
         }
-        throw .system(path, "cannot be made", mend: "make this directory with mode 0700 for this user")
+        throw .system(path, "cannot be made", hint: "make this directory with mode 0700 for this user")
     }
 
     /// Whether anything is at `path`, even a dangling link.
@@ -114,12 +114,12 @@ package struct StateFile: Sendable {
         while true {
             let count = Glibc.read(descriptor, &chunk, chunk.count)
             if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw .system(path, "cannot be read", mend: "check the file system") }
+            guard count >= 0 else { throw .system(path, "cannot be read", hint: "check the file system") }
             if count == 0 { return bytes }
             bytes.append(contentsOf: chunk[..<count])
             guard bytes.count <= maximumSize else {
                 throw IdentityProblem(
-                    .damaged, at: path, "is larger than \(maximumSize) bytes", mend: "is this the right file?")
+                    .damaged, at: path, "is larger than \(maximumSize) bytes", hint: "is this the right file?")
             }
         }
     }
@@ -137,11 +137,11 @@ package struct StateFile: Sendable {
 
     private static func syncDirectory(_ path: String) throws(IdentityProblem) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .system(path, "cannot be opened", mend: "let this user read it") }
+        guard descriptor >= 0 else { throw .system(path, "cannot be opened", hint: "let this user read it") }
         defer { close(descriptor) }
         // Some file systems cannot fsync a directory and say EINVAL; there the rename is as durable as it gets.
         guard fsync(descriptor) == 0 || errno == EINVAL else {
-            throw .system(path, "cannot be synchronised", mend: "check the disk")
+            throw .system(path, "cannot be synchronised", hint: "check the disk")
         }
     }
 
@@ -164,7 +164,7 @@ package struct StateFile: Sendable {
 
 extension IdentityProblem {
     /// A failed system call; `code` is its `errno`.
-    fileprivate static func system(_ path: String, _ problem: String, code: Int32 = errno, mend: String) -> IdentityProblem {
-        IdentityProblem(.system, at: path, "\(problem) (\(String(cString: strerror(code))))", mend: mend)
+    fileprivate static func system(_ path: String, _ problem: String, code: Int32 = errno, hint: String) -> IdentityProblem {
+        IdentityProblem(.system, at: path, "\(problem) (\(String(cString: strerror(code))))", hint: hint)
     }
 }

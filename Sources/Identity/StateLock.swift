@@ -34,7 +34,7 @@ package final class StateLock: Sendable {
         guard descriptor >= 0 else {
             throw IdentityProblem(
                 .system, at: path, "cannot be opened: \(String(cString: strerror(errno)))",
-                mend: "make the state directory writable for this user, or name another with state_dir")
+                hint: "make the state directory writable for this user, or name another with state_dir")
         }
         return descriptor
     }

@@ -113,17 +113,17 @@ package enum TokenError: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .empty:
-            "the token is empty: \(TokenError.mend)"
+            "the token is empty: \(TokenError.hint)"
         case .tooLong:
-            "the token is longer than \(Token.maximumLength) bytes: \(TokenError.mend)"
+            "the token is longer than \(Token.maximumLength) bytes: \(TokenError.hint)"
         case .spaceOrControlCharacter:
             "the token contains a space, a line break or a control character: it has to be one word on one line"
         case .damaged:
-            "the token starts with gt1_ but is not gt1_<8 hex digits>_<64 hex digits>: copy it again in full, or \(TokenError.mend)"
+            "the token starts with gt1_ but is not gt1_<8 hex digits>_<64 hex digits>: copy it again in full, or \(TokenError.hint)"
         case .weak:
-            "the token is too weak (neither generated nor 64 hex digits): \(TokenError.mend), or set allow_weak_token: true"
+            "the token is too weak (neither generated nor 64 hex digits): \(TokenError.hint), or set allow_weak_token: true"
         }
     }
 
-    private static let mend = "make one with `gotunnelctl token new` or `openssl rand -hex 32`"
+    private static let hint = "make one with `gotunnelctl token new` or `openssl rand -hex 32`"
 }

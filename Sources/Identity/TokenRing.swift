@@ -1,4 +1,5 @@
 import Crypto
+import Support
 
 /// The tokens that an acceptor takes, all for one purpose. A reload replaces the ring by another.
 package struct TokenRing: Sendable {

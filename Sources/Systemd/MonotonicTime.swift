@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 #if canImport(Glibc)
 import Glibc
@@ -8,10 +8,10 @@ import Musl
 
 /// CLOCK_MONOTONIC, the clock that systemd measures timeouts and reloads by. It stands still while the machine sleeps.
 package enum MonotonicTime {
-    package static var now: Moment {
+    package static var now: Instant {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)
-        return Moment(nanoseconds: Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec))
+        return Instant(nanoseconds: Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec))
     }
 }
 

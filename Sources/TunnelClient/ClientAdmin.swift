@@ -1,6 +1,8 @@
-import Admin
+import AdminModel
 import Daemon
+import Observability
 import Settings
+import Support
 import TunnelSession
 import TunnelTransport
 
@@ -101,7 +103,7 @@ struct ClientAdmin: AdminSource {
 
 extension ExposureStatus {
     /// Healthy when the target is and not every server that there is a link with has something against it.
-    init(_ entry: ExposureBoard.Entry, servers: [String]) {
+    init(_ entry: ExposureRegistry.Entry, servers: [String]) {
         let isRefused = servers.isEmpty ? !entry.problems.isEmpty : servers.allSatisfy { entry.problems[$0] != nil }
         let healthProblem = entry.health.isHealthy ? nil : entry.health.reason ?? "its target is down"
         self.init(

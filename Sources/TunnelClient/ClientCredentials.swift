@@ -2,7 +2,7 @@ import Daemon
 import Identity
 import NIOCore
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 
@@ -18,9 +18,9 @@ enum ClientCredentials {
         private let credential: DialerCredential
         private let pins: CertificatePins
 
-        init(_ settings: ClientSettings, _ surroundings: Surroundings) throws {
+        init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
-            (self.tls, self.credential, self.expiries, self.trust) = try ClientCredentials.load(settings, surroundings)
+            (self.tls, self.credential, self.expiries, self.trust) = try ClientCredentials.load(settings, configEnvironment)
         }
 
         func dialer(
@@ -33,11 +33,11 @@ enum ClientCredentials {
     }
 
     private static func load(
-        _ settings: ClientSettings, _ surroundings: Surroundings
+        _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment
     ) throws -> (TLSContext, DialerCredential, [CertificateExpiry], CertificateTrust?) {
         if let files = settings.tls {
             let certificate = try ServerCertificate.load(
-                certificate: files.certificate, key: files.key, credentials: surroundings.credentialsDirectory)
+                certificate: files.certificate, key: files.key, credentials: configEnvironment.credentialsDirectory)
             guard let authority = try StateFile.read(files.ca, as: .open) else {
                 throw StartupError("client.tls.ca: \(files.ca) does not exist; copy ca.crt from the servers", .configuration)
             }
@@ -49,7 +49,7 @@ enum ClientCredentials {
             throw StartupError("client.token_file: no token is configured; write token_file or tls", .configuration)
         }
         let token = try StartupError.naming("client.\(source.key)") {
-            try Token(try source.read(in: surroundings).reveal(), allowWeak: settings.allowWeakToken)
+            try Token(try source.read(in: configEnvironment).reveal(), allowWeak: settings.allowWeakToken)
         }
         return (try TLSContext.dialer(), .token(AuthenticationKey(token, for: .clientToken)), [], nil)
     }

@@ -9,14 +9,14 @@ import TunnelWire
 /// All of a client that lives on its event loop: the links to its servers, the forwards, the streams to exposures.
 final class ClientWorker: ServerLinksDelegate {
     let links: ServerLinks
-    let forwards: ForwardBoard
+    let forwards: ForwardListeners
     let intercepted: InterceptListeners
     let opener: StreamOpener
     var destinations: LocalDestinations
     var interception: Interception?
     /// Called when every server refused this client and none ever took it.
     var onRefusal: ((String) -> Void)?
-    private let exposures: ExposureBoard
+    private let exposures: ExposureRegistry
     private let name: String
     /// The longest a dial to a target may take.
     private var dialTimeout: Duration
@@ -24,7 +24,7 @@ final class ClientWorker: ServerLinksDelegate {
     private let refusals: RefusalLog
 
     init(
-        settings: ClientSettings, dialer: LinkDialer, servers: LearnedServersFile?, exposures: ExposureBoard,
+        settings: ClientSettings, dialer: LinkDialer, servers: LearnedServersFile?, exposures: ExposureRegistry,
         environment: TransportEnvironment, counts: LinkCounts, inherited: InheritedSockets?, logger: Logger
     ) {
         self.name = settings.name
@@ -36,7 +36,7 @@ final class ClientWorker: ServerLinksDelegate {
         self.links = ServerLinks(
             settings: settings, dialer: dialer, file: servers, opener: self.opener, environment: environment, counts: counts,
             logger: logger)
-        self.forwards = ForwardBoard(
+        self.forwards = ForwardListeners(
             client: settings.name, environment: environment, logger: logger, opener: self.opener, inherited: inherited)
         self.intercepted = InterceptListeners(environment: environment, inherited: inherited) { [forwards = self.forwards] in
             forwards.accepted($0, Open(destination: .service(ServiceSettings.apiserverName), source: $1))
@@ -87,7 +87,7 @@ final class ClientWorker: ServerLinksDelegate {
     /// Stops everything and hands it over.
     func freeze() -> FrozenWorker {
         let openings = self.opener.freeze()
-        let links = self.links.freeze(farewell: Close(.restarting, "another process of this client takes over"))
+        let links = self.links.freeze(closeFrame: Close(.restarting, "another process of this client takes over"))
         return FrozenWorker(
             links: links, openings: openings, registration: self.exposures.version,
             podCIDRs: self.destinations.podCIDRs.map(\.description))

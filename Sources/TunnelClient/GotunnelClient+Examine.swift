@@ -7,8 +7,8 @@ extension GotunnelClient {
 
     /// Throws what would keep a client from starting with these settings, as far as files say it. Leaves nothing behind, so a client
     /// that runs can have its successor ask.
-    package static func examine(_ settings: ClientSettings, _ surroundings: Surroundings) throws {
-        _ = try ClientCredentials.Proof(settings, surroundings)
+    package static func examine(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
+        _ = try ClientCredentials.Proof(settings, configEnvironment)
         // Once it has an id, a client needs no room on its disk.
         guard try InstallationID.load(directory: settings.stateDirectory) == nil else {
             return try StateLock.tryOpening(directory: settings.stateDirectory)
@@ -17,8 +17,8 @@ extension GotunnelClient {
     }
 
     /// The same without writing anything.
-    package static func examineFiles(_ settings: ClientSettings, _ surroundings: Surroundings) throws {
-        _ = try ClientCredentials.Proof(settings, surroundings)
+    package static func checkFiles(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
+        _ = try ClientCredentials.Proof(settings, configEnvironment)
         _ = try InstallationID.load(directory: settings.stateDirectory)
     }
 }

@@ -1,11 +1,12 @@
-import Admin
 import Daemon
 import Identity
 import Logging
 import NIOCore
 import NIOPosix
+import Observability
 import ServiceLifecycle
 import Settings
+import Support
 import Synchronization
 import Systemd
 import TunnelSession
@@ -17,11 +18,11 @@ package final class GotunnelClient: Service {
     let settings: Mutex<ClientSettings>
     let startedAt = Timestamp.now()
     package let certificates: CertificateWatch
-    let exposures: ExposureBoard
+    let exposures: ExposureRegistry
     let links: LinkCounts
     let budget: MemoryBudget
     let totals: TransportTotals
-    private let surroundings: Surroundings
+    private let configEnvironment: ConfigEnvironment
     private let configuration: String
     private let logger: Logger
     private let group: MultiThreadedEventLoopGroup
@@ -29,7 +30,7 @@ package final class GotunnelClient: Service {
     private let party: LocalParty
     private let lock: StateLock
     /// What this process was given at its start.
-    private let inherited: Inheritance?
+    private let inherited: InheritedState?
     private let ending = AsyncStream.makeStream(of: String.self)
     private let draining = Atomic<Bool>(false)
     private let running = Atomic<Bool>(false)
@@ -40,7 +41,7 @@ package final class GotunnelClient: Service {
 
     /// Reads secrets and makes everything; nothing listens or dials yet.
     package static func make(
-        _ loaded: LoadedSettings<ClientSettings>, surroundings: Surroundings, inheritance: Inheritance? = nil,
+        _ loaded: LoadedSettings<ClientSettings>, configEnvironment: ConfigEnvironment, inheritedState: InheritedState? = nil,
         logger: Logger
     ) async throws -> GotunnelClient {
         let settings = loaded.settings
@@ -51,7 +52,7 @@ package final class GotunnelClient: Service {
         }
         var rng = SystemRandomNumberGenerator()
         let installation = try InstallationID.loadOrCreate(directory: settings.stateDirectory, using: &rng)
-        let instance = inheritance?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
+        let instance = inheritedState?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
         let party = LocalParty(
             role: .client, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
             software: "gotunnel/\(Version.current)")
@@ -59,11 +60,11 @@ package final class GotunnelClient: Service {
         let loop = group.next()
         let budget = MemoryBudget(limit: settings.memoryBudget)
         let metrics = TransportMetrics()
-        let exposures = ExposureBoard(logger: logger)
+        let exposures = ExposureRegistry(logger: logger)
         exposures.apply(settings.exposures)
         let counts = LinkCounts()
         let servers = LearnedServersFile(directory: settings.stateDirectory)
-        let proof = try ClientCredentials.Proof(settings, surroundings)
+        let proof = try ClientCredentials.Proof(settings, configEnvironment)
         let worker = try await loop.submit {
             let dialer = proof.dialer(settings, party: party, eventLoop: loop)
             let environment = TransportEnvironment(
@@ -71,28 +72,29 @@ package final class GotunnelClient: Service {
             LoopLag.watch(environment)
             let worker = ClientWorker(
                 settings: settings, dialer: dialer, servers: servers, exposures: exposures, environment: environment,
-                counts: counts, inherited: inheritance?.sockets, logger: logger)
+                counts: counts, inherited: inheritedState?.sockets, logger: logger)
             return NIOLoopBound(worker, eventLoop: loop)
         }.get()
-        if let handoff = inheritance?.handoff {
+        if let handoff = inheritedState?.handoff {
             await ClientThaw(handoff: handoff, worker: worker, exposures: exposures, settings: settings, logger: logger).run()
         }
         return GotunnelClient(
-            loaded: loaded, surroundings: surroundings, logger: logger, group: group, worker: worker, party: party,
+            loaded: loaded, configEnvironment: configEnvironment, logger: logger, group: group, worker: worker, party: party,
             certificates: CertificateWatch(proof.expiries, logger: logger), exposures: exposures, links: counts, budget: budget,
-            totals: metrics.totals, lock: lock, inherited: inheritance)
+            totals: metrics.totals, lock: lock, inherited: inheritedState)
     }
 
     private init(
-        loaded: LoadedSettings<ClientSettings>, surroundings: Surroundings, logger: Logger, group: MultiThreadedEventLoopGroup,
-        worker: NIOLoopBound<ClientWorker>, party: LocalParty, certificates: CertificateWatch, exposures: ExposureBoard,
-        links: LinkCounts, budget: MemoryBudget, totals: TransportTotals, lock: StateLock, inherited: Inheritance?
+        loaded: LoadedSettings<ClientSettings>, configEnvironment: ConfigEnvironment, logger: Logger,
+        group: MultiThreadedEventLoopGroup,
+        worker: NIOLoopBound<ClientWorker>, party: LocalParty, certificates: CertificateWatch, exposures: ExposureRegistry,
+        links: LinkCounts, budget: MemoryBudget, totals: TransportTotals, lock: StateLock, inherited: InheritedState?
     ) {
         self.certificates = certificates
         self.inherited = inherited
         self.settings = Mutex(loaded.settings)
         self.configuration = loaded.path
-        self.surroundings = surroundings
+        self.configEnvironment = configEnvironment
         self.logger = logger
         self.group = group
         self.worker = worker
@@ -214,11 +216,11 @@ package final class GotunnelClient: Service {
     package func reload() async throws -> [String] { try await self.reloads.run { try await self.readAgain() } }
 
     private func readAgain() async throws -> [String] {
-        let loaded = try SettingsLoader.loadClient(path: self.configuration, in: self.surroundings)
+        let loaded = try SettingsLoader.loadClient(path: self.configuration, in: self.configEnvironment)
         let old = self.settings.withLock { $0 }
         var change = SettingsChange.between(old, loaded.settings)
         let settings = loaded.settings.keeping(old)
-        let proof = try ClientCredentials.Proof(settings, self.surroundings)
+        let proof = try ClientCredentials.Proof(settings, self.configEnvironment)
         if try await self.onLoop({ $0.links.dialer.trust?.version.authorities }) != proof.trust?.version.authorities {
             change.addContents(of: ["client.tls.ca"])
         }

@@ -41,7 +41,7 @@ package final class LightClients: Sendable {
     ///   - dialsAtATime: how many are under way on each event loop, as ``DialTurns`` has it; nil: all that want to.
     ///   - source: where the connections of the client with this number, from 1 on, come from; nil: the kernel chooses.
     package static func start(
-        _ count: Int, settings: ClientSettings, surroundings: Surroundings, logger: Logger, threads: Int = 1,
+        _ count: Int, settings: ClientSettings, configEnvironment: ConfigEnvironment, logger: Logger, threads: Int = 1,
         dialsAtATime: Int? = nil,
         source: @escaping @Sendable (Int) -> SocketAddress?
     ) async throws -> LightClients {
@@ -55,7 +55,7 @@ package final class LightClients: Sendable {
                 let environment = TransportEnvironment(eventLoop: loop, budget: budget, metrics: metrics)
                 let share = LoopShare()
                 let turns = dialsAtATime.map(DialTurns.init)
-                share.clients = try Self.make(mine, settings, surroundings, environment, turns, logger, source)
+                share.clients = try Self.make(mine, settings, configEnvironment, environment, turns, logger, source)
                 for client in share.clients { client.links.start(learned: []) }
                 return NIOLoopBound(share, eventLoop: loop)
             }.get()
@@ -65,11 +65,11 @@ package final class LightClients: Sendable {
     }
 
     private static func make(
-        _ numbers: [Int], _ settings: ClientSettings, _ surroundings: Surroundings, _ environment: TransportEnvironment,
+        _ numbers: [Int], _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment, _ environment: TransportEnvironment,
         _ turns: DialTurns?, _ logger: Logger, _ source: (Int) -> SocketAddress?
     ) throws -> [ClientWorker] {
         // Keys and certificates are the same for all: one TLS context serves them.
-        let proof = try ClientCredentials.Proof(settings, surroundings)
+        let proof = try ClientCredentials.Proof(settings, configEnvironment)
         var rng = SystemRandomNumberGenerator()
         return numbers.map { number in
             var own = settings
@@ -80,7 +80,8 @@ package final class LightClients: Sendable {
             var dialer = proof.dialer(own, party: party, eventLoop: environment.eventLoop, localAddress: source(number))
             dialer.turns = turns
             return ClientWorker(
-                settings: own, dialer: dialer, servers: nil, exposures: ExposureBoard(logger: logger), environment: environment,
+                settings: own, dialer: dialer, servers: nil, exposures: ExposureRegistry(logger: logger),
+                environment: environment,
                 counts: LinkCounts(), inherited: nil, logger: logger)
         }
     }

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelSession
 
 /// When to dial the server of a session again after its link broke, and when to give up on the session, sans-IO.
@@ -32,7 +32,7 @@ struct ResumePlan: Sendable {
 
     private var backoff = Backoff()
     private var refusals = 0
-    private var linkedAt: Moment?
+    private var linkedAt: Instant?
     /// How many links in a row did not last.
     private var shortLived = 0
 
@@ -59,7 +59,7 @@ struct ResumePlan: Sendable {
     }
 
     /// A link carries the session.
-    mutating func connected(now: Moment) {
+    mutating func connected(now: Instant) {
         self.backoff.reset()
         self.refusals = 0
         self.linkedAt = now
@@ -67,7 +67,7 @@ struct ResumePlan: Sendable {
 
     /// The link is gone. How long to wait before the first dial: not at all, unless links break as fast as they are made.
     /// A handshake costs both ends too much to be repeated without pause for ever.
-    mutating func lost(now: Moment) -> Duration {
+    mutating func lost(now: Instant) -> Duration {
         let lasted = self.linkedAt.map { now - $0 } ?? .zero
         if lasted >= Self.long { self.shortLived = 0 }
         guard lasted < Self.short else { return .zero }

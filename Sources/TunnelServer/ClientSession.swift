@@ -1,9 +1,8 @@
-import Admin
 import Identity
 import Logging
 import NIOCore
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -28,7 +27,7 @@ final class ClientSession: SessionDelegate {
     private let registration: Registration
     let routing: SessionRouting
     /// When the last PING that the client answered had been sent.
-    private(set) var answeredPing: Moment?
+    private(set) var answeredPing: Instant?
     private unowned let loop: ServerLoop
 
     private var context: ServerContext { self.loop.context }
@@ -100,7 +99,7 @@ final class ClientSession: SessionDelegate {
     }
 
     /// Another process had its link, and the client has not come back yet; until when it is worth waiting for.
-    private(set) var awaitedUntil: Moment?
+    private(set) var awaitedUntil: Instant?
     /// How long a client is waited for after its session was taken over.
     private static let absence = Duration.seconds(3)
 

@@ -1,5 +1,6 @@
-import Admin
+import AdminModel
 import ClusterCore
+import Support
 import TunnelWire
 
 extension ClusterView {

@@ -1,7 +1,7 @@
-import Admin
+import AdminModel
 import Logging
+import Support
 import Systemd
-import Timing
 import TunnelTransport
 import TunnelWire
 

@@ -6,8 +6,8 @@ import TunnelWire
 extension GotunnelServer {
     /// Throws what would keep a server from starting with these settings, as far as files say it. Leaves nothing behind, so a server
     /// that runs can have its successor ask.
-    package static func examine(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
-        try Self.examineFiles(settings, surroundings)
+    package static func examine(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
+        try Self.checkFiles(settings, configEnvironment)
         // A start writes the cluster's state, and cannot be without.
         try StateFile.tryWriting(into: settings.stateDirectory)
         guard try InstallationID.load(directory: settings.stateDirectory) != nil else { return }
@@ -15,11 +15,11 @@ extension GotunnelServer {
     }
 
     /// The same without a word on whether the disk takes anything, which may be otherwise when the server starts.
-    package static func examineFiles(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
-        try ServerCredentials.examine(settings, surroundings)
+    package static func checkFiles(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
+        try ServerCredentials.examine(settings, configEnvironment)
         _ = try ServerRules(settings)
-        _ = try EgressListeners(settings.egress, surroundings)
-        _ = try KubernetesSync.table(for: settings, surroundings, logger: Logger(label: "check"))
+        _ = try EgressListeners(settings.egress, configEnvironment)
+        _ = try KubernetesSync.table(for: settings, configEnvironment, logger: Logger(label: "check"))
         var rng = SystemRandomNumberGenerator()
         // A start makes a new id where there is none: then a cluster's state that is there is another installation's.
         let id = try InstallationID.load(directory: settings.stateDirectory)

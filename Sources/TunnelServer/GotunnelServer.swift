@@ -1,15 +1,15 @@
-import Admin
 import Daemon
 import Foundation
 import Identity
 import Logging
 import NIOCore
 import NIOPosix
+import Observability
 import ServiceLifecycle
 import Settings
+import Support
 import Synchronization
 import Systemd
-import Timing
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -20,7 +20,7 @@ package final class GotunnelServer: Service {
     let settings: Mutex<ServerSettings>
     let startedAt = Timestamp.now()
     package let certificates: CertificateWatch
-    private let surroundings: Surroundings
+    private let configEnvironment: ConfigEnvironment
     private let configuration: String
     private let group: MultiThreadedEventLoopGroup
     private let loops: [HostedLoop]
@@ -58,7 +58,7 @@ package final class GotunnelServer: Service {
 
     /// Reads secrets and certificates and makes everything; nothing listens yet.
     package static func make(
-        _ loaded: LoadedSettings<ServerSettings>, surroundings: Surroundings, inheritance: Inheritance? = nil,
+        _ loaded: LoadedSettings<ServerSettings>, configEnvironment: ConfigEnvironment, inheritedState: InheritedState? = nil,
         logger: Logger, threads: Int = System.coreCount
     ) async throws -> GotunnelServer {
         let settings = loaded.settings
@@ -67,15 +67,16 @@ package final class GotunnelServer: Service {
                 "server.state_dir: another process uses \(settings.stateDirectory); stop it, or give each its own state_dir",
                 .temporary)
         }
-        let credentials = try ServerCredentials.load(settings, surroundings, now: Date())
-        let egress = try EgressListeners(settings.egress, surroundings)
+        let credentials = try ServerCredentials.load(settings, configEnvironment, now: Date())
+        let egress = try EgressListeners(settings.egress, configEnvironment)
         var rng = SystemRandomNumberGenerator()
-        let instance = inheritance?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
+        let instance = inheritedState?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
         let context = ServerContext(
             name: settings.name, instance: instance, logger: logger,
-            services: ServiceBoard(settings.services, logger: logger), budget: MemoryBudget(limit: settings.limits.memoryBudget),
+            services: ServiceRegistry(settings.services, logger: logger),
+            budget: MemoryBudget(limit: settings.limits.memoryBudget),
             metrics: TransportMetrics(), rules: try ServerRules(settings), servers: settings.announcedServers([]),
-            routing: try KubernetesSync.table(for: settings, surroundings, logger: logger), inherited: inheritance)
+            routing: try KubernetesSync.table(for: settings, configEnvironment, logger: logger), inherited: inheritedState)
         let installation = try InstallationID.loadOrCreate(directory: settings.stateDirectory, using: &rng)
         var party = LocalParty(
             role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? context.instance,
@@ -94,17 +95,17 @@ package final class GotunnelServer: Service {
         let links = LinkServer(
             party: party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
             loops: loops.map(\.eventLoop), hosts: loops.map(\.host), observer: HandshakeLog(logger: logger),
-            metrics: context.metrics, peers: PeerEntrance(control: cluster.door, hosts: loops.map(\.peers)))
+            metrics: context.metrics, peers: PeerAcceptor(control: cluster.door, hosts: loops.map(\.peers)))
         links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
         Self.announce(credentials, logger)
         plan.announce(logger)
         let made = GotunnelServer(
-            loaded: loaded, surroundings: surroundings, context: context, group: group, loops: loops, links: links,
+            loaded: loaded, configEnvironment: configEnvironment, context: context, group: group, loops: loops, links: links,
             cluster: cluster, egress: egress, certificates: CertificateWatch(credentials.expiries, logger: logger),
             ring: credentials.ring,
             lock: lock)
         server.set(made)
-        if let handoff = inheritance?.handoff { await ServerThaw(handoff: handoff, context: context, loops: loops).run() }
+        if let handoff = inheritedState?.handoff { await ServerThaw(handoff: handoff, context: context, loops: loops).run() }
         return made
     }
 
@@ -119,7 +120,7 @@ package final class GotunnelServer: Service {
     }
 
     private init(
-        loaded: LoadedSettings<ServerSettings>, surroundings: Surroundings, context: ServerContext,
+        loaded: LoadedSettings<ServerSettings>, configEnvironment: ConfigEnvironment, context: ServerContext,
         group: MultiThreadedEventLoopGroup, loops: [HostedLoop], links: LinkServer, cluster: ServerCluster,
         egress: EgressListeners, certificates: CertificateWatch, ring: TokenRing, lock: StateLock
     ) {
@@ -129,7 +130,7 @@ package final class GotunnelServer: Service {
         self.egress = egress
         self.settings = Mutex(loaded.settings)
         self.configuration = loaded.path
-        self.surroundings = surroundings
+        self.configEnvironment = configEnvironment
         self.context = context
         self.group = group
         self.loops = loops
@@ -260,7 +261,7 @@ package final class GotunnelServer: Service {
             }
         } catch {
             let failure = ListenFailure(error)
-            throw StartupError("server.addr: cannot listen on \(address): \(failure.reason); \(failure.mend)", .unavailable)
+            throw StartupError("server.addr: cannot listen on \(address): \(failure.reason); \(failure.hint)", .unavailable)
         }
         self.context.logger.notice(
             "server is listening",
@@ -359,15 +360,15 @@ package final class GotunnelServer: Service {
     package func reload() async throws -> [String] { try await self.reloads.run { try await self.readAgain() } }
 
     private func readAgain() async throws -> [String] {
-        let loaded = try SettingsLoader.loadServer(path: self.configuration, in: self.surroundings)
+        let loaded = try SettingsLoader.loadServer(path: self.configuration, in: self.configEnvironment)
         let old = self.settings.withLock { $0 }
         var change = SettingsChange.between(old, loaded.settings)
         // What waits for a restart must not keep the server from starting then.
-        try Self.examineFiles(loaded.settings, self.surroundings)
+        try Self.checkFiles(loaded.settings, self.configEnvironment)
         let settings = loaded.settings.keeping(old)
-        let credentials = try ServerCredentials.load(settings, self.surroundings, now: Date())
+        let credentials = try ServerCredentials.load(settings, self.configEnvironment, now: Date())
         let rules = try ServerRules(settings)
-        self.egress.useCertificates(of: try EgressListeners(settings.egress, self.surroundings))
+        self.egress.useCertificates(of: try EgressListeners(settings.egress, self.configEnvironment))
         self.settings.withLock { $0 = settings }
         change.addContents(of: credentials.links.changedKeys(since: self.links.replace(credentials.links)))
         self.links.setHandshakeLimit(settings.limits.handshakes)

@@ -1,6 +1,6 @@
-import Admin
 import Daemon
 import Logging
+import Observability
 import Systemd
 import TunnelTransport
 

@@ -18,7 +18,7 @@ struct HostedLoop: Sendable {
         self.eventLoop = eventLoop
         self.loop = NIOLoopBound(loop, eventLoop: eventLoop)
         self.host = NIOLoopBound(loop, eventLoop: eventLoop)
-        self.peers = NIOLoopBound(PeerDoor(loop), eventLoop: eventLoop)
+        self.peers = NIOLoopBound(PeerAuthenticator(loop), eventLoop: eventLoop)
         self.egress = NIOLoopBound(loop.egress, eventLoop: eventLoop)
     }
 

@@ -1,4 +1,4 @@
-import Admin
+import Observability
 import Synchronization
 
 /// The clients whose session ended because no new link came. A worker that is cut off cannot be scraped, so its servers

@@ -1,9 +1,10 @@
-import Admin
+import AdminModel
 import ClusterCore
 import Daemon
+import Observability
 import Settings
+import Support
 import Synchronization
-import Timing
 import TunnelSession
 import TunnelTransport
 import TunnelWire

@@ -1,4 +1,3 @@
-import Admin
 import ClusterCore
 import Daemon
 import Identity
@@ -6,6 +5,7 @@ import Kubernetes
 import Logging
 import NIOCore
 import Settings
+import Support
 import Synchronization
 import TunnelSession
 import TunnelTransport
@@ -17,7 +17,7 @@ final class ServerContext: Sendable {
     let instance: WireID
     let logger: Logger
     let refusals: RefusalLog
-    let services: ServiceBoard
+    let services: ServiceRegistry
     /// What is known of the other servers and their clients.
     let directory: ClusterDirectory
     /// The way to the control plane.
@@ -29,7 +29,7 @@ final class ServerContext: Sendable {
     let metrics: TransportMetrics
     let relief = Mutex(MemoryRelief())
     /// What this process was given at its start.
-    let inherited: Inheritance?
+    let inherited: InheritedState?
 
     private let rules: Mutex<ServerRules>
     private let announced: Mutex<Peers>
@@ -38,8 +38,9 @@ final class ServerContext: Sendable {
     private let draining = Atomic<Bool>(false)
 
     init(
-        name: String, instance: WireID, logger: Logger, services: ServiceBoard, budget: MemoryBudget, metrics: TransportMetrics,
-        rules: ServerRules, servers: [PeerServer], routing: RoutingTable, inherited: Inheritance? = nil
+        name: String, instance: WireID, logger: Logger, services: ServiceRegistry, budget: MemoryBudget,
+        metrics: TransportMetrics,
+        rules: ServerRules, servers: [PeerServer], routing: RoutingTable, inherited: InheritedState? = nil
     ) {
         self.inherited = inherited
         self.name = name
@@ -138,8 +139,8 @@ struct ServerRules: Sendable {
     }
 
     init(_ settings: ServerSettings) throws {
-        self.policy = try AccessPolicy(settings)
-        self.claims = try ClaimPolicy(settings.clients ?? [])
+        self.policy = AccessPolicy(settings)
+        self.claims = ClaimPolicy(settings.clients ?? [])
         self.direct = settings.egress?.direct ?? []
         self.maximumClients = settings.limits.clients
         self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit

@@ -21,9 +21,9 @@ struct ServerCredentials {
     /// - Parameters:
     ///   - surroundings: the process's environment and files.
     ///   - now: the date for a certificate that has to be made.
-    static func load(_ settings: ServerSettings, _ surroundings: Surroundings, now: Date) throws -> ServerCredentials {
-        let certificate = try Self.certificate(settings, surroundings, now: now)
-        let secrets = try Secrets(settings, surroundings, own: certificate)
+    static func load(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date) throws -> ServerCredentials {
+        let certificate = try Self.certificate(settings, configEnvironment, now: now)
+        let secrets = try Secrets(settings, configEnvironment, own: certificate)
         let tls = try TLSContext.acceptor(certificate, trust: secrets.trust, acceptsPeers: secrets.usesCertificates)
         let links = LinkCredentials(
             tls: tls, certificate: certificate.fingerprint,
@@ -36,10 +36,10 @@ struct ServerCredentials {
     }
 
     /// Throws what `load` would throw, and writes nothing.
-    static func examine(_ settings: ServerSettings, _ surroundings: Surroundings) throws {
-        _ = try Secrets(settings, surroundings, own: nil)
+    static func examine(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
+        _ = try Secrets(settings, configEnvironment, own: nil)
         if settings.tls?.certificate != nil {
-            let certificate = try Self.certificate(settings, surroundings, now: Date())
+            let certificate = try Self.certificate(settings, configEnvironment, now: Date())
             // The TLS library is stricter about keys than the certificate parser.
             _ = try StartupError.naming("server.tls") { try TLSContext.acceptor(certificate, trust: nil) }
         } else {
@@ -48,13 +48,13 @@ struct ServerCredentials {
     }
 
     private static func certificate(
-        _ settings: ServerSettings, _ surroundings: Surroundings, now: Date
+        _ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date
     ) throws -> ServerCertificate {
         guard let path = settings.tls?.certificate, let key = settings.tls?.key else {
             return try ServerCertificate.loadOrCreate(directory: settings.stateDirectory, name: settings.name, at: now)
         }
         return try ServerCertificate.load(
-            certificate: path, key: key, credentials: surroundings.credentialsDirectory)
+            certificate: path, key: key, credentials: configEnvironment.credentialsDirectory)
     }
 }
 
@@ -67,7 +67,7 @@ private struct Secrets {
     /// Whether peers show certificates of `trust`.
     let usesCertificates: Bool
 
-    init(_ settings: ServerSettings, _ surroundings: Surroundings, own: ServerCertificate?) throws {
+    init(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, own: ServerCertificate?) throws {
         let trust = try settings.tls.flatMap { tls -> CertificateTrust? in
             guard let path = tls.clientCA else { return nil }
             guard let file = try StateFile.read(path, as: .open) else {
@@ -79,18 +79,18 @@ private struct Secrets {
         var rng = SystemRandomNumberGenerator()
         let tokens = try settings.tokens.map { token in
             try StartupError.naming("server.\(token.id.map { "tokens (id \($0))" } ?? token.source.key)") {
-                try Token(try token.source.read(in: surroundings).reveal(), allowWeak: settings.allowWeakToken)
+                try Token(try token.source.read(in: configEnvironment).reveal(), allowWeak: settings.allowWeakToken)
             }
         }
-        let entries = try zip(settings.tokens, tokens).map { settings, token in
+        let entries = zip(settings.tokens, tokens).map { settings, token in
             TokenRing.Entry(
                 token,
-                clients: settings.clients.isEmpty ? nil : try settings.clients.map { try Identity.NamePattern($0.description) },
+                clients: settings.clients.isEmpty ? nil : settings.clients,
                 label: settings.id)
         }
         let others =
             try settings.cluster?.secrets.map { source in
-                try StartupError.naming("server.cluster.secret") { try Token(try source.read(in: surroundings).reveal()) }
+                try StartupError.naming("server.cluster.secret") { try Token(try source.read(in: configEnvironment).reveal()) }
             } ?? []
         self.ring = try TokenRing(entries, for: .clientToken, distinctFrom: others, using: &rng)
         // Peers show certificates of the same authority, if there is one and no secret.

@@ -1,6 +1,6 @@
 import Identity
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -8,7 +8,7 @@ import TunnelWire
 /// An event loop's sessions with other servers.
 extension ServerLoop {
     func watchLanes() {
-        self.lanes.events = PeerLanes.Events(
+        self.lanes.events = PeerPool.Events(
             began: { [weak self] name in
                 self?.routes.allOwnersChanged()
                 // The cluster's messages take the sessions of the first loop.
@@ -29,7 +29,7 @@ extension ServerLoop {
     // MARK: Sessions that servers dial
 
     func beginInbound(_ peer: AuthenticatedPeer) -> SessionDecision {
-        if self.isFrozen { return .refuse(Self.farewell) }
+        if self.isFrozen { return .refuse(Self.closeFrame) }
         if let resume = peer.hello.resume { return self.resumeInbound(resume, peer) }
         // Several loops of one server may dial this one; but what an earlier process of it left is over.
         let gone = self.inbound.values.filter { $0.server == peer.hello.name && $0.instance != peer.hello.instance }
@@ -94,7 +94,7 @@ extension ServerLoop {
 }
 
 /// Lets the links of peers find their loop, where those of clients find it by the loop itself.
-final class PeerDoor: PeerHost {
+final class PeerAuthenticator: PeerHost {
     private unowned let loop: ServerLoop
 
     init(_ loop: ServerLoop) { self.loop = loop }

@@ -2,7 +2,7 @@ import Daemon
 import Identity
 import Logging
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -14,7 +14,7 @@ final class ServerLoop: LinkHost {
     /// Of the server's loops.
     let index: Int
     let ports: LoopPorts
-    let lanes: PeerLanes
+    let lanes: PeerPool
     /// Another process takes over: what begins here now would be lost.
     var isFrozen = false
     let routes: ClientRoutes
@@ -46,7 +46,7 @@ final class ServerLoop: LinkHost {
                 guard let loop = way.loop else { return socket.abandon() }
                 loop.open(holder, for: socket, source: source)
             })
-        self.lanes = PeerLanes(logger: context.logger) { lane(index, $0, $1, environment) }
+        self.lanes = PeerPool(logger: context.logger) { lane(index, $0, $1, environment) }
         self.routes = ClientRoutes(directory: context.directory, environment: environment, lanes: self.lanes)
         self.dispatcher = StreamDispatcher(context: context, environment: environment, lanes: self.lanes)
         self.egress = EgressService(context: context, environment: environment)
@@ -68,7 +68,7 @@ final class ServerLoop: LinkHost {
     // MARK: Links
 
     func session(for peer: AuthenticatedPeer) -> SessionDecision {
-        if self.isFrozen { return .refuse(Self.farewell) }
+        if self.isFrozen { return .refuse(Self.closeFrame) }
         if !peer.isBoundToName, self.context.routing.isTunnelled(peer.hello.name) {
             let reason =
                 "\(peer.hello.name) is a Kubernetes node: use a certificate, or a token with clients: [\(peer.hello.name)]"

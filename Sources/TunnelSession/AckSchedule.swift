@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// When to acknowledge: after so many bytes, or so long after the first of them.
@@ -6,9 +6,9 @@ struct AckSchedule: Sendable {
     private let bytes: UInt64
     private let delay: Duration
     private var lastSent: UInt64 = 0
-    private var since: Moment?
+    private var since: Instant?
     private var isForced = false
-    private var quickUntil = Moment.distantPast
+    private var quickUntil = Instant.distantPast
 
     /// For `quickSpan` after a QUICK_ACK, acknowledge every `quickBytes`. Only 0.1.0 sends it, and holds bulk back until the ACK.
     static let quickSpan = Duration.milliseconds(100)
@@ -20,15 +20,15 @@ struct AckSchedule: Sendable {
     }
 
     /// `received` bytes in all have been taken.
-    mutating func received(_ received: UInt64, now: Moment) {
+    mutating func received(_ received: UInt64, now: Instant) {
         if received > self.lastSent, self.since == nil { self.since = now }
     }
 
     /// The peer has sent QUICK_ACK.
-    mutating func quicken(now: Moment) { self.quickUntil = now + Self.quickSpan }
+    mutating func quicken(now: Instant) { self.quickUntil = now + Self.quickSpan }
 
     /// Whether an ACK of `received` should go out now.
-    func isDue(_ received: UInt64, now: Moment) -> Bool {
+    func isDue(_ received: UInt64, now: Instant) -> Bool {
         if self.isForced { return true }
         guard let since = self.since else { return false }
         let enough = now < self.quickUntil ? min(self.bytes, Self.quickBytes) : self.bytes
@@ -36,10 +36,10 @@ struct AckSchedule: Sendable {
     }
 
     /// When an ACK becomes due if nothing more arrives; nil also while one waits for the link to take bytes.
-    var deadline: Moment? { self.isForced ? nil : self.since.map { $0 + self.delay } }
+    var deadline: Instant? { self.isForced ? nil : self.since.map { $0 + self.delay } }
 
     /// An ACK that is due now goes out at the next opportunity, and no timer needs to ask for it again.
-    mutating func timePassed(_ received: UInt64, now: Moment) {
+    mutating func timePassed(_ received: UInt64, now: Instant) {
         if self.isDue(received, now: now) { self.isForced = true }
     }
 

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What one stream may still receive, and how much it is given next.
@@ -13,7 +13,7 @@ struct CreditWindow: Sendable {
     private(set) var outstanding = 0
     /// Bytes taken since credit was last given.
     private var taken = 0
-    private var lastGrant: Moment?
+    private var lastGrant: Instant?
 
     /// What the window holds beyond what every stream has.
     var growth: Int { self.window - Limits.initialCredit }
@@ -38,7 +38,7 @@ struct CreditWindow: Sendable {
     var isDue: Bool { self.taken >= self.window / 2 }
 
     /// The credit to give now, in bytes. The window may grow by up to `room`, to at most `maximum`.
-    mutating func grant(now: Moment, roundTrip: Duration?, maximum: Int, room: Int) -> UInt32 {
+    mutating func grant(now: Instant, roundTrip: Duration?, maximum: Int, room: Int) -> UInt32 {
         if let last = self.lastGrant, now - last <= (roundTrip ?? .milliseconds(100)) * 2 {
             let larger = min(self.window * 2, maximum, self.window + room)
             if larger > self.window { self.window = larger }

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// Watches one link for silence and measures its round trip.
 ///
@@ -16,9 +16,9 @@ struct Heartbeat: Sendable {
     private let interval: Duration
     private let idleInterval: Duration
     private let timeout: Duration
-    private var lastHeard: Moment
-    private var unansweredSince: Moment?
-    private var lastPing: Moment?
+    private var lastHeard: Instant
+    private var unansweredSince: Instant?
+    private var lastPing: Instant?
     /// A PING became due and waits for the link to take bytes.
     private var isPingOwed = false
     /// The smoothed round trip (RFC 6298's weights), nil until the first PONG.
@@ -26,9 +26,9 @@ struct Heartbeat: Sendable {
     /// The last measurement, until somebody takes it.
     var sample: Duration?
     /// When the last PING that was answered had been sent.
-    private(set) var answeredPing: Moment?
+    private(set) var answeredPing: Instant?
 
-    init(_ configuration: SessionConfiguration, now: Moment) {
+    init(_ configuration: SessionConfiguration, now: Instant) {
         // A timeout below four intervals would leave no time to probe; probe more often then.
         let interval = min(configuration.heartbeatInterval, configuration.heartbeatTimeout / 4)
         self.interval = interval
@@ -37,20 +37,20 @@ struct Heartbeat: Sendable {
         self.lastHeard = now
     }
 
-    mutating func linkAttached(now: Moment) {
+    mutating func linkAttached(now: Instant) {
         self.lastHeard = now
         self.unansweredSince = nil
         self.lastPing = nil
         self.isPingOwed = false
     }
 
-    mutating func heard(now: Moment) {
+    mutating func heard(now: Instant) {
         self.lastHeard = now
         self.unansweredSince = nil
     }
 
     /// Bytes came at this moment that nobody can read yet. True if that shows that the link is not silent.
-    mutating func heardUnread(at moment: Moment, now: Moment) -> Bool {
+    mutating func heardUnread(at moment: Instant, now: Instant) -> Bool {
         guard let since = self.unansweredSince, moment > since else { return false }
         self.unansweredSince = moment
         return self.verdict(now: now) != .silent
@@ -58,17 +58,17 @@ struct Heartbeat: Sendable {
 
     /// Whether a PING should go out: at once on a new link, then whenever an interval passed since the last one
     /// and the link was quiet, and at each interval under load, to follow the round trip.
-    func isPingDue(now: Moment, hasStreams: Bool) -> Bool { self.isPingOwed || now >= self.nextPing(hasStreams: hasStreams) }
+    func isPingDue(now: Instant, hasStreams: Bool) -> Bool { self.isPingOwed || now >= self.nextPing(hasStreams: hasStreams) }
 
     /// A PING that is due counts from now on even if the link takes no bytes: one that is full because nobody reads
     /// at its other end is as silent as one that answers nothing.
-    mutating func timePassed(now: Moment, hasStreams: Bool) {
+    mutating func timePassed(now: Instant, hasStreams: Bool) {
         guard now >= self.nextPing(hasStreams: hasStreams) else { return }
         self.pingSent(now: now)
         self.isPingOwed = true
     }
 
-    mutating func pingSent(now: Moment) {
+    mutating func pingSent(now: Instant) {
         self.lastPing = now
         self.isPingOwed = false
         if self.unansweredSince == nil { self.unansweredSince = now }
@@ -77,30 +77,30 @@ struct Heartbeat: Sendable {
     /// A PING is due now: somebody wants to know whether the other end still answers.
     mutating func probe() { self.isPingOwed = true }
 
-    mutating func pongReceived(mark: UInt64, now: Moment) {
+    mutating func pongReceived(mark: UInt64, now: Instant) {
         // The mark comes from outside; any 64 bits may be in it.
         let (nanoseconds, overflow) = now.nanoseconds.subtractingReportingOverflow(Int64(bitPattern: mark))
         let sample = Duration.nanoseconds(nanoseconds)
         guard !overflow, sample >= .zero, sample < .seconds(600) else { return }
         self.sample = sample
-        self.answeredPing = Moment(nanoseconds: Int64(bitPattern: mark))
+        self.answeredPing = Instant(nanoseconds: Int64(bitPattern: mark))
         self.roundTrip = self.roundTrip.map { ($0 * 7 + sample) / 8 } ?? sample
     }
 
-    func verdict(now: Moment) -> Verdict {
+    func verdict(now: Instant) -> Verdict {
         guard let since = self.unansweredSince else { return .fine }
         if now >= since + (self.timeout - self.interval) { return .silent }
         return now >= since + self.interval * 2 ? .suspect : .fine
     }
 
     /// When something here may change.
-    func deadline(hasStreams: Bool) -> Moment {
+    func deadline(hasStreams: Bool) -> Instant {
         let next = self.nextPing(hasStreams: hasStreams)
         guard let since = self.unansweredSince else { return next }
         return min(next, since + (self.timeout - self.interval))
     }
 
-    private func nextPing(hasStreams: Bool) -> Moment {
+    private func nextPing(hasStreams: Bool) -> Instant {
         guard let lastPing = self.lastPing else { return self.lastHeard }
         return lastPing + (hasStreams || self.unansweredSince != nil ? self.interval : self.idleInterval)
     }

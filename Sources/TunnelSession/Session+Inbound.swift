@@ -1,17 +1,17 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 /// Bytes of the link, turned into events.
 extension Session {
     /// Hands over bytes of the link. Call `nextEvent` until it returns nil before feeding more.
-    package mutating func feed(_ bytes: ByteBuffer, now: Moment) {
+    package mutating func feed(_ bytes: ByteBuffer, now: Instant) {
         self.heartbeat.heard(now: now)
         self.decoder.feed(bytes)
     }
 
     /// The next thing that the bytes mean. A thrown error is the peer's violation: close the link, end the session.
-    package mutating func nextEvent(now: Moment, pool: BufferPool? = nil) throws(WireError) -> SessionEvent? {
+    package mutating func nextEvent(now: Instant, pool: BufferPool? = nil) throws(WireError) -> SessionEvent? {
         while let decoded = try self.decoder.next() {
             self.acks.received(self.decoder.received, now: now)
             let event =
@@ -27,7 +27,7 @@ extension Session {
     }
 
     private mutating func onFrame(
-        _ header: FrameHeader, _ payload: ByteBuffer, now: Moment, pool: BufferPool?
+        _ header: FrameHeader, _ payload: ByteBuffer, now: Instant, pool: BufferPool?
     ) throws(WireError) -> SessionEvent? {
         var payload = payload
         let id = header.stream
@@ -119,7 +119,7 @@ extension Session {
         guard phase == .opening || phase == .accepted else { throw WireError(.unexpected, "OPENED on stream \(id)") }
         self.streams[place].phase = .open
         self.schedule(id, at: place)
-        self.markHungry(id, at: place)
+        self.markWantsRead(id, at: place)
         self.finishIfDrained(id, at: place)
         return .opened(id)
     }
@@ -138,7 +138,7 @@ extension Session {
         guard total <= Int(Int32.max) else { throw WireError(.creditExceeded, "credit of \(total) bytes on stream \(id)") }
         self.streams[place].sendCredit = total
         self.schedule(id, at: place)
-        self.markHungry(id, at: place)
+        self.markWantsRead(id, at: place)
         return nil
     }
 

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 /// What goes onto the link, and in which order.
@@ -8,7 +8,7 @@ extension Session {
     ///
     /// The rest of a frame that the last link cut comes first. Then what is not sequenced (ACK, PONG, PING), what must
     /// be sent again, control frames, credit, and at last data, each stream in its turn.
-    package mutating func nextWrite(now: Moment, pool: BufferPool? = nil) -> ByteBuffer? {
+    package mutating func nextWrite(now: Instant, pool: BufferPool? = nil) -> ByteBuffer? {
         guard self.isAttached else { return nil }
         if let rest = self.finishFrame() { return rest }
         if let frame = self.nextUnsequenced(now: now) { return frame }
@@ -36,7 +36,7 @@ extension Session {
         return frame
     }
 
-    private mutating func nextUnsequenced(now: Moment) -> ByteBuffer? {
+    private mutating func nextUnsequenced(now: Instant) -> ByteBuffer? {
         if self.acks.isDue(self.received, now: now) {
             self.acks.sent(self.received)
             return self.word(.ack, self.received)
@@ -58,7 +58,7 @@ extension Session {
         return self.lastWord
     }
 
-    private mutating func nextCredit(now: Moment, pool: BufferPool?) -> ByteBuffer? {
+    private mutating func nextCredit(now: Instant, pool: BufferPool?) -> ByteBuffer? {
         guard self.creditRate?.isOpen(now: now) ?? true else { return nil }
         let isExhausted = self.pressure == .exhausted
         if !isExhausted, !self.postponedCredit.isEmpty {
@@ -92,7 +92,7 @@ extension Session {
     /// Deficit round robin (Shreedhar and Varghese, 1995) over the streams that have bytes and credit; those that were
     /// idle come first, as in RFC 8290 (4.1 and 4.2), so that a byte typed into a shell does not wait for bulk. For a stream that is alone
     /// only the length of a frame counts.
-    private mutating func nextData(now: Moment, pool: BufferPool?) -> ByteBuffer? {
+    private mutating func nextData(now: Instant, pool: BufferPool?) -> ByteBuffer? {
         guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
         while let (id, isFresh) = self.nextInTurn() {
             guard let place = self.streams.place(of: id) else { continue }
@@ -131,7 +131,7 @@ extension Session {
         self.streams[place].sendCredit -= length
         self.sendRate?.spend(length)
         self.keepTurn(id, at: place, isAlone: isAlone, spent: length)
-        self.markHungry(id, at: place)
+        self.markWantsRead(id, at: place)
         self.finishIfDrained(id, at: place)
         return frame
     }

@@ -29,7 +29,7 @@ extension Session {
         self.streams[place].phase = .open
         self.enqueueControl(StreamFrames.empty(.opened, stream: id))
         self.schedule(id, at: place)
-        self.markHungry(id, at: place)
+        self.markWantsRead(id, at: place)
         self.finishIfDrained(id, at: place)
     }
 
@@ -45,7 +45,9 @@ extension Session {
 
     /// Whether the stream has bytes that may go ahead of its RESET: they wait only for the link, and no FIN would follow them, which
     /// the peer would take for a good end.
-    package func hasLastWords(_ id: StreamID) -> Bool { self.streams[id].map { $0.isSendable && !$0.isLocalFinished } ?? false }
+    package func hasUndeliveredData(_ id: StreamID) -> Bool {
+        self.streams[id].map { $0.isSendable && !$0.isLocalFinished } ?? false
+    }
 
     /// Bytes read from the local program, before its `finish`. A buffer that is mostly empty is copied, so that it pins
     /// nothing.
@@ -131,19 +133,19 @@ extension Session {
     ///
     /// Relays are read even when the process has no memory left: what waits there is held already, by the session that it came
     /// from, and nothing but its way on can free it.
-    package mutating func nextHungry() -> StreamID? {
+    package mutating func nextWantingRead() -> StreamID? {
         guard self.hasRoom else { return nil }
-        while let id = self.hungryRelays.popFirst() ?? (self.mayReadSources ? self.hungry.popFirst() : nil) {
-            guard let place = self.streams.place(of: id), self.streams[place].isHungry else { continue }
-            self.streams[place].isHungry = false
+        while let id = self.relaysWantingRead.popFirst() ?? (self.mayReadSources ? self.hungry.popFirst() : nil) {
+            guard let place = self.streams.place(of: id), self.streams[place].wantsRead else { continue }
+            self.streams[place].wantsRead = false
             if self.streams[place].wantsSource { return id }
         }
         return nil
     }
 
-    /// The source can be read from now on: if `nextHungry` has named it too early, it does so again.
+    /// The source can be read from now on: if `nextWantingRead` has named it too early, it does so again.
     package mutating func sourceIsReady(_ id: StreamID) {
-        if let place = self.streams.place(of: id) { self.markHungry(id, at: place) }
+        if let place = self.streams.place(of: id) { self.markWantsRead(id, at: place) }
     }
 
     /// The source of this stream is the other half of a relay: a stream of another session in this process.
@@ -151,7 +153,7 @@ extension Session {
         guard let place = self.streams.place(of: id) else { return }
         self.streams[place].isRelay = true
         // What stays in the other list finds it fed.
-        if self.streams[place].isHungry { self.hungryRelays.append(id) }
+        if self.streams[place].wantsRead { self.relaysWantingRead.append(id) }
     }
 
     /// Whether more than one stream has bytes to send; nil while none has, which says nothing of those that send all the time.
@@ -175,10 +177,10 @@ extension Session {
         self.fresh.append(id)
     }
 
-    mutating func markHungry(_ id: StreamID, at place: StreamTable.Place) {
-        guard !self.streams[place].isHungry, self.streams[place].wantsSource else { return }
-        self.streams[place].isHungry = true
-        if self.streams[place].isRelay { self.hungryRelays.append(id) } else { self.hungry.append(id) }
+    mutating func markWantsRead(_ id: StreamID, at place: StreamTable.Place) {
+        guard !self.streams[place].wantsRead, self.streams[place].wantsSource else { return }
+        self.streams[place].wantsRead = true
+        if self.streams[place].isRelay { self.relaysWantingRead.append(id) } else { self.hungry.append(id) }
     }
 
     /// Queues the FIN behind the last byte. It goes with the control frames, because it may not wait for the replay

@@ -1,6 +1,6 @@
 import DequeModule
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 /// One end of a resumable, multiplexed conversation between two processes; it outlives the links that carry it.
@@ -36,15 +36,15 @@ package struct Session: Sendable {
     var postponedCredit: [StreamID] = []
     var hungry: Deque<StreamID> = []
     /// The same for relays.
-    var hungryRelays: Deque<StreamID> = []
+    var relaysWantingRead: Deque<StreamID> = []
     var pongMark: UInt64?
     /// The last ACK, PING or PONG.
     var lastWord = ByteBuffer()
     var nextStream: StreamID
     var highestPeerStream: StreamID
-    var detachedAt: Moment?
+    var detachedAt: Instant?
     /// When the window of a session without a link became shorter: it counts from then.
-    var hurriedAt: Moment?
+    var hurriedAt: Instant?
     var windowGrowth = 0
     var queuedFootprint = 0
     var outstanding = 0
@@ -75,7 +75,7 @@ package struct Session: Sendable {
     /// Bytes that were sent a second time, over all resumes.
     package internal(set) var replayedBytes: UInt64 = 0
 
-    package init(side: SessionSide, configuration: SessionConfiguration, now: Moment) {
+    package init(side: SessionSide, configuration: SessionConfiguration, now: Instant) {
         self.side = side
         self.configuration = configuration
         self.acks = AckSchedule(bytes: configuration.acknowledgementBytes, delay: configuration.acknowledgementDelay)
@@ -98,7 +98,7 @@ package struct Session: Sendable {
         /// See ``Session/replayBytes``.
         package var replayBytes: Int
         /// See ``Session/nextTimer``.
-        package var nextTimer: Moment?
+        package var nextTimer: Instant?
     }
 
     /// Asked after every pump. Mutating although it changes nothing: for a question, another module would copy the whole session
@@ -108,7 +108,7 @@ package struct Session: Sendable {
     }
 
     /// What the heartbeat says of the link; asked after every read of it, and mutating for the same reason.
-    package mutating func pulse(now: Moment) -> (roundTrip: Duration?, isLate: Bool, answeredPing: Moment?) {
+    package mutating func pulse(now: Instant) -> (roundTrip: Duration?, isLate: Bool, answeredPing: Instant?) {
         (self.roundTrip, self.isSuspect(now: now), self.answeredPing)
     }
 
@@ -138,7 +138,7 @@ package struct Session: Sendable {
     }
 
     /// When the last PING that was answered had been sent, nil before the first.
-    package var answeredPing: Moment? { self.heartbeat.answeredPing }
+    package var answeredPing: Instant? { self.heartbeat.answeredPing }
 
     /// Sends a PING at once: somebody doubts that the other end still answers.
     package mutating func probe() {
@@ -147,10 +147,12 @@ package struct Session: Sendable {
 
     /// Bytes of the link came at this moment, and none that could be handed over: a part of a TLS record. After `linkSilent`; true if the
     /// link is not silent for that reason.
-    package mutating func heardUnread(at moment: Moment, now: Moment) -> Bool { self.heartbeat.heardUnread(at: moment, now: now) }
+    package mutating func heardUnread(at moment: Instant, now: Instant) -> Bool {
+        self.heartbeat.heardUnread(at: moment, now: now)
+    }
 
     /// Whether two heartbeats went unanswered.
-    package func isSuspect(now: Moment) -> Bool { self.isAttached && self.heartbeat.verdict(now: now) != .fine }
+    package func isSuspect(now: Instant) -> Bool { self.isAttached && self.heartbeat.verdict(now: now) != .fine }
 
     /// How long the session waits for a new link: what the peer announced last, else the configured window.
     package var resumeWindow: Duration { self.announcedWindow ?? self.ownWindow ?? self.configuration.resumeWindow }
@@ -160,7 +162,7 @@ package struct Session: Sendable {
     /// A shorter one leaves a session that waits already as long as it says, counted from now.
     ///
     /// - Parameter announced: what the peer is told instead: without a link it hears of no change, so it is told the longest.
-    package mutating func setResumeWindow(_ window: Duration, announcing announced: Duration? = nil, now: Moment) {
+    package mutating func setResumeWindow(_ window: Duration, announcing announced: Duration? = nil, now: Instant) {
         if self.detachedAt != nil, window < self.resumeWindow { self.hurriedAt = now }
         if window > self.resumeWindow { self.hurriedAt = nil }
         let isNews = (announced ?? window) != (self.toldWindow ?? self.ownWindow)
@@ -179,7 +181,7 @@ package struct Session: Sendable {
     // MARK: Links
 
     /// A link carries the session from now on. `peerReceived` is the peer's count from the handshake.
-    package mutating func attach(peerReceived: UInt64, now: Moment) throws(WireError) {
+    package mutating func attach(peerReceived: UInt64, now: Instant) throws(WireError) {
         let isResume = self.detachedAt != nil
         try self.replay.rewind(to: isResume ? self.believed(peerReceived) : peerReceived)
         if isResume {
@@ -204,7 +206,7 @@ package struct Session: Sendable {
     }
 
     /// The link is gone; streams stay.
-    package mutating func detach(now: Moment) {
+    package mutating func detach(now: Instant) {
         guard self.isAttached else { return }
         self.isAttached = false
         self.detachedAt = now
@@ -217,22 +219,22 @@ package struct Session: Sendable {
     // MARK: Time
 
     /// When a session without a link is given up.
-    private var resumeDeadline: Moment? {
+    private var resumeDeadline: Instant? {
         self.detachedAt.map { max($0, self.hurriedAt ?? $0) + self.resumeWindow }
     }
 
     /// When `onTimer` should be called next. After it was called this lies in the future, unless it said that something is over.
-    package var nextTimer: Moment? {
+    package var nextTimer: Instant? {
         if let resumeDeadline = self.resumeDeadline { return resumeDeadline }
         guard self.isAttached else { return nil }
         let beat = self.heartbeat.deadline(hasStreams: !self.streams.isEmpty)
         let sending = self.scheduledStreams == 0 ? nil : self.sendRate?.opensAt
         let crediting = self.creditDue.isEmpty && self.postponedCredit.isEmpty ? nil : self.creditRate?.opensAt
-        return Moment.earlier(beat, Moment.earlier(self.acks.deadline, Moment.earlier(sending, crediting)))
+        return Instant.earlier(beat, Instant.earlier(self.acks.deadline, Instant.earlier(sending, crediting)))
     }
 
     /// Time has passed. Afterwards `nextWrite` may have something.
-    package mutating func onTimer(now: Moment) -> TimerEvent? {
+    package mutating func onTimer(now: Instant) -> TimerEvent? {
         if let resumeDeadline = self.resumeDeadline { return now >= resumeDeadline ? .resumeExpired : nil }
         guard self.isAttached else { return nil }
         self.acks.timePassed(self.received, now: now)

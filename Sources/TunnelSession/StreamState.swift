@@ -36,7 +36,7 @@ struct StreamState: Sendable {
     /// In the scheduler's ring.
     var isScheduled = false
     /// In the list of streams whose source may be read.
-    var isHungry = false
+    var wantsRead = false
     /// Its source is the other half of a relay in this process.
     var isRelay = false
     /// In the list of streams that are owed credit.

@@ -41,7 +41,7 @@ extension ByteBuffer {
 
     /// Text behind a u8 length that a person may read; it is cleaned, never refused.
     package mutating func readWireText(_ what: StaticString) throws(WireError) -> String {
-        try self.readShort(what) { PrintableText.isClean($0) ? String(decoding: $0, as: UTF8.self) : PrintableText.clean($0) }
+        try self.readShort(what) { WireText.isClean($0) ? String(decoding: $0, as: UTF8.self) : WireText.clean($0) }
     }
 
     /// What `make` makes of the bytes behind a u8 length, which are not copied for it.
@@ -56,7 +56,7 @@ extension ByteBuffer {
     package mutating func readWireName(_ what: StaticString) throws(WireError) -> String {
         let name = try self.readShort(what) { String(decoding: $0, as: UTF8.self) }
         guard WireName.isValid(name) else {
-            throw WireError(.malformed, "\(what) \"\(PrintableText.clean(name, limit: 64))\" is not a valid name")
+            throw WireError(.malformed, "\(what) \"\(WireText.clean(name, limit: 64))\" is not a valid name")
         }
         return name
     }
@@ -67,7 +67,7 @@ extension ByteBuffer {
         let length = Int(try self.readWire(UInt8.self, what))
         let bytes = try self.readWireBytes(length, what)
         guard (1...Limits.name).contains(length), bytes.allSatisfy({ (0x21...0x7E).contains($0) }) else {
-            throw WireError(.malformed, "\(what) \"\(PrintableText.clean(bytes, limit: 64))\" is not a host name or address")
+            throw WireError(.malformed, "\(what) \"\(WireText.clean(bytes, limit: 64))\" is not a host name or address")
         }
         return String(decoding: bytes, as: UTF8.self)
     }
@@ -81,7 +81,7 @@ extension ByteBuffer {
 
     /// Text behind a u8 length, cut to 200 bytes of printable ASCII.
     package mutating func writeWireText(_ text: String) {
-        let clean = PrintableText.isClean(text.utf8) ? text : PrintableText.clean(text)
+        let clean = WireText.isClean(text.utf8) ? text : WireText.clean(text)
         self.writeInteger(UInt8(clean.utf8.count))
         self.writeString(clean)
     }

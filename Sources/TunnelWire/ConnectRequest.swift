@@ -8,7 +8,7 @@ package struct ConnectError: Error, Sendable, Equatable, CustomStringConvertible
 
     package init(_ status: Int, _ reason: String) {
         self.status = status
-        self.reason = PrintableText.clean(reason, limit: 500)
+        self.reason = WireText.clean(reason, limit: 500)
     }
 
     package var description: String { "\(self.status) \(self.reason)" }

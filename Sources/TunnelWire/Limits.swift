@@ -57,7 +57,7 @@ package struct WireError: Error, Equatable, Sendable, CustomStringConvertible {
 
     package init(_ kind: Kind, _ detail: String) {
         self.kind = kind
-        self.detail = PrintableText.clean(detail)
+        self.detail = WireText.clean(detail)
     }
 
     package var description: String { "\(self.kind.rawValue): \(self.detail)" }

@@ -45,7 +45,7 @@ package struct Close: WirePayload, Equatable {
 
     package init(_ code: CloseCode, _ reason: String) {
         self.code = code
-        self.reason = PrintableText.clean(reason)
+        self.reason = WireText.clean(reason)
     }
 
     package func write(into buffer: inout ByteBuffer) {

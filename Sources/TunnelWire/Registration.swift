@@ -76,7 +76,7 @@ package struct ExposureResult: Equatable, Sendable {
     package init(name: String, mappedPort: UInt16?, problem: String?) {
         self.name = name
         self.mappedPort = mappedPort
-        self.problem = problem.map { PrintableText.clean($0) }
+        self.problem = problem.map { WireText.clean($0) }
     }
 }
 

@@ -125,7 +125,7 @@ package struct Refusal: WirePayload, Equatable, Error, CustomStringConvertible {
 
     package init(_ code: RefusalCode, _ reason: String) {
         self.code = code
-        self.reason = PrintableText.clean(reason)
+        self.reason = WireText.clean(reason)
     }
 
     package func write(into buffer: inout ByteBuffer) {

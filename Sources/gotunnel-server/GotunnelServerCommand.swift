@@ -1,8 +1,8 @@
-import Admin
 import ArgumentParser
 import Daemon
 import Foundation
 import Settings
+import Support
 import TunnelServer
 import TunnelWire
 
@@ -36,13 +36,14 @@ struct GotunnelServerCommand: AsyncParsableCommand {
     func run() async throws {
         guard !self.handoffFormats else { return print(Faults.isOn(.otherFormat) ? "" : HandoffFormat.range) }
         let program = DaemonProgram<ServerSettings>(name: "gotunnel-server", handoffKinds: GotunnelServer.handoffKinds) {
-            path, surroundings throws(SettingsError) in
-            try SettingsLoader.loadServer(path: path, in: surroundings)
-        } examine: { loaded, surroundings, check in
-            let examine = check == .start ? GotunnelServer.examine : GotunnelServer.examineFiles
-            try examine(loaded.settings, surroundings)
-        } make: { loaded, surroundings, inheritance, logger in
-            try await GotunnelServer.make(loaded, surroundings: surroundings, inheritance: inheritance, logger: logger)
+            path, configEnvironment throws(SettingsError) in
+            try SettingsLoader.loadServer(path: path, in: configEnvironment)
+        } examine: { loaded, configEnvironment, check in
+            let examine = check == .start ? GotunnelServer.examine : GotunnelServer.checkFiles
+            try examine(loaded.settings, configEnvironment)
+        } make: { loaded, configEnvironment, inheritedState, logger in
+            try await GotunnelServer.make(
+                loaded, configEnvironment: configEnvironment, inheritedState: inheritedState, logger: logger)
         }
         let code = await program.run(
             configuration: self.config, check: self.checkStart ? .start : self.check ? .configuration : nil,

@@ -1,5 +1,6 @@
-import Admin
+import AdminModel
 import ArgumentParser
+import Support
 
 /// `gotunnelctl drain`.
 struct Drain: AsyncParsableCommand {
@@ -99,5 +100,5 @@ struct Release: AsyncParsableCommand {
 }
 
 func report(_ result: ActionResult) {
-    for message in result.messages { Console.write(SafeText.line(message, limit: 1000) + "\n") }
+    for message in result.messages { Console.write(PrintableText.clean(message, limit: 1000) + "\n") }
 }

@@ -1,9 +1,9 @@
-import Admin
 import ArgumentParser
 import Daemon
 import Foundation
 import Identity
 import Settings
+import Support
 import TunnelClient
 import TunnelServer
 
@@ -29,42 +29,42 @@ struct ConfigCheck: ParsableCommand {
     }
 
     private func check(_ file: String) -> Bool {
-        let (surroundings, shown) = (ConfigSource.surroundings(of: file), SafeText.line(file))
+        let (configEnvironment, shown) = (ConfigSource.configEnvironment(of: file), PrintableText.clean(file))
         do {
-            let checked = try SettingsLoader.check(path: file, in: surroundings, readsFiles: !withoutFiles)
+            let checked = try SettingsLoader.check(path: file, in: configEnvironment, readsFiles: !withoutFiles)
             for notice in checked.notices { Console.remark(notice.rendered) }
             if let server = checked.server, !withoutFiles {
                 try ListenCheck.checkAddresses(server.listeners)
-                try examine(.server, state: server.stateDirectory, surroundings, shown) {
-                    try GotunnelServer.examineFiles(server, surroundings)
+                try examine(.server, state: server.stateDirectory, configEnvironment, shown) {
+                    try GotunnelServer.checkFiles(server, configEnvironment)
                 }
             }
             if let client = checked.client, !withoutFiles {
                 try ListenCheck.checkAddresses(client.listeners)
-                try examine(.client, state: client.stateDirectory, surroundings, shown) {
-                    try GotunnelClient.examineFiles(client, surroundings)
+                try examine(.client, state: client.stateDirectory, configEnvironment, shown) {
+                    try GotunnelClient.checkFiles(client, configEnvironment)
                 }
             }
             let parts = [checked.server == nil ? nil : "server", checked.client == nil ? nil : "client"].compactMap(\.self)
             Console.write("\(shown): valid (\(parts.joined(separator: " and ")))\n")
             return true
         } catch {
-            Console.remark(error is SettingsError ? "\(error)" : "\(shown): \(SafeText.line("\(error)", limit: 1_000))")
+            Console.remark(error is SettingsError ? "\(error)" : "\(shown): \(PrintableText.clean("\(error)", limit: 1_000))")
             return false
         }
     }
 
     private func examine(
-        _ role: Role, state: String, _ surroundings: Surroundings, _ shown: String, files: () throws -> Void
+        _ role: Role, state: String, _ configEnvironment: ConfigEnvironment, _ shown: String, files: () throws -> Void
     ) throws {
         do {
             try files()
             // The default one is systemd's to make, or depends on where the daemon is started.
-            if state != surroundings.stateDirectory(for: role) { try StateFile.tryWriting(into: state) }
-        } catch let problem as IdentityProblem where problem.kind == .system && surroundings.userID != 0 {
+            if state != configEnvironment.stateDirectory(for: role) { try StateFile.tryWriting(into: state) }
+        } catch let problem as IdentityProblem where problem.kind == .system && configEnvironment.userID != 0 {
             // The service may run as another user, whose state is closed to this one.
             Console.remark(
-                "\(shown): \(role.rawValue).state_dir: not checked as this user: \(SafeText.line(problem.description))")
+                "\(shown): \(role.rawValue).state_dir: not checked as this user: \(PrintableText.clean(problem.description))")
         }
     }
 }

@@ -1,8 +1,8 @@
-import Admin
 import ArgumentParser
 import Foundation
 import Identity
 import Settings
+import Support
 
 /// Where a command finds the configuration file.
 struct ConfigSource: ParsableArguments {
@@ -13,12 +13,12 @@ struct ConfigSource: ParsableArguments {
         completion: .file(extensions: ["yaml", "yml"]))
     var config: String?
 
-    static var surroundings: Surroundings { .current(environment: ProcessInfo.processInfo.environment) }
+    static var configEnvironment: ConfigEnvironment { .current(environment: ProcessInfo.processInfo.environment) }
 
     /// The files to read: the one that a daemon would find, else those of the systemd units.
     static func locate(_ argument: String?) throws -> [String] {
         do {
-            return [try ConfigLocator.locate(argument: argument, in: surroundings)]
+            return [try ConfigLocator.locate(argument: argument, in: configEnvironment)]
         } catch {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: PackageLayout.directory)) ?? []
             let files = PackageLayout.configurations(among: names)
@@ -28,8 +28,8 @@ struct ConfigSource: ParsableArguments {
     }
 
     /// This process's surroundings, with what systemd gives the service that reads `file`.
-    static func surroundings(of file: String) -> Surroundings {
-        PackageLayout.surroundings(of: URL(filePath: file).standardizedFileURL.path, from: surroundings)
+    static func configEnvironment(of file: String) -> ConfigEnvironment {
+        PackageLayout.configEnvironment(of: URL(filePath: file).standardizedFileURL.path, from: configEnvironment)
     }
 }
 
@@ -69,11 +69,11 @@ struct Config: AsyncParsableCommand {
         var output: String?
 
         func run() throws {
-            let text = try SettingsLoader.text(of: file, in: ConfigSource.surroundings)
-            let outcome = try ConfigMigration.migrate(text: text, name: file, in: ConfigSource.surroundings)
+            let text = try SettingsLoader.text(of: file, in: ConfigSource.configEnvironment)
+            let outcome = try ConfigMigration.migrate(text: text, name: file, in: ConfigSource.configEnvironment)
             if let output {
                 guard !FileManager.default.fileExists(atPath: output) else {
-                    throw Failure("\(SafeText.line(output)) exists already; choose another name", exitCode: 64)
+                    throw Failure("\(PrintableText.clean(output)) exists already; choose another name", exitCode: 64)
                 }
                 try StateFile.write(Array(outcome.yaml.utf8), to: output, mode: 0o600)
             } else {

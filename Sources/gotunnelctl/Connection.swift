@@ -1,4 +1,4 @@
-import Admin
+import AdminClient
 import ArgumentParser
 import Foundation
 import Settings
@@ -25,12 +25,12 @@ struct Connection: ParsableArguments {
     }
 
     /// The socket of this user's server or client; else of those that run as root, which members of their group may use.
-    private static func defaultSocket(in surroundings: Surroundings) -> String {
-        var system = surroundings
+    private static func defaultSocket(in configEnvironment: ConfigEnvironment) -> String {
+        var system = configEnvironment
         system.environment = [:]
         system.userID = 0
-        let candidates = [surroundings, system].flatMap { place in Role.allCases.map { place.adminSocket(for: $0) } }
-        return AdminClient.firstAnswering(of: candidates) ?? surroundings.adminSocket(for: .server)
+        let candidates = [configEnvironment, system].flatMap { place in Role.allCases.map { place.adminSocket(for: $0) } }
+        return AdminClient.firstAnswering(of: candidates) ?? configEnvironment.adminSocket(for: .server)
     }
 }
 

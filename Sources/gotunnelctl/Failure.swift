@@ -1,4 +1,4 @@
-import Admin
+import AdminClient
 import Identity
 import Settings
 
@@ -25,7 +25,7 @@ struct Failure: Error {
         case let error as Failure: self = error
         case let error as AdminClientError: self.init(error.description, exitCode: error.exitCode)
         case let error as SettingsError: self.init(places: error)
-        case let error as SecretTrouble: self.init(error.description, exitCode: 78)
+        case let error as SecretError: self.init(error.description, exitCode: 78)
         case let error as TokenError: self.init(error.description, exitCode: 78)
         case let error as IdentityProblem: self.init(error.description, exitCode: Self.exitCode(error.kind))
         default: return nil

@@ -1,5 +1,5 @@
-import Admin
 import ArgumentParser
+import Support
 
 /// `gotunnelctl`: asks and tells a running gotunnel, makes secrets and certificates, checks configurations.
 struct GotunnelCtl: AsyncParsableCommand {

@@ -1,7 +1,7 @@
-import Admin
 import ArgumentParser
 import Foundation
 import Identity
+import Support
 
 extension CertificateRole: ExpressibleByArgument {}
 
@@ -24,7 +24,7 @@ struct PKI: AsyncParsableCommand {
         func run() throws {
             let pki = PKIDirectory(directory)
             try pki.initialise(cluster: cluster, at: Date())
-            Console.write("\(SafeText.line(pki.authorityCertificate))\n\(SafeText.line(pki.authorityKey))\n")
+            Console.write("\(PrintableText.clean(pki.authorityCertificate))\n\(PrintableText.clean(pki.authorityKey))\n")
             Console.remark("keep ca.key offline if you can; only pki issue needs it")
         }
     }
@@ -63,7 +63,7 @@ struct PKI: AsyncParsableCommand {
         func run() throws {
             let issued = try PKIDirectory(directory)
                 .issue(role: role, name: name.lowercased(), hostNames: hosts, at: Date(), validDays: days)
-            Console.write("\(SafeText.line(issued.certificate))\n\(SafeText.line(issued.key))\n")
+            Console.write("\(PrintableText.clean(issued.certificate))\n\(PrintableText.clean(issued.key))\n")
             // A certificate ends with its authority, which may be sooner than was asked for.
             Console.remark("valid until \(issued.expires.formatted(.iso8601))")
             Console.remark("serial \(issued.serial); to revoke it, add that to tls.deny_serials and reload")

@@ -1,4 +1,4 @@
-import Admin
+import AdminClient
 import ArgumentParser
 
 /// `gotunnelctl routes`.

@@ -1,5 +1,7 @@
-import Admin
+import AdminClient
+import AdminModel
 import ArgumentParser
+import Support
 
 /// `gotunnelctl status`.
 struct Status: AsyncParsableCommand {
@@ -73,11 +75,12 @@ struct Leader: AsyncParsableCommand {
                 role: status.role, leader: status.leader, term: status.term, cluster: status.cluster, voters: status.voters)
             Console.write(try AdminJSON.encode(answer) + Array("\n".utf8))
         } else if status.role == .single {
-            Console.write("\(SafeText.line(status.name)) is a single server: it has no peers and needs no leader\n")
+            Console.write("\(PrintableText.clean(status.name)) is a single server: it has no peers and needs no leader\n")
         } else {
-            let voters = status.voters.isEmpty ? "none yet" : status.voters.map { SafeText.line($0) }.joined(separator: ", ")
+            let voters =
+                status.voters.isEmpty ? "none yet" : status.voters.map { PrintableText.clean($0) }.joined(separator: ", ")
             Console.write(
-                "\(status.leader.map { SafeText.line($0) } ?? "none") (term \(status.term); voters: \(voters))\n")
+                "\(status.leader.map { PrintableText.clean($0) } ?? "none") (term \(status.term); voters: \(voters))\n")
         }
     }
 }

@@ -1,4 +1,5 @@
-import Admin
+import AdminClient
+import AdminModel
 import ArgumentParser
 import Foundation
 

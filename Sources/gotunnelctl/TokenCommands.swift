@@ -1,8 +1,9 @@
-import Admin
+import AdminModel
 import ArgumentParser
 import Foundation
 import Identity
 import Settings
+import Support
 
 /// `gotunnelctl token`.
 struct TokenCommand: AsyncParsableCommand {
@@ -47,8 +48,8 @@ struct TokenCommand: AsyncParsableCommand {
             if append != nil, clients.isEmpty {
                 throw ValidationError("--append needs --client NAME; '*' stands for any client.")
             }
-            for name in clients where Settings.NamePattern(name) == nil {
-                throw ValidationError("\"\(SafeText.line(name, limit: 80))\" is not a client's name or pattern.")
+            for name in clients where (try? NamePattern(name)) == nil {
+                throw ValidationError("\"\(PrintableText.clean(name, limit: 80))\" is not a client's name or pattern.")
             }
             if let id, Names.label(id) == nil {
                 throw ValidationError("An id consists of lower-case letters, digits and inner '-', 63 at most.")
@@ -64,10 +65,10 @@ struct TokenCommand: AsyncParsableCommand {
             if let output {
                 guard !FileManager.default.fileExists(atPath: output) else {
                     throw Failure(
-                        "\(SafeText.line(output)) exists already; remove it first if it is no longer needed", exitCode: 64)
+                        "\(PrintableText.clean(output)) exists already; remove it first if it is no longer needed", exitCode: 64)
                 }
                 try StateFile.write(Array("\(token.reveal())\n".utf8), to: output, mode: 0o600)
-                Console.remark("wrote \(SafeText.line(output)) (mode 0600), token id \(token.id)")
+                Console.remark("wrote \(PrintableText.clean(output)) (mode 0600), token id \(token.id)")
             } else {
                 Console.write(token.reveal() + "\n")
             }
@@ -77,9 +78,9 @@ struct TokenCommand: AsyncParsableCommand {
 
         private static func ids(in path: String) throws -> Set<String> {
             guard FileManager.default.fileExists(atPath: path) else { return [] }
-            let surroundings = ConfigSource.surroundings(of: path)
-            let entries = try TokensFile.read(path, in: surroundings, weakAllowed: true)
-            return Set(try entries.map { try Token($0.source.read(in: surroundings).reveal(), allowWeak: true).id })
+            let configEnvironment = ConfigSource.configEnvironment(of: path)
+            let entries = try TokensFile.read(path, in: configEnvironment, weakAllowed: true)
+            return Set(try entries.map { try Token($0.source.read(in: configEnvironment).reveal(), allowWeak: true).id })
         }
 
         /// Appends in place, which keeps the file's owner and mode and lets several run at a time.
@@ -91,7 +92,7 @@ struct TokenCommand: AsyncParsableCommand {
             if size > 0 { _ = pread(descriptor, &last, 1, size - 1) }
             let bytes = Array(((last == UInt8(ascii: "\n") ? "" : "\n") + line).utf8)
             guard descriptor >= 0, write(descriptor, bytes, bytes.count) == bytes.count, fsync(descriptor) == 0 else {
-                throw Failure("\(SafeText.line(path)) cannot be written: \(String(cString: strerror(errno)))", exitCode: 74)
+                throw Failure("\(PrintableText.clean(path)) cannot be written: \(String(cString: strerror(errno)))", exitCode: 74)
             }
         }
 
@@ -101,7 +102,7 @@ struct TokenCommand: AsyncParsableCommand {
                 return ["shared: whoever holds it can pose as any client; --client NAME binds a token to one"]
             }
             let name = id ?? clients.first.flatMap(Self.label) ?? "clients"
-            let bound = clients.map { "\"\(SafeText.line($0))\"" }.joined(separator: ", ")
+            let bound = clients.map { "\"\(PrintableText.clean($0))\"" }.joined(separator: ", ")
             let path = Self.quoted(output.map(Self.configured) ?? "/etc/gotunnel/\(name).token")
             return [
                 "in the server's configuration:", "  tokens:",
@@ -118,7 +119,7 @@ struct TokenCommand: AsyncParsableCommand {
         private static func quoted(_ text: String) -> String {
             let encoder = JSONEncoder()
             encoder.outputFormatting = .withoutEscapingSlashes
-            return (try? encoder.encode(text)).map { String(decoding: $0, as: UTF8.self) } ?? "\"\(SafeText.line(text))\""
+            return (try? encoder.encode(text)).map { String(decoding: $0, as: UTF8.self) } ?? "\"\(PrintableText.clean(text))\""
         }
 
         /// How a configuration names the file: the units show a service what lies in this folder under another name.
@@ -150,13 +151,13 @@ struct TokenCommand: AsyncParsableCommand {
         func run() throws {
             // Of the units' files, the server's is the last.
             guard let file = try ConfigSource.locate(source.config).last else { return }
-            let surroundings = ConfigSource.surroundings(of: file)
-            let settings = try SettingsLoader.loadServer(path: file, in: surroundings).settings
+            let configEnvironment = ConfigSource.configEnvironment(of: file)
+            let settings = try SettingsLoader.loadServer(path: file, in: configEnvironment).settings
             let rows = try settings.tokens.map { entry in
-                let secret = try entry.source.read(in: surroundings)
+                let secret = try entry.source.read(in: configEnvironment)
                 let token = try Token(secret.reveal(), allowWeak: true)
                 return Row(
-                    tokenId: token.id, id: entry.id, clients: entry.clients.map(\.text), strength: strength(token))
+                    tokenId: token.id, id: entry.id, clients: entry.clients.map(\.description), strength: strength(token))
             }
             if output.json { return Console.write(try AdminJSON.encode(rows) + Array("\n".utf8)) }
             var table = Table([.init("TOKEN"), .init("ID"), .init("CLIENTS"), .init("STRENGTH")])

@@ -1,7 +1,10 @@
 import Logging
 import Testing
 
-@testable import Admin
+@testable import AdminClient
+@testable import AdminServer
+@testable import Observability
+@testable import Support
 
 #if canImport(Glibc)
 import Glibc

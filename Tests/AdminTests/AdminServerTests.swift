@@ -2,7 +2,11 @@ import Logging
 import Synchronization
 import Testing
 
-@testable import Admin
+@testable import AdminClient
+@testable import AdminModel
+@testable import AdminServer
+@testable import Observability
+@testable import Support
 
 #if canImport(Glibc)
 import Glibc

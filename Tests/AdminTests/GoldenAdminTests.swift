@@ -1,6 +1,7 @@
 import Testing
 
-@testable import Admin
+@testable import AdminModel
+@testable import AdminServer
 
 /// The admin JSON of the release is read completely and written again with every key.
 @Suite struct GoldenAdminTests {

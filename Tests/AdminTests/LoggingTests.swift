@@ -2,7 +2,9 @@ import Logging
 import Synchronization
 import Testing
 
-@testable import Admin
+@testable import AdminModel
+@testable import Observability
+@testable import Support
 
 #if canImport(Glibc)
 import Glibc

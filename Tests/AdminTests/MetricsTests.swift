@@ -1,7 +1,8 @@
 import CoreMetrics
 import Testing
 
-@testable import Admin
+@testable import Observability
+@testable import Support
 
 @Suite struct MetricsTests {
     @Test func expositionIsSortedEscapedAndComplete() {

@@ -2,7 +2,7 @@ import Dispatch
 import Foundation
 import Testing
 
-@testable import Admin
+@testable import Support
 
 /// The barest HTTP client: sends the text it is given and reads until the server closes. Blocking calls, on a thread of their
 /// own.

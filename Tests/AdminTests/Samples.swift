@@ -1,4 +1,5 @@
-@testable import Admin
+@testable import AdminModel
+@testable import Support
 
 /// Values of the status types that several tests use.
 enum Samples {

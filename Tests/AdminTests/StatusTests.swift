@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Admin
+@testable import AdminModel
 
 @Suite struct StatusTests {
     private func text(_ value: some Encodable) throws -> String {

@@ -1,6 +1,8 @@
 import Testing
 
-@testable import Admin
+@testable import AdminClient
+@testable import AdminModel
+@testable import Support
 
 @Suite struct StatusTextTests {
     @Test func aServer() {

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 
 @testable import ChaosHarness
@@ -12,7 +13,7 @@ struct TrafficPatternTests {
 
     @Test("is accepted in pieces of any size, and its end is seen")
     func intact() throws {
-        var random = SplitMix(seed: 1)
+        var random = SeededGenerator(seed: 1)
         for _ in 0..<200 {
             let stream = random.next()
             let words = Int.random(in: 0...300, using: &random)
@@ -25,7 +26,7 @@ struct TrafficPatternTests {
 
     @Test("shows every byte that is lost, doubled, swapped, flipped, cut off or another stream's", arguments: Harm.allCases)
     func harmed(_ harm: Harm) throws {
-        var random = SplitMix(seed: 2)
+        var random = SeededGenerator(seed: 2)
         var seen = 0
         for _ in 0..<500 {
             let stream = random.next()
@@ -45,7 +46,7 @@ struct TrafficPatternTests {
 
     @Test("tells whole words that are missing before the end by their count")
     func missingTail() {
-        var random = SplitMix(seed: 3)
+        var random = SeededGenerator(seed: 3)
         let sent = pattern(7, words: 20)
         let received = Array(sent.prefix(80) + sent.suffix(16))
         #expect(read(received, as: 7, using: &random).fault == PatternFault(offset: 80, kind: .count(announced: 160)))
@@ -53,7 +54,7 @@ struct TrafficPatternTests {
 
     @Test("allows nothing after its end")
     func excess() {
-        var random = SplitMix(seed: 4)
+        var random = SeededGenerator(seed: 4)
         let received = pattern(7, words: 2) + [1]
         #expect(read(received, as: 7, using: &random).fault == PatternFault(offset: 16, kind: .excess))
     }
@@ -77,7 +78,7 @@ struct TrafficPatternTests {
     }
 
     private func read(
-        _ bytes: [UInt8], as stream: UInt64, using random: inout SplitMix
+        _ bytes: [UInt8], as stream: UInt64, using random: inout SeededGenerator
     ) -> (fault: PatternFault?, reader: PatternReader) {
         var reader = PatternReader(PatternWords(stream: stream, direction: .down))
         var rest = bytes[...]
@@ -90,7 +91,7 @@ struct TrafficPatternTests {
         return (nil, reader)
     }
 
-    private func apply(_ harm: Harm, to sent: [UInt8], stream: UInt64, using random: inout SplitMix) -> [UInt8] {
+    private func apply(_ harm: Harm, to sent: [UInt8], stream: UInt64, using random: inout SeededGenerator) -> [UInt8] {
         var bytes = sent
         let place = Int.random(in: 0..<bytes.count - 1, using: &random)
         let size = min(Int.random(in: 1...64, using: &random), bytes.count - place)
@@ -103,20 +104,5 @@ struct TrafficPatternTests {
         case .foreign: bytes.replaceSubrange(place..., with: pattern(stream ^ 1, words: (sent.count - 16) / 8)[place...])
         }
         return bytes
-    }
-}
-
-/// A seeded generator, so that a failing case can be repeated.
-struct SplitMix: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = state
-        mixed = (mixed ^ mixed >> 30) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ mixed >> 27) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ mixed >> 31
     }
 }

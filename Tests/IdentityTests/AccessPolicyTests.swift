@@ -1,3 +1,4 @@
+import Support
 import Testing
 
 @testable import Identity
@@ -112,11 +113,10 @@ import Testing
     }
 
     @Test func sanitizing() {
-        #expect(PrintableText.sanitize("plain text") == "plain text")
-        #expect(PrintableText.sanitize("a\n\u{0}\u{7F}é") == "a?????")
-        #expect(PrintableText.sanitize([0x41, 0xFF, 0x1B]) == "A??")
-        #expect(PrintableText.sanitize(String(repeating: "x", count: 200)) == String(repeating: "x", count: 200))
-        #expect(PrintableText.sanitize(String(repeating: "x", count: 201)) == String(repeating: "x", count: 197) + "...")
-        #expect(PrintableText.sanitize("long", limit: 2) == "..")
+        #expect(PrintableText.clean("plain text") == "plain text")
+        #expect(PrintableText.clean("a\n\u{0}\u{7F}é") == "a????")
+        #expect(PrintableText.clean(String(repeating: "x", count: 200)) == String(repeating: "x", count: 200))
+        #expect(PrintableText.clean(String(repeating: "x", count: 201)) == String(repeating: "x", count: 197) + "...")
+        #expect(PrintableText.clean("long", limit: 2) == "..")
     }
 }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Support
 import Testing
 
 @testable import Identity
@@ -15,6 +16,6 @@ import Testing
     /// Longer values are cut, and what to do stands at the end.
     @Test(arguments: [CertificateExpiry.Holder.own, .authority])
     func theAdviceFitsIntoALogLine(holder: CertificateExpiry.Holder) {
-        #expect(CertificateExpiry(holder, file: "", date: testTime).mend.utf8.count <= PrintableText.limit)
+        #expect(CertificateExpiry(holder, file: "", date: testTime).hint.utf8.count <= PrintableText.limit)
     }
 }

@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import Support
 import SwiftASN1
 import Testing
 import X509
@@ -207,7 +208,7 @@ import X509
         "gotunnel://lab/client/a\n", "gotunnel://lab:1/client/a", "gotunnel://u@lab/client/a",
     ])
     func malformedNamesAreRefused(uri: String) throws {
-        let expected = CertificateIdentityError.malformed(PrintableText.sanitize(uri))
+        let expected = CertificateIdentityError.malformed(PrintableText.clean(uri))
         #expect(throws: expected) { try CertificateIdentity(uri: uri) }
         #expect(throws: expected) { try CertificateIdentity(leafDER: try certificate([.uniformResourceIdentifier(uri)])) }
     }

@@ -1,4 +1,5 @@
 import Identity
+import Support
 import Testing
 
 @Suite struct ProtectedPortTests {

@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import Support
 import Testing
 import X509
 

@@ -3,21 +3,6 @@ import Glibc
 
 @testable import Identity
 
-/// A generator whose numbers a seed determines (SplitMix64), so that a failing test fails again.
-struct SeededGenerator: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
-    }
-}
-
 /// A directory of a test's own, removed when the test lets go of it.
 final class TemporaryDirectory: Sendable {
     let path: String

@@ -65,7 +65,7 @@ import Testing
     private struct Files: FileAccess {
         let texts: [String: String]
 
-        func read(_ path: String, limit: Int) throws(FileTrouble) -> FileContents {
+        func read(_ path: String, limit: Int) throws(FileError) -> FileContents {
             guard let text = self.texts[path] else { throw .missing }
             return FileContents(bytes: Array(text.utf8), mode: 0o600)
         }

@@ -8,7 +8,8 @@ import Testing
 
     private func checked(_ files: MemoryFiles, _ environment: [String: String] = [:]) -> [String] {
         do {
-            return try SettingsLoader.check(path: "c.yaml", in: surroundings(environment, files: files)).notices.map(\.rendered)
+            return try SettingsLoader.check(path: "c.yaml", in: configEnvironment(environment, files: files)).notices.map(
+                \.rendered)
         } catch {
             return error.lines
         }
@@ -54,7 +55,7 @@ import Testing
         files.files["/wide"] = FileContents(bytes: utf16("\u{feff}\(strongToken)\r\n"), mode: 0o600)
         files.files["c.yaml"] = FileContents(bytes: utf16("\u{feff}server:\r\n  token_file: /wide\r\n"), mode: 0o600)
         for path in ["/bom", "/wide"] {
-            #expect(try SecretSource.file(path).read(in: surroundings(files: files)) == Secret(strongToken))
+            #expect(try SecretSource.file(path).read(in: configEnvironment(files: files)) == Secret(strongToken))
         }
         #expect(checked(files) == [])
         files.files["c.yaml"] = FileContents(bytes: utf16("server: {}"), mode: 0o600)
@@ -108,7 +109,7 @@ import Testing
               limits: {clients: "${N}"}
               egress: {socket: ~/egress.sock}
               cluster: {peers: ["a:${PORT}"], secret: "${S}", on_leader: [sh, -c, "echo ${GOTUNNEL_TERM} $${N}", ~/x]}
-            """, in: surroundings(environment))
+            """, in: configEnvironment(environment))
         #expect(settings.name == "node-1" && settings.address.description == "127.0.0.1:17001" && settings.limits.clients == 7)
         #expect(settings.tokens.map(\.source) == [.inline(Secret(strongToken))])
         #expect(settings.stateDirectory == "/home/a/${N}/7" && settings.egress?.listeners.socket == "/home/a/egress.sock")
@@ -128,24 +129,24 @@ import Testing
         WrongLine("addr: ${HOST}", "server.addr: \"a\": it has no port (from \"${HOST}\"); write addr: \"a:17000\""),
     ])
     func variablesThatCannotBeExpanded(_ wrong: WrongLine) {
-        let lines = problems(Self.serverHead + "  \(wrong.yaml)\n", in: surroundings(["EMPTY": "", "HOST": "a"]))
+        let lines = problems(Self.serverHead + "  \(wrong.yaml)\n", in: configEnvironment(["EMPTY": "", "HOST": "a"]))
         #expect(lines == ["config.yaml:3: \(wrong.says)"])
     }
 
     @Test func theOtherProcessHasVariablesOfItsOwn() throws {
         let files = MemoryFiles(["c.yaml": Self.serverHead + "client: {token: \"${T}\", server_addrs: [\"${S}\"]}\n"])
-        _ = try SettingsLoader.loadServer(path: "c.yaml", in: surroundings(files: files))
+        _ = try SettingsLoader.loadServer(path: "c.yaml", in: configEnvironment(files: files))
         #expect(checked(files).count == 2)
     }
 
     @Test func stateThatLiesUnderTheLiteralNameStaysInUse() throws {
-        let around = surroundings(["HOME": "/home/a"], files: MemoryFiles(["~/gotunnel/installation-id": ""]))
+        let around = configEnvironment(["HOME": "/home/a"], files: MemoryFiles(["~/gotunnel/installation-id": ""]))
         #expect(try server(Self.serverHead + "  state_dir: ~/gotunnel\n", in: around).stateDirectory == "~/gotunnel")
     }
 
     @Test func migrationKeepsVariables() throws {
         let outcome = try ConfigMigration.migrate(
-            text: "server:\n  token: ${T}\n", name: "c.yaml", in: surroundings(["T": strongToken]))
+            text: "server:\n  token: ${T}\n", name: "c.yaml", in: configEnvironment(["T": strongToken]))
         #expect(outcome.yaml.contains("token: \"${T}\"") && !outcome.yaml.contains(strongToken))
     }
 
@@ -154,7 +155,7 @@ import Testing
         ("tokens:\n  - id: a\n    token: \(otherToken)\n    clients:\n    # - a", "server.tokens[0].clients"),
     ])
     func commentingOutARuleOpensNothing(yaml: String, key: String) {
-        let lines = problems("server:\n  \(yaml)\n", in: surroundings(["GOTUNNEL_TOKEN": strongToken]))
+        let lines = problems("server:\n  \(yaml)\n", in: configEnvironment(["GOTUNNEL_TOKEN": strongToken]))
         #expect(lines.count == 1 && lines.first?.contains(": \(key): it has no value; ") == true, "\(lines)")
     }
 
@@ -196,7 +197,7 @@ import Testing
                 "/etc/gotunnel/secrets/t": strongToken,
             ],
             mode: 0o644)
-        let around = PackageLayout.surroundings(of: path, from: surroundings(files: files))
+        let around = PackageLayout.configEnvironment(of: path, from: configEnvironment(files: files))
         let settings = try #require(try SettingsLoader.check(path: path, in: around).server)
         #expect(
             settings.tokens.map(\.source) == [.file("/etc/gotunnel/secrets/t")]

@@ -1,4 +1,5 @@
 import Settings
+import Support
 import Testing
 
 /// The whole documented file, key by key, and what applies when keys are left out.
@@ -43,10 +44,10 @@ import Testing
         """
 
     @Test func everyKeyOfAServer() throws {
-        let checked = try SettingsLoader.check(text: Self.serverText, name: "config.yaml", in: surroundings())
+        let checked = try SettingsLoader.check(text: Self.serverText, name: "config.yaml", in: configEnvironment())
         let server = try #require(checked.server)
         #expect(server.name == "controller-1" && server.address.description == "0.0.0.0:17000")
-        let workers = try #require(NamePattern("k8s-*"))
+        let workers = try NamePattern("k8s-*")
         #expect(server.tokens[0] == TokenSettings(id: "workers", source: .file("/etc/gotunnel/token"), clients: [workers]))
         #expect(server.tokens[1].source == .inline(Secret(strongToken)))
         #expect(server.stateDirectory == "/var/lib/gotunnel")
@@ -83,10 +84,11 @@ import Testing
 
     @Test func policiesStandMostSpecificFirstAndTellLeftOutFromEmpty() throws {
         let policies = try #require(try server(Self.serverText).clients)
-        #expect(policies.map(\.pattern.text) == ["k8s-special", "k8s-*", "*"])
+        #expect(policies.map(\.pattern.description) == ["k8s-special", "k8s-*", "*"])
         #expect(policies[0].services == nil && policies[0].exposures == nil)
         #expect(policies[0].ports?.map(\.description) == ["443", "8000-8001"])
-        #expect(policies[1].services?.map(\.text) == ["apiserver"] && policies[1].exposures?.map(\.text) == ["kubelet"])
+        #expect(
+            policies[1].services?.map(\.description) == ["apiserver"] && policies[1].exposures?.map(\.description) == ["kubelet"])
         #expect(policies[1].ports?.map(\.description) == ["20000-20999"] && policies[1].routes.isEmpty)
         #expect(policies[2].services == [] && policies[2].exposures == nil && policies[2].ports == nil)
     }
@@ -170,7 +172,7 @@ import Testing
               low_latency: false
               dial_timeout: 1s
             """
-        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings())
+        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment())
         let client = try #require(checked.client)
         #expect(client.name == "k8s-worker-01" && client.token == .file("/etc/gotunnel/token") && client.allowWeakToken)
         #expect(client.servers.map(\.description) == ["203.0.113.11:17000", "203.0.113.12:17000"] && client.links == 2)
@@ -199,7 +201,7 @@ import Testing
         #expect(settings.token == nil)
         #expect(settings.tls?.certificate == "/c.crt" && settings.tls?.key == "/c.key" && settings.tls?.ca == "/ca.crt")
         // The variable may be set for another process: a certificate is not mixed with it.
-        let around = surroundings(["GOTUNNEL_TOKEN": strongToken])
+        let around = configEnvironment(["GOTUNNEL_TOKEN": strongToken])
         #expect(
             try client("client: {server_addr: \"a:1\", tls: {certificate: /c.crt, key: /c.key, ca: /ca.crt}}", in: around).token
                 == nil)

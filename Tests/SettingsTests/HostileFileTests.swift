@@ -1,4 +1,5 @@
 import Settings
+import Support
 import Testing
 
 /// Files that nobody wrote for good: the loader answers with settings or with problems, each on one printable line.
@@ -7,7 +8,7 @@ import Testing
         var files = MemoryFiles()
         files.files["config.yaml"] = FileContents(bytes: bytes, mode: 0o600)
         do {
-            _ = try SettingsLoader.check(path: "config.yaml", in: surroundings(files: files), readsFiles: false)
+            _ = try SettingsLoader.check(path: "config.yaml", in: configEnvironment(files: files), readsFiles: false)
             return 0
         } catch {
             #expect(!error.problems.isEmpty && error.problems.count <= 20)

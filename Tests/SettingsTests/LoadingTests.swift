@@ -9,7 +9,7 @@ import Testing
         """
 
     private func loaded(_ files: MemoryFiles, _ environment: [String: String] = [:]) throws -> LoadedSettings<ServerSettings> {
-        try SettingsLoader.loadServer(path: "c.yaml", in: surroundings(environment, files: files))
+        try SettingsLoader.loadServer(path: "c.yaml", in: configEnvironment(environment, files: files))
     }
 
     private func lines(_ files: MemoryFiles, _ environment: [String: String] = [:]) -> [String] {
@@ -27,7 +27,7 @@ import Testing
         let files = MemoryFiles(["c.yaml": Self.both, "/etc/token": "\(strongToken)\n"])
         let server = try loaded(files)
         #expect(server.path == "c.yaml" && server.notices.isEmpty && server.settings.tokens.count == 1)
-        let client = try SettingsLoader.loadClient(path: "c.yaml", in: surroundings(files: files))
+        let client = try SettingsLoader.loadClient(path: "c.yaml", in: configEnvironment(files: files))
         #expect(client.notices.map(\.key) == ["client.log_lang"])
         #expect(client.settings.servers.count == 1)
     }
@@ -45,7 +45,7 @@ import Testing
         let files = MemoryFiles(["c.yaml": "server: {token: \(strongToken)}\nclient: {server_addr: \"a:1\", links: 2}"])
         #expect(lines(files) == [])
         #expect(throws: SettingsError.self) {
-            try SettingsLoader.loadClient(path: "c.yaml", in: surroundings(files: files))
+            try SettingsLoader.loadClient(path: "c.yaml", in: configEnvironment(files: files))
         }
     }
 
@@ -55,12 +55,12 @@ import Testing
     }
 
     @Test(arguments: [
-        (FileTrouble.missing, "cannot be read: there is no such file; create it or mend the path"),
+        (FileError.missing, "cannot be read: there is no such file; create it or mend the path"),
         (.isDirectory, "cannot be read: it is a directory; name the file inside it"),
         (.permissionDenied, "cannot be read: permission denied; run as its owner, or change its owner with chown"),
         (.tooLarge(limit: 1 << 20), "cannot be read: it is larger than 1MiB; check that the path is right"),
     ])
-    func aFileThatCannotBeRead(_ trouble: FileTrouble, _ says: String) {
+    func aFileThatCannotBeRead(_ trouble: FileError, _ says: String) {
         var files = MemoryFiles()
         files.troubles["c.yaml"] = trouble
         #expect(lines(files) == ["c.yaml: \(says)"])
@@ -105,7 +105,7 @@ import Testing
                     + "if this is the service, its unit lacks LoadCredential=secret:/etc/gotunnel/secrets"
             ])
         #expect(lines(files, ["CREDENTIALS_DIRECTORY": "/run/cred"]).isEmpty)
-        #expect(try SettingsLoader.check(path: "c.yaml", in: surroundings(files: files), readsFiles: false).server != nil)
+        #expect(try SettingsLoader.check(path: "c.yaml", in: configEnvironment(files: files), readsFiles: false).server != nil)
     }
 
     @Test func aSecretInAFileThatOthersMayReadIsSaid() throws {
@@ -128,16 +128,16 @@ import Testing
 
     @Test func checkingCanLeaveTheNamedFilesAlone() throws {
         let files = MemoryFiles(["c.yaml": Self.both])
-        let checked = try SettingsLoader.check(path: "c.yaml", in: surroundings(files: files), readsFiles: false)
+        let checked = try SettingsLoader.check(path: "c.yaml", in: configEnvironment(files: files), readsFiles: false)
         #expect(checked.server != nil && checked.client != nil)
-        #expect(throws: SettingsError.self) { try SettingsLoader.check(path: "c.yaml", in: surroundings(files: files)) }
+        #expect(throws: SettingsError.self) { try SettingsLoader.check(path: "c.yaml", in: configEnvironment(files: files)) }
     }
 }
 
 @Suite struct SecretTests {
     private func trouble(_ source: SecretSource, _ files: MemoryFiles, _ environment: [String: String] = [:]) -> String? {
         do {
-            _ = try source.read(in: surroundings(environment, files: files))
+            _ = try source.read(in: configEnvironment(environment, files: files))
             return nil
         } catch {
             return error.description
@@ -221,15 +221,15 @@ import Testing
 
 @Suite struct SurroundingsTests {
     @Test func theConfigurationIsFoundWhereItIsNamedElseInTheUsualPlaces() throws {
-        let here = surroundings(files: MemoryFiles(["config.yaml": "", "/etc/gotunnel/config.yaml": ""]))
+        let here = configEnvironment(files: MemoryFiles(["config.yaml": "", "/etc/gotunnel/config.yaml": ""]))
         #expect(try ConfigLocator.locate(argument: "x.yaml", in: here) == "x.yaml")
         #expect(try ConfigLocator.locate(argument: nil, in: here) == "config.yaml")
-        let named = surroundings(["GOTUNNEL_CONFIG": "y.yaml"], files: MemoryFiles(["config.yaml": ""]))
+        let named = configEnvironment(["GOTUNNEL_CONFIG": "y.yaml"], files: MemoryFiles(["config.yaml": ""]))
         #expect(try ConfigLocator.locate(argument: nil, in: named) == "y.yaml")
         #expect(try ConfigLocator.locate(argument: "x.yaml", in: named) == "x.yaml")
-        let installed = surroundings(files: MemoryFiles(["/etc/gotunnel/config.yaml": ""]))
+        let installed = configEnvironment(files: MemoryFiles(["/etc/gotunnel/config.yaml": ""]))
         #expect(try ConfigLocator.locate(argument: nil, in: installed) == "/etc/gotunnel/config.yaml")
-        let error = #expect(throws: SettingsError.self) { try ConfigLocator.locate(argument: nil, in: surroundings()) }
+        let error = #expect(throws: SettingsError.self) { try ConfigLocator.locate(argument: nil, in: configEnvironment()) }
         #expect(
             error?.lines == [
                 "config.yaml: no configuration: looked for config.yaml and /etc/gotunnel/config.yaml; write one (gotunnelctl config "
@@ -238,7 +238,7 @@ import Testing
     }
 
     @Test func runtimeAndStateDirectories() {
-        var around = surroundings()
+        var around = configEnvironment()
         #expect(around.runtimeDirectory == "/tmp/gotunnel-1000")
         around.environment["XDG_RUNTIME_DIR"] = "/run/user/1000"
         #expect(around.adminSocket(for: .client) == "/run/user/1000/gotunnel/client.sock")
@@ -268,18 +268,18 @@ import Testing
                 atPath: path, contents: Data("abc".utf8), attributes: [.posixPermissions: 0o640])
             #expect(written)
             #expect(try SystemFiles().read(path, limit: 3) == FileContents(bytes: Array("abc".utf8), mode: 0o640))
-            #expect(throws: FileTrouble.tooLarge(limit: 2)) { try SystemFiles().read(path, limit: 2) }
+            #expect(throws: FileError.tooLarge(limit: 2)) { try SystemFiles().read(path, limit: 2) }
             #expect(SystemFiles().exists(path) && !SystemFiles().exists("\(path)-none"))
         }
     }
 
     @Test func refusesWhatIsNoFile() throws {
         try inDirectory { (directory: String) throws in
-            #expect(throws: FileTrouble.isDirectory) { try SystemFiles().read(directory, limit: 10) }
-            #expect(throws: FileTrouble.missing) { try SystemFiles().read("\(directory)/none", limit: 10) }
+            #expect(throws: FileError.isDirectory) { try SystemFiles().read(directory, limit: 10) }
+            #expect(throws: FileError.missing) { try SystemFiles().read("\(directory)/none", limit: 10) }
             #expect(mkfifo("\(directory)/pipe", 0o600) == 0)
-            #expect(throws: FileTrouble.notAFile) { try SystemFiles().read("\(directory)/pipe", limit: 10) }
-            #expect(throws: FileTrouble.notAFile) { try SystemFiles().read("/dev/null", limit: 10) }
+            #expect(throws: FileError.notAFile) { try SystemFiles().read("\(directory)/pipe", limit: 10) }
+            #expect(throws: FileError.notAFile) { try SystemFiles().read("/dev/null", limit: 10) }
         }
     }
 
@@ -291,7 +291,7 @@ import Testing
                 FileManager.default.createFile(
                     atPath: token, contents: Data("\(strongToken)\n".utf8), attributes: [.posixPermissions: 0o644]))
             #expect(FileManager.default.createFile(atPath: config, contents: Data("server: {token_file: \(token)}\n".utf8)))
-            let around = Surroundings.current(environment: [:])
+            let around = ConfigEnvironment.current(environment: [:])
             let error = #expect(throws: SettingsError.self) { try SettingsLoader.loadServer(path: config, in: around) }
             #expect(
                 error?.lines == [
@@ -299,7 +299,7 @@ import Testing
                         + " (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
                 ])
             try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: token)
-            let named = Surroundings(environment: [:], hostName: "node-1", userID: 0, files: SystemFiles())
+            let named = ConfigEnvironment(environment: [:], hostName: "node-1", userID: 0, files: SystemFiles())
             let loaded = try SettingsLoader.loadServer(path: config, in: named)
             #expect(try loaded.settings.tokens.first?.source.read(in: named) == Secret(strongToken))
         }

@@ -7,7 +7,7 @@ import Testing
     private func load(_ tokens: String, mode: UInt32 = 0o600) throws(SettingsError) -> LoadedSettings<ServerSettings> {
         var files = MemoryFiles(["c.yaml": "server: {tokens_file: /t}"], mode: 0o644)
         files.files["/t"] = FileContents(bytes: Array(tokens.utf8), mode: mode)
-        return try SettingsLoader.loadServer(path: "c.yaml", in: surroundings(["GOTUNNEL_TOKEN": otherToken], files: files))
+        return try SettingsLoader.loadServer(path: "c.yaml", in: configEnvironment(["GOTUNNEL_TOKEN": otherToken], files: files))
     }
 
     @Test func theListHoldsMoreThanAThousand() throws {
@@ -21,7 +21,7 @@ import Testing
         let tokens = loaded.settings.tokens
         #expect(tokens.count == 2_002 && loaded.notices.isEmpty)
         #expect(tokens.first?.source == .listed(Secret(Self.token(0)), place: "/t:3"))
-        #expect(tokens.suffix(2).map { $0.clients.map(\.text) } == [["edge-*", "lab-7"], []])
+        #expect(tokens.suffix(2).map { $0.clients.map(\.description) } == [["edge-*", "lab-7"], []])
     }
 
     @Test func aFileWithoutTokensAdmitsNobody() throws {

@@ -20,7 +20,7 @@ import Testing
         """,
     ])
     func controllerOfBothSolutions(_ text: String) throws {
-        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings())
+        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment())
         let settings = try #require(checked.server)
         #expect(settings.address.description == "0.0.0.0:17000")
         #expect(settings.log.level == .info)
@@ -45,7 +45,7 @@ import Testing
                 log_level: "info"
                 token: "\(strongToken)"  # Generate random token
             """
-        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings())
+        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment())
         #expect(checked.server?.tokens.first?.source == .inline(Secret(strongToken)))
         #expect(!checked.notices.contains { $0.text.contains("weak") })
         #expect(checked.notices.count == 2)
@@ -78,7 +78,7 @@ import Testing
         """,
     ])
     func workerOfBothSolutionsAndTheDeployment(_ text: String) throws {
-        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings())
+        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment())
         let settings = try #require(checked.client)
         #expect(settings.name == "k8s-worker-01")
         #expect(settings.servers.map(\.description) == ["your-controller-public-ip:17000"])
@@ -132,7 +132,7 @@ import Testing
               heartbeat_timeout: 30
               health_check_interval: 30
             """
-        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings())
+        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment())
         let server = try #require(checked.server)
         #expect(server.address.description == "0.0.0.0:17000")
         #expect(server.log.level == .warning)
@@ -161,7 +161,7 @@ import Testing
     ])
     func onlyDefaultsThatApplyAreCompared(_ written: String, _ says: String) throws {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\", \(written)}"
-        let notices = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings()).notices
+        let notices = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment()).notices
         #expect(notices.map(\.text).contains(says.replacing(": ", with: ": shorter by default than the original's ")))
     }
 
@@ -181,14 +181,14 @@ import Testing
     @Test(arguments: ["zh", "en", "zh-CN", "Chinese", "english", "\"\"", "1"])
     func anyLanguageIsTaken(_ language: String) throws {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\", log_lang: \(language)}"
-        let notices = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings()).notices
+        let notices = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment()).notices
         #expect(notices.contains { $0.key == "client.log_lang" && $0.text == "messages are English; log_lang changes nothing" })
     }
 
     @Test(arguments: ["", ", local_ports: []", ", remote_port: 20022"])
     func thePortThatWasExposedUnaskedIsSaid(_ written: String) throws {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\"\(written)}"
-        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: surroundings())
+        let checked = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment())
         #expect(checked.client?.exposures == [])
         #expect(
             checked.notices.filter { $0.key != "client" }.map(\.rendered) == [
@@ -217,7 +217,7 @@ import Testing
               heartbeat_interval: 10
               health_check_interval: 30
             """
-        let around = surroundings(files: MemoryFiles(["config.yaml": text]))
+        let around = configEnvironment(files: MemoryFiles(["config.yaml": text]))
         let loaded = try SettingsLoader.loadServer(path: "config.yaml", in: around)
         #expect(loaded.settings.tokens == [TokenSettings(source: .inline(Secret(strongToken)))])
         #expect(loaded.notices.allSatisfy { $0.key.hasPrefix("server") })
@@ -231,7 +231,7 @@ import Testing
     }
 
     @Test func theVariableOfTheGuideIsTheTokenWhenTheFileHasNone() throws {
-        let around = surroundings(["GOTUNNEL_TOKEN": strongToken])
+        let around = configEnvironment(["GOTUNNEL_TOKEN": strongToken])
         let settings = try client("client: {name: a, server_addr: \"b:17000\"}", in: around)
         #expect(settings.token == .environment)
         #expect(try settings.token?.read(in: around) == Secret(strongToken))

@@ -8,7 +8,7 @@ import Testing
             "config.yaml": ConfigExamples.text(for: kind), "/etc/gotunnel/token": strongToken,
             "/etc/gotunnel/cluster-secret": otherToken,
         ])
-        let checked = try SettingsLoader.check(path: "config.yaml", in: surroundings(files: files))
+        let checked = try SettingsLoader.check(path: "config.yaml", in: configEnvironment(files: files))
         switch kind {
         case .server:
             #expect(checked.server?.services.map(\.name) == ["apiserver"])
@@ -52,7 +52,7 @@ import Testing
 
 @Suite struct MigrationTests {
     private func migrate(_ text: String, _ environment: [String: String] = [:]) throws -> ConfigMigration.Outcome {
-        try ConfigMigration.migrate(text: text, name: "config.yaml", in: surroundings(environment))
+        try ConfigMigration.migrate(text: text, name: "config.yaml", in: configEnvironment(environment))
     }
 
     @Test func aWorkerOfTheGuide() throws {
@@ -98,8 +98,8 @@ import Testing
               health_check_interval: 90
             """
         let outcome = try migrate(text)
-        let old = try SettingsLoader.check(text: text, name: "a", in: surroundings())
-        let new = try SettingsLoader.check(text: outcome.yaml, name: "b", in: surroundings())
+        let old = try SettingsLoader.check(text: text, name: "a", in: configEnvironment())
+        let new = try SettingsLoader.check(text: outcome.yaml, name: "b", in: configEnvironment())
         #expect(new.server == old.server)
         #expect(new.client == old.client)
         #expect(outcome.yaml.contains("heartbeat_interval: 10s") && outcome.yaml.contains("health_check_interval: 90s"))

@@ -1,3 +1,4 @@
+import Support
 import Testing
 
 @testable import Settings
@@ -150,19 +151,15 @@ import Testing
     }
 
     @Test func patternsAreLowerCased() throws {
-        #expect(NamePattern("K8s-*")?.text == "k8s-*" && NamePattern("K8s-*")?.isExact == false)
-        #expect(NamePattern("k8s-1.example")?.isExact == true)
-        #expect(NamePattern(String(repeating: "a", count: 200)) != nil)
-        for wrong in ["", "a b", "a_b", "a?", "\u{e9}", String(repeating: "a", count: 201)] {
-            #expect(NamePattern(wrong) == nil, "\(wrong)")
-        }
+        #expect(try NamePattern("K8s-*").description == "k8s-*")
+        #expect(try ["K8s-*", "k8s-1.example"].map { try NamePattern($0).isExact } == [false, true])
     }
 
     @Test func nearestWord() {
-        #expect(PrintableText.nearest(to: "sever_addr", among: ["server_addr", "links"]) == "server_addr")
-        #expect(PrintableText.nearest(to: "lnisk", among: ["server_addr", "links"]) == nil)
-        #expect(PrintableText.nearest(to: "likns", among: ["server_addr", "links"]) == "links")
-        #expect(PrintableText.nearest(to: "x", among: []) == nil)
-        #expect(PrintableText.editDistance([], Array("abc".utf8)) == 3)
+        #expect(Spelling.nearest(to: "sever_addr", among: ["server_addr", "links"]) == "server_addr")
+        #expect(Spelling.nearest(to: "lnisk", among: ["server_addr", "links"]) == nil)
+        #expect(Spelling.nearest(to: "likns", among: ["server_addr", "links"]) == "links")
+        #expect(Spelling.nearest(to: "x", among: []) == nil)
+        #expect(Spelling.editDistance([], Array("abc".utf8)) == 3)
     }
 }

@@ -418,7 +418,7 @@ struct WrongLine: Sendable, CustomTestStringConvertible {
     @Test func aHostWithoutAUsableNameNeedsOneInTheFile() {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\"}"
         #expect(
-            problems(text, in: surroundings(host: "My_Host")) == [
+            problems(text, in: configEnvironment(host: "My_Host")) == [
                 "config.yaml:1: client.name: it is not given, and the host's name \"My_Host\" is no name; write name: my-host"
             ])
     }

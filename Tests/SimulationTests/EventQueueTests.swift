@@ -1,3 +1,4 @@
+import Support
 import Testing
 
 @testable import Simulation
@@ -7,7 +8,7 @@ struct EventQueueTests {
     @Test("gives the soonest first, and of equals the one planned first")
     func order() {
         var queue = EventQueue<Int>()
-        var random = SimulationRandom(seed: 7)
+        var random = SeededGenerator(seed: 7)
         var expected: [(at: Int64, event: Int)] = []
         for event in 0..<2_000 {
             let at = Int64(random.below(300))
@@ -28,7 +29,7 @@ struct EventQueueTests {
     @Test("takes events while others leave")
     func mixed() {
         var queue = EventQueue<Int64>()
-        var random = SimulationRandom(seed: 11)
+        var random = SeededGenerator(seed: 11)
         var now: Int64 = 0
         for _ in 0..<5_000 {
             let at = now + Int64(random.below(50))

@@ -72,7 +72,7 @@ struct KnownBadRunTests {
         world.run(for: .seconds(1))
         let theirs = try #require(self.assigned(world.answers[third]))
         #expect(world.answers[first] == nil)
-        world.mend(cut)
+        world.repair(cut)
         let isReached3 = world.run(upTo: .seconds(30)) { $0.answers[first] != nil && $0.answers[second] != nil }
         #expect(isReached3)
         let ours = try #require(self.assigned(world.answers[first]))
@@ -102,7 +102,7 @@ struct KnownBadRunTests {
         for place in followers {
             world.inject(.assignments(.unbound(before.port, token: before.token)), from: place, to: leader)
         }
-        world.mend(cut)
+        world.repair(cut)
         world.run(for: .seconds(10))
         for place in 0..<3 {
             #expect(world.grant(of: "worker", at: place)?.grant.token == after.token)

@@ -47,13 +47,13 @@ struct VoterChangeTests {
         // Now the deaf one hears the old leader again, which counts by five voters.
         for way in self.ways([deaf], [old, fifth]) {
             world.faults.cuts[apart]?.removeAll { $0 == way }
-            if world.paths.mend(way.from, way.to), let link = world.reference(way.from, way.to) {
+            if world.paths.repair(way.from, way.to), let link = world.reference(way.from, way.to) {
                 world.plan(.flush(link: link, from: way.from), after: 0)
             }
         }
         world.run(for: .seconds(4))
-        world.mend(apart)
-        world.mend(deafness)
+        world.repair(apart)
+        world.repair(deafness)
         world.run(for: .seconds(20))
         #expect(world.violations.map(\.text) == [])
         let holder = try #require(world.leader)

@@ -39,7 +39,7 @@ struct WorldTests {
         }
         world.run(for: .milliseconds(100))
         #expect(world.coverage.heldMessages > 0)
-        world.mend(world.faults.lastCut)
+        world.repair(world.faults.lastCut)
         world.run(for: .milliseconds(100))
         guard case .client(let record) = world.places[1].node?.registry.record("s0", client) else {
             Issue.record("the entry has not arrived")

@@ -1,11 +1,11 @@
+import Support
 import Systemd
 import Testing
-import Timing
 
 extension SystemdTests {
     /// An interval of 8 s, so a tick every 2 s, late after 4 s and stuck after 8 s.
     @Suite struct WatchdogGateTests {
-        private func at(_ seconds: Double) -> Moment { Moment(nanoseconds: Int64(seconds * 1e9)) }
+        private func at(_ seconds: Double) -> Instant { Instant(nanoseconds: Int64(seconds * 1e9)) }
         private func gate() -> WatchdogGate { WatchdogGate(interval: .seconds(8)) }
 
         @Test func aGateWithoutSourcesPings() {
@@ -104,7 +104,7 @@ extension SystemdTests {
         /// Whatever happens when: a source that goes silent is stuck at the latest one interval later, and never before.
         @Test(arguments: 1...50)
         func aSilentSourceIsFoundWithinTheInterval(seed: UInt64) {
-            var random = SplitMix(state: seed)
+            var random = SeededGenerator(seed: seed)
             var gate = gate()
             let sources = (0..<3).map { gate.register("source \($0)", now: at(0)) }
             let silent = Int.random(in: 0..<3, using: &random)
@@ -132,18 +132,5 @@ extension SystemdTests {
             }
             Issue.record("never found")
         }
-    }
-}
-
-/// A small generator with a seed (Steele et al., SplitMix64).
-struct SplitMix: RandomNumberGenerator {
-    var state: UInt64
-
-    mutating func next() -> UInt64 {
-        self.state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = self.state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
     }
 }

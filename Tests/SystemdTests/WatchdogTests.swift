@@ -1,8 +1,8 @@
 import Dispatch
 import Foundation
+import Support
 import Synchronization
 import Testing
-import Timing
 
 @testable import Systemd
 
@@ -12,7 +12,7 @@ extension SystemdTests {
         /// What the watchdog does, and questions that are answered when the test wants it.
         private final class World: Sendable {
             struct State {
-                var now = Moment(nanoseconds: 0)
+                var now = Instant(nanoseconds: 0)
                 var said: [String] = []
                 var events: [String] = []
                 var questions: [String: [@Sendable () -> Void]] = [:]
@@ -45,7 +45,7 @@ extension SystemdTests {
             }
 
             func beat(_ watchdog: Watchdog, at seconds: Double) {
-                let now = Moment(nanoseconds: Int64(seconds * 1e9))
+                let now = Instant(nanoseconds: Int64(seconds * 1e9))
                 self.state.withLock { $0.now = now }
                 _ = watchdog.beat(now: now)
             }

@@ -10,9 +10,9 @@ import Testing
     private static let certificate = "tls: {certificate: /c.crt, key: /c.key, ca: /ca.crt}"
 
     private func settings(_ text: String) throws -> ClientSettings {
-        let surroundings = Surroundings(environment: [:], hostName: "worker-1", userID: 0, files: SystemFiles())
+        let configEnvironment = ConfigEnvironment(environment: [:], hostName: "worker-1", userID: 0, files: SystemFiles())
         let whole = "client: {server_addr: \"a:1\", \(text)}"
-        return try #require(SettingsLoader.check(text: whole, name: "client.yaml", in: surroundings).client)
+        return try #require(SettingsLoader.check(text: whole, name: "client.yaml", in: configEnvironment).client)
     }
 
     @Test(arguments: [(token, certificate), (certificate, token)])

@@ -32,7 +32,7 @@ import TunnelWire
                 try self.expectRoundTrip(FrozenLink.self, HandoffRecord(.link, ByteBuffer(string: named)))
                 connections += try input.readDriver().connections.count
             case .board:
-                try self.expectRoundTrip(FrozenBoard.self, record)
+                try self.expectRoundTrip(FrozenExposures.self, record)
                 _ = try input.readConnections()
             default: Issue.record("a record of kind 0x\(record.kind) was left over")
             }

@@ -1,6 +1,6 @@
 import Settings
+import Support
 import Testing
-import Timing
 import TunnelSession
 
 @testable import TunnelClient
@@ -29,7 +29,7 @@ import TunnelSession
             var other = try PlanWorld(seed: UInt64(seed))
             one.run(until: one.script.now + .seconds(20))
             other.run(until: other.script.now + .seconds(20))
-            #expect(one.script.rng.state == other.script.rng.state && one.dice.state == other.dice.state)
+            #expect(one.script.rng == other.script.rng && one.dice == other.dice)
             #expect(one.script.plan.nextTimer == other.script.plan.nextTimer)
         }
     }

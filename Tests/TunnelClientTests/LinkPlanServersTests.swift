@@ -1,6 +1,6 @@
 import Settings
+import Support
 import Testing
-import Timing
 import TunnelSession
 
 @testable import TunnelClient

@@ -1,6 +1,6 @@
 import Settings
+import Support
 import Testing
-import Timing
 import TunnelSession
 
 @testable import TunnelClient
@@ -79,7 +79,7 @@ import TunnelSession
 
     @Test func anEndpointThatFailsIsRetriedLaterEachTimeButWithin15Seconds() throws {
         var script = PlanScript(links: 1, [try literal(1)])
-        var attempts: [Moment] = []
+        var attempts: [Instant] = []
         for _ in 0..<40 {
             let dialled = script.pass(.seconds(15))
             for (endpoint, at) in dialled {

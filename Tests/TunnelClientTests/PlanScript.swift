@@ -1,23 +1,10 @@
 import Settings
+import Support
 import Testing
-import Timing
 import TunnelSession
 import TunnelWire
 
 @testable import TunnelClient
-
-/// A generator whose numbers are known: SplitMix64 (Steele, Lea and Flood, 2014).
-struct SplitMix: RandomNumberGenerator {
-    var state: UInt64
-
-    mutating func next() -> UInt64 {
-        self.state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = self.state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
-    }
-}
 
 /// `10.0.0.N:17000`.
 func literal(_ number: Int) throws -> HostPort { try #require(HostPort("10.0.0.\(number):17000")) }
@@ -25,12 +12,12 @@ func literal(_ number: Int) throws -> HostPort { try #require(HostPort("10.0.0.\
 /// A plan, its clock and its dice, so that a test reads as what happens.
 struct PlanScript {
     var plan: LinkPlan
-    var rng: SplitMix
-    var now = Moment(nanoseconds: 1_000_000_000)
+    var rng: SeededGenerator
+    var now = Instant(nanoseconds: 1_000_000_000)
 
     init(links: Int = 2, _ entries: [HostPort], seed: UInt64 = 1) {
         self.plan = LinkPlan(links: links)
-        self.rng = SplitMix(state: seed)
+        self.rng = SeededGenerator(seed: seed)
         self.plan.setEntries(entries, now: self.now, using: &self.rng)
     }
 
@@ -66,7 +53,7 @@ struct PlanScript {
     }
 
     /// Lets time pass as the driver would, and gathers what is dialled on the way; with when.
-    mutating func pass(_ span: Duration) -> [(endpoint: Endpoint, at: Moment)] {
+    mutating func pass(_ span: Duration) -> [(endpoint: Endpoint, at: Instant)] {
         let end = self.now + span
         var dialled = self.dials().map { ($0, self.now) }
         while let timer = self.plan.nextTimer, timer <= end {

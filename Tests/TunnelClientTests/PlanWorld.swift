@@ -1,6 +1,6 @@
 import Settings
+import Support
 import Testing
-import Timing
 import TunnelSession
 
 @testable import TunnelClient
@@ -23,23 +23,23 @@ struct PlanWorld {
 
     let seed: UInt64
     var script: PlanScript
-    var dice: SplitMix
+    var dice: SeededGenerator
     var health: [Int: Health] = [:]
     /// The server behind each address.
     var homes: [HostPort: Int] = [:]
     var records: [HostPort: [HostPort]] = [:]
     let allEntries: [HostPort]
     let links: Int
-    private var events: [(at: Moment, event: Event)] = []
+    private var events: [(at: Instant, event: Event)] = []
     private var sessions: [Endpoint: (server: Int, serial: Int)] = [:]
     private var serial = 0
     /// Since when each endpoint could have been dialled and was needed.
-    private var neglectedSince: [Endpoint: Moment] = [:]
+    private var neglectedSince: [Endpoint: Instant] = [:]
     private var isHealing = false
 
     init(seed: UInt64) throws {
         self.seed = seed
-        self.dice = SplitMix(state: seed)
+        self.dice = SeededGenerator(seed: seed)
         let servers = Int.random(in: 1...4, using: &self.dice)
         let addresses = Int.random(in: servers...(servers + 2), using: &self.dice)
         self.links = Int.random(in: 1...3, using: &self.dice)
@@ -68,11 +68,11 @@ struct PlanWorld {
     }
 
     /// Lets the world run until a moment.
-    mutating func run(until end: Moment) {
+    mutating func run(until end: Instant) {
         self.pump()
         while true {
             let next = self.events.indices.min { self.events[$0].at < self.events[$1].at }
-            let due = Moment.earlier(next.map { self.events[$0].at }, self.script.plan.nextTimer)
+            let due = Instant.earlier(next.map { self.events[$0].at }, self.script.plan.nextTimer)
             guard let due, due <= end else { break }
             self.script.now = max(due, self.script.now)
             if let next, self.events[next].at <= due { self.happen(self.events.remove(at: next).event) }

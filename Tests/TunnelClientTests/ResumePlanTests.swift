@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelSession
 
 @testable import TunnelClient
@@ -7,7 +7,7 @@ import TunnelSession
 @Suite struct BackoffTests {
     @Test func waitsDoubleFromATenthOfASecondToFifteenSeconds() {
         for seed in 0..<200 {
-            var rng = SplitMix(state: UInt64(seed))
+            var rng = SeededGenerator(seed: UInt64(seed))
             var backoff = Backoff()
             var ceiling = Duration.milliseconds(100)
             for _ in 0..<20 {
@@ -21,7 +21,7 @@ import TunnelSession
 
     @Test func aFleetDoesNotComeBackInStep() {
         let waits = (0..<1_000).map { seed in
-            var rng = SplitMix(state: UInt64(seed))
+            var rng = SeededGenerator(seed: UInt64(seed))
             var backoff = Backoff()
             return backoff.next(using: &rng)
         }
@@ -29,7 +29,7 @@ import TunnelSession
     }
 
     @Test func aResetStartsOver() {
-        var rng = SplitMix(state: 1)
+        var rng = SeededGenerator(seed: 1)
         var backoff = Backoff()
         for _ in 0..<10 { _ = backoff.next(using: &rng) }
         backoff.reset()
@@ -38,7 +38,7 @@ import TunnelSession
 }
 
 @Suite struct ResumePlanTests {
-    private var rng = SplitMix(state: 7)
+    private var rng = SeededGenerator(seed: 7)
     private var plan = ResumePlan()
 
     @Test mutating func refusedTwiceTwoHundredMillisecondsApartEndsTheSession() {
@@ -68,7 +68,7 @@ import TunnelSession
 
     /// A server or a middlebox that drops every link must not keep the client busy with handshakes.
     @Test mutating func linksThatBreakAtOnceAreMadeMoreAndMoreSlowly() {
-        var now = Moment.beginning
+        var now = Instant.beginning
         var pauses: [Duration] = []
         for _ in 0..<200 {
             self.plan.connected(now: now)

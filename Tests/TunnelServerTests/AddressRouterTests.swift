@@ -1,5 +1,6 @@
 import Kubernetes
 import Settings
+import Support
 import Testing
 import TunnelWire
 
@@ -169,12 +170,12 @@ import TunnelWire
 
     @Test func claimsNeedThePolicyAndANodeNeedsABoundCredential() throws {
         var policy = ClientPolicy(pattern: try #require(NamePattern("w*") as NamePattern?))
-        (policy.routes, policy.addresses) = (Self.ranges("10.1.0.0/16"), [NamePattern("*.site")].compactMap(\.self))
+        (policy.routes, policy.addresses) = (Self.ranges("10.1.0.0/16"), [try NamePattern("*.site")])
         let claims = RouteClaims(
             isNode: true, destinations: ["w1", "db.site", "10.1.2.0/24", "10.1.0.5", "w2", "10.0.0.0/8", "?"])
-        let bound = try ClaimPolicy([policy]).review(claims, of: "w1", isBoundToName: true)
+        let bound = ClaimPolicy([policy]).review(claims, of: "w1", isBoundToName: true)
         #expect(bound.allowed == RouteClaims(isNode: true, destinations: ["w1", "db.site", "10.1.2.0/24", "10.1.0.5"]))
         #expect(bound.refused.map(\.destination) == ["w2", "10.0.0.0/8", "?"])
-        #expect(try ClaimPolicy([]).review(claims, of: "w1", isBoundToName: false).allowed == RouteClaims(destinations: ["w1"]))
+        #expect(ClaimPolicy([]).review(claims, of: "w1", isBoundToName: false).allowed == RouteClaims(destinations: ["w1"]))
     }
 }

@@ -10,8 +10,8 @@ import Testing
     private static let authority = "tls: {client_ca: /ca.crt}"
 
     private func settings(_ text: String) throws -> ServerSettings {
-        let surroundings = Surroundings(environment: [:], hostName: "controller-1", userID: 0, files: SystemFiles())
-        return try #require(SettingsLoader.check(text: "server: {\(text)}", name: "server.yaml", in: surroundings).server)
+        let configEnvironment = ConfigEnvironment(environment: [:], hostName: "controller-1", userID: 0, files: SystemFiles())
+        return try #require(SettingsLoader.check(text: "server: {\(text)}", name: "server.yaml", in: configEnvironment).server)
     }
 
     @Test(arguments: [

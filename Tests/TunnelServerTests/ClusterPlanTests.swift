@@ -19,9 +19,9 @@ import TunnelWire
     deinit { try? FileManager.default.removeItem(atPath: self.directory) }
 
     private func start(_ more: String = "") throws -> ClusterPlan {
-        let surroundings = Surroundings(environment: [:], hostName: "a", userID: 0, files: SystemFiles())
+        let configEnvironment = ConfigEnvironment(environment: [:], hostName: "a", userID: 0, files: SystemFiles())
         let text = "server: {token: weak, allow_weak_token: true, state_dir: \"\(self.directory)\", \(more)}"
-        let settings = try #require(SettingsLoader.check(text: text, name: "server.yaml", in: surroundings).server)
+        let settings = try #require(SettingsLoader.check(text: text, name: "server.yaml", in: configEnvironment).server)
         var rng = SystemRandomNumberGenerator()
         return try ClusterPlan.load(
             settings, installation: self.installation, instance: self.installation, software: "", using: &rng)

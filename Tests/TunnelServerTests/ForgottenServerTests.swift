@@ -1,6 +1,6 @@
 import ClusterCore
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelServer
@@ -9,7 +9,7 @@ import TunnelWire
 @Suite struct ForgottenServerTests {
     private var dials = ControlDials()
     private var rng = SystemRandomNumberGenerator()
-    private let start = Moment(nanoseconds: 1_000_000_000)
+    private let start = Instant(nanoseconds: 1_000_000_000)
     private let address = PeerAddress(host: "10.0.0.2", port: 17_000)
 
     @Test func clientsAreToldOfItNoMore() {

@@ -44,7 +44,7 @@ import TunnelWire
             case .inbound, .lane:
                 try self.expectRoundTrip(FrozenPeer.self, record)
                 connections += try input.readDriver().connections.count
-                _ = try input.readLane()
+                _ = try input.readGossipChannel()
             case .openings: _ = try input.readConnections()
             default: Issue.record("a record of kind 0x\(record.kind) was left over")
             }

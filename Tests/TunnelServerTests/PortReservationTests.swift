@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelServer
@@ -23,12 +23,12 @@ import TunnelWire
             let record = ClientRecord(
                 installation: WireID(high: 1, low: 1), instance: WireID(high: 1, low: 2), address: "", since: 0,
                 exposures: ports.map { ExposureRecord(name: "e\($0)", port: .fixed($0, claimedAt: time), isHealthy: true) })
-            self.table.set(PortTable.Source(server: server, client: client), record, now: Moment(nanoseconds: 0), time: time)
+            self.table.set(PortTable.Source(server: server, client: client), record, now: Instant(nanoseconds: 0), time: time)
         }
 
         mutating func lose(_ client: String, at time: UInt64) {
-            self.table.set(self.source(client), nil, now: Moment(nanoseconds: 0), time: time)
-            self.table.expire(now: Moment(nanoseconds: 0) + PortTable.linger)
+            self.table.set(self.source(client), nil, now: Instant(nanoseconds: 0), time: time)
+            self.table.expire(now: Instant(nanoseconds: 0) + PortTable.linger)
         }
 
         mutating func merge(_ other: Server, at time: UInt64) {

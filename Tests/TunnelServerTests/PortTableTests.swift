@@ -1,12 +1,12 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelServer
 
 @Suite struct PortTableTests {
     private var table = PortTable()
-    private let start = Moment(nanoseconds: 1_000_000_000)
+    private let start = Instant(nanoseconds: 1_000_000_000)
 
     /// A registration as `server` tells of it: `kubelet` on a port, claimed at some time.
     private mutating func claim(
@@ -16,7 +16,7 @@ import TunnelWire
     }
 
     private mutating func register(
-        _ client: String, at server: String, _ port: ExposureRecord.Port, isHealthy: Bool = true, now: Moment? = nil
+        _ client: String, at server: String, _ port: ExposureRecord.Port, isHealthy: Bool = true, now: Instant? = nil
     ) {
         let record = ClientRecord(
             installation: WireID(high: 1, low: 1), instance: WireID(high: 1, low: 2), address: "", since: 0,

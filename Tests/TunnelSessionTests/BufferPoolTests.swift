@@ -1,6 +1,6 @@
 import NIOCore
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelSession

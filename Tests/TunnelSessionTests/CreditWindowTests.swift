@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelSession
@@ -8,7 +8,7 @@ import TunnelWire
     private var window = CreditWindow()
 
     /// Receives and takes `bytes`, then grants.
-    private mutating func use(_ bytes: Int, at moment: Moment, maximum: Int = 1 << 20, room: Int = 1 << 20) -> UInt32 {
+    private mutating func use(_ bytes: Int, at moment: Instant, maximum: Int = 1 << 20, room: Int = 1 << 20) -> UInt32 {
         _ = self.window.receive(bytes)
         _ = self.window.take(bytes)
         return self.window.grant(now: moment, roundTrip: .milliseconds(10), maximum: maximum, room: room)

@@ -1,4 +1,5 @@
 import Foundation
+import Support
 import Testing
 
 /// Runs the inputs that the fuzz target starts from, every input that ever broke it, and random ones, through its check.
@@ -12,7 +13,7 @@ import Testing
     }
 
     @Test func randomScripts() {
-        var random = SplitMix64(seed: 1)
+        var random = SeededGenerator(seed: 1)
         for script in 0..<2_000 {
             let bytes = (0..<random.int(0...120)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
             #expect(SessionCheck.run(bytes) == nil, "script \(script)")

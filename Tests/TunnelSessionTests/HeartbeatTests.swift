@@ -1,6 +1,6 @@
 import NIOCore
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelSession
@@ -96,7 +96,7 @@ import TunnelWire
             var heartbeat = Self.heartbeat(timeout: timeout)
             heartbeat.pingSent(now: .start)
             heartbeat.heard(now: .ms(1))
-            var now = Moment.start
+            var now = Instant.start
             while heartbeat.verdict(now: now) != .silent {
                 now = heartbeat.deadline(hasStreams: true)
                 if heartbeat.isPingDue(now: now, hasStreams: true) { heartbeat.pingSent(now: now) }
@@ -109,7 +109,7 @@ import TunnelWire
     @Test func aLinkThatTakesNothingIsSilentToo() throws {
         var session = try Session.attached(.dialer) { $0.idleHeartbeatInterval = .seconds(1) }
         session.feed(ByteBuffer(), now: .ms(1))
-        var now = Moment.start
+        var now = Instant.start
         var event: TimerEvent?
         while event == nil, let next = session.nextTimer {
             #expect(next > now, "a timer that fires again and again")
@@ -132,7 +132,7 @@ import TunnelWire
     @Test func roundTripIsSmoothed() {
         var heartbeat = Self.heartbeat()
         func pong(_ sent: Int, _ took: Int) {
-            heartbeat.pongReceived(mark: UInt64(bitPattern: Moment.ms(sent).nanoseconds), now: .ms(sent + took))
+            heartbeat.pongReceived(mark: UInt64(bitPattern: Instant.ms(sent).nanoseconds), now: .ms(sent + took))
         }
         #expect(heartbeat.roundTrip == nil)
         pong(0, 80)
@@ -145,7 +145,7 @@ import TunnelWire
 
     @Test func forgedMarksAreNotSamples() {
         var heartbeat = Self.heartbeat()
-        heartbeat.pongReceived(mark: UInt64(bitPattern: Moment.ms(2).nanoseconds), now: .ms(1))
+        heartbeat.pongReceived(mark: UInt64(bitPattern: Instant.ms(2).nanoseconds), now: .ms(1))
         for mark in [-1_000_000_000_000, Int64.min, Int64.min + 1, Int64.max] {
             heartbeat.pongReceived(mark: UInt64(bitPattern: mark), now: .ms(1))
         }

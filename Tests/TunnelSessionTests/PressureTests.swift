@@ -56,9 +56,9 @@ import TunnelWire
         var couple = try Couple()
         let (one, other) = (try couple.openStream(), try couple.openStream())
         couple.acceptor.pressure = .exhausted
-        #expect(couple.acceptor.nextHungry() == one)
+        #expect(couple.acceptor.nextWantingRead() == one)
         for _ in 0..<2 { couple.acceptor.send(one, .zeros(65_536)) }
-        #expect(couple.acceptor.nextHungry() == nil)
+        #expect(couple.acceptor.nextWantingRead() == nil)
         // Sent, and then acknowledged.
         for _ in 0..<2 { try couple.pass(20) }
         #expect(couple.acceptor.allHungry() == [other], "one buffer waits for credit, which is little")

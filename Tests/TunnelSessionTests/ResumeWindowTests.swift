@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelSession
@@ -51,7 +51,7 @@ import TunnelWire
         var couple = try Couple()
         couple.dialer.setResumeWindow(Self.long, now: .start)
         couple.dialer.detach(now: .start)
-        let later = Moment.start + .seconds(20)
+        let later = Instant.start + .seconds(20)
         couple.dialer.setResumeWindow(Self.short, now: later)
         #expect(couple.dialer.nextTimer == later + Self.short)
         var event = couple.dialer.onTimer(now: later)

@@ -1,6 +1,6 @@
 import NIOCore
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelSession
@@ -198,7 +198,7 @@ import TunnelWire
         var (session, ids) = try self.dialer(streams: 1)
         session.detach(now: .start)
         session.send(ids[0], .zeros(10))
-        #expect(session.labels() == [] && session.nextHungry() == nil)
+        #expect(session.labels() == [] && session.nextWantingRead() == nil)
     }
 
     @Test func aSourceIsAskedOncePerBuffer() throws {
@@ -259,7 +259,7 @@ import TunnelWire
         try session.take(Peer.data(ids[0], 60_000))
         _ = session.frames()
         session.consumed(ids[0], 60_000)
-        var now = Moment.start
+        var now = Instant.start
         for _ in 0..<20 {
             guard let next = session.nextTimer else { break }
             #expect(next > now)

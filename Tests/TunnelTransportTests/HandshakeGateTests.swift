@@ -1,21 +1,22 @@
 import NIOCore
+import Support
 import Testing
 
 @testable import TunnelTransport
 
 @Suite struct HandshakeGateTests {
-    private func ticket(_ outcome: HandshakeBook.Outcome) -> UInt64? {
+    private func ticket(_ outcome: PendingHandshakes.Outcome) -> UInt64? {
         switch outcome {
         case .admitted(let ticket), .waiting(let ticket): ticket
         case .refused: nil
         }
     }
 
-    private func isAdmitted(_ outcome: HandshakeBook.Outcome) -> Bool { if case .admitted = outcome { true } else { false } }
-    private func isRefused(_ outcome: HandshakeBook.Outcome) -> Bool { if case .refused = outcome { true } else { false } }
+    private func isAdmitted(_ outcome: PendingHandshakes.Outcome) -> Bool { if case .admitted = outcome { true } else { false } }
+    private func isRefused(_ outcome: PendingHandshakes.Outcome) -> Bool { if case .refused = outcome { true } else { false } }
 
     @Test func oneSourceGetsItsShareAndTheRestWaits() throws {
-        var book = HandshakeBook(limit: 10, perSource: 3, waiting: 2)
+        var book = PendingHandshakes(limit: 10, perSource: 3, waiting: 2)
         for _ in 0..<3 { #expect(self.isAdmitted(book.enter(source: "a") {})) }
         for _ in 0..<2 { #expect(!self.isAdmitted(book.enter(source: "a") {})) }
         #expect(book.active == 3 && book.queue.count == 2)
@@ -26,7 +27,7 @@ import Testing
 
     @Test func theFirstThatFitsTakesAFreePlace() throws {
         let order = Log<String>()
-        var book = HandshakeBook(limit: 2, perSource: 1, waiting: 9)
+        var book = PendingHandshakes(limit: 2, perSource: 1, waiting: 9)
         let (a, b) = (self.ticket(book.enter(source: "a") {}), self.ticket(book.enter(source: "b") {}))
         for source in ["a", "b", "a", "c"] { _ = book.enter(source: source) { order.add(source) } }
         // b leaves: the a in front of the queue does not fit, the b behind it does.
@@ -38,7 +39,7 @@ import Testing
     }
 
     @Test func whoeverWaitsMayLeaveAndLeavesOnce() throws {
-        var book = HandshakeBook(limit: 1, perSource: 1, waiting: 9)
+        var book = PendingHandshakes(limit: 1, perSource: 1, waiting: 9)
         let inside = try #require(self.ticket(book.enter(source: "a") {}))
         let waiting = try #require(self.ticket(book.enter(source: "a") {}))
         #expect(book.leave(waiting).isEmpty && book.queue.isEmpty && book.active == 1)
@@ -50,8 +51,8 @@ import Testing
     /// One that holds many connections open keeps nobody out: neither those behind the same address nor, with all places, others.
     @Test func aNewcomerGetsThePlaceOfTheLongestSilent() throws {
         let (evicted, time) = (Log<Int>(), { NIODeadline.uptimeNanoseconds($0 * 1_000_000) })
-        var book = HandshakeBook(limit: 4, perSource: 3, waiting: 9, patience: .milliseconds(500))
-        let enter = { (book: inout HandshakeBook, source: String, at: UInt64, number: Int) in
+        var book = PendingHandshakes(limit: 4, perSource: 3, waiting: 9, patience: .milliseconds(500))
+        let enter = { (book: inout PendingHandshakes, source: String, at: UInt64, number: Int) in
             book.enter(source: source, now: time(at), proceed: {}, evict: { evicted.add(number) })
         }
         let first = try #require(self.ticket(enter(&book, "a", 0, 1)))
@@ -71,7 +72,7 @@ import Testing
 
     @Test func aHigherLimitLetsInWhoWaits() {
         let count = Log<Void>()
-        var book = HandshakeBook(limit: 1, perSource: 64, waiting: 9)
+        var book = PendingHandshakes(limit: 1, perSource: 64, waiting: 9)
         for _ in 0..<5 { _ = book.enter(source: "a") { count.add(()) } }
         for proceed in book.setLimit(4) { proceed() }
         #expect(count.count == 3 && book.active == 4 && book.queue.count == 1)
@@ -81,7 +82,7 @@ import Testing
     /// Any order of comings and goings keeps the bounds, and loses nobody.
     @Test(arguments: UInt64(1)...20) func anyOrderKeepsTheBounds(seed: UInt64) {
         var rng = SeededGenerator(seed: seed)
-        var book = HandshakeBook(limit: 6, perSource: 3, waiting: 8)
+        var book = PendingHandshakes(limit: 6, perSource: 3, waiting: 8)
         var tickets: [UInt64] = []
         for _ in 0..<500 {
             if Bool.random(using: &rng) || tickets.isEmpty {

@@ -105,7 +105,7 @@ extension Transport {
                 try await thief.waitSecured()
                 thief.send(recorded)
                 try await thief.waitClosed()
-                #expect(try thief.farewell() == Close(.authenticationFailed, "authentication failed"))
+                #expect(try thief.closeFrame() == Close(.authenticationFailed, "authentication failed"))
                 #expect(bed.observer.kinds == [.authentication])
                 #expect(bed.hostEvents.entries == [.began(name: "worker-1")])
             }
@@ -153,7 +153,7 @@ extension Transport {
                 peer.send(hello.frame())
                 try await peer.waitClosed()
                 let reason = "protocol 2...3 offered, 1 needed: use one version on both ends"
-                #expect(try peer.farewell() == Close(.versionMismatch, reason))
+                #expect(try peer.closeFrame() == Close(.versionMismatch, reason))
                 #expect(bed.observer.kinds == [.version])
             }
         }
@@ -200,7 +200,7 @@ extension Transport {
                 }
                 peer.send(try handshake.prove())
                 try await peer.waitClosed()
-                #expect(try peer.farewell()?.code == .misplaced)
+                #expect(try peer.closeFrame()?.code == .misplaced)
                 #expect(bed.observer.kinds == [.malformed])
                 #expect(bed.hostEvents.entries.isEmpty)
             }

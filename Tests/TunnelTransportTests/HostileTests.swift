@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import NIOSSL
+import Support
 import Testing
 import TunnelWire
 
@@ -108,8 +109,8 @@ extension Transport {
                 frame.writeRepeatingByte(1, count: length)
                 peer.send(frame)
                 try await peer.waitClosed()
-                #expect(try peer.farewell()?.code == .protocolViolation)
-                #expect(try peer.farewell()?.reason.hasPrefix(kind) == true)
+                #expect(try peer.closeFrame()?.code == .protocolViolation)
+                #expect(try peer.closeFrame()?.reason.hasPrefix(kind) == true)
                 #expect(try await bed.soleFailure() == .malformed)
             }
         }

@@ -2,14 +2,14 @@ import Dispatch
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import Support
 import Testing
-import Timing
 
 @testable import TunnelTransport
 
 /// Connections to names while the name server is slow or fails.
 @Suite struct NameCacheTests {
-    private let start = Moment(nanoseconds: 0)
+    private let start = Instant(nanoseconds: 0)
     private let known: [SocketAddress]
 
     init() throws { self.known = [try SocketAddress(ipAddress: "127.0.0.1", port: 1)] }

@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 
 @testable import TunnelTransport
 
@@ -77,7 +77,7 @@ import Timing
 
     @Test func aLinkThatIsNotFullAsksTheKernelNothing() {
         var pacer = Pacer()
-        pacer.wrote(isFull: false, now: Moment(nanoseconds: 0)) {
+        pacer.wrote(isFull: false, now: Instant(nanoseconds: 0)) {
             Issue.record("asked")
             return nil
         }

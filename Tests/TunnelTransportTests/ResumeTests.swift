@@ -1,6 +1,7 @@
 import Foundation
 import Identity
 import NIOCore
+import Support
 import Testing
 import TunnelSession
 import TunnelWire
@@ -231,7 +232,7 @@ extension Transport {
                 let dials = Log<Bool>()
                 try await client.loop.run {
                     let received = client.driver?.received ?? 0
-                    _ = client.driver?.freeze(farewell: Close(.restarting, "another process takes over"))
+                    _ = client.driver?.freeze(closeFrame: Close(.restarting, "another process takes over"))
                     client.dialOnly(ticket: ticket, received: received) { dialed in
                         try? client.driver?.attach(dialed)
                         dials.add(true)

@@ -125,7 +125,7 @@ extension Transport {
                 try await served.receive([StreamFrames.empty(.fin, stream: 1)]) { driver in
                     if sequel == .reload { driver.resetStreams(.other) }
                     if sequel == .end { driver.end(.peerGone) }
-                    if sequel == .handoff { _ = driver.freeze(farewell: Close(.shutdown, "test")) }
+                    if sequel == .handoff { _ = driver.freeze(closeFrame: Close(.shutdown, "test")) }
                 }
                 #expect(try await onThread { try target.receive() } == [])
             }

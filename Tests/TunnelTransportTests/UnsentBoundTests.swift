@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelSession
 
 @testable import TunnelTransport
@@ -8,7 +8,7 @@ import TunnelSession
     /// Writes `rate` bytes a second in steps of a millisecond for a second; returns the bounds that were asked for.
     private func run(_ bound: inout UnsentBound, rate: Int, isFull: Bool) -> [Int] {
         (0..<1_000).compactMap { step in
-            bound.wrote(rate / 1_000, isFull: isFull, now: Moment(nanoseconds: Int64(step) * 1_000_000))
+            bound.wrote(rate / 1_000, isFull: isFull, now: Instant(nanoseconds: Int64(step) * 1_000_000))
         }
     }
 
@@ -32,8 +32,8 @@ import TunnelSession
         var bound = UnsentBound()
         for burst in 0..<20 as Range<Int64> {
             let start = burst * 250_000_000
-            #expect(bound.wrote(500_000, isFull: true, now: Moment(nanoseconds: start)) == nil)
-            bound.drained(now: Moment(nanoseconds: start + 1_000_000))
+            #expect(bound.wrote(500_000, isFull: true, now: Instant(nanoseconds: start)) == nil)
+            bound.drained(now: Instant(nanoseconds: start + 1_000_000))
         }
         #expect(bound.isFast && bound.bytes == UnsentBound.range.upperBound)
     }
@@ -41,12 +41,12 @@ import TunnelSession
     /// A retransmission held a fast link up; there is little to do on it before and after.
     @Test func aStallIsForgotten() {
         var bound = UnsentBound()
-        _ = bound.wrote(1, isFull: false, now: Moment(nanoseconds: 0))
-        _ = bound.wrote(65_536, isFull: true, now: Moment(nanoseconds: 100_000_000))
-        #expect(bound.wrote(1, isFull: false, now: Moment(nanoseconds: 300_000_000)) == UnsentBound.range.lowerBound)
+        _ = bound.wrote(1, isFull: false, now: Instant(nanoseconds: 0))
+        _ = bound.wrote(65_536, isFull: true, now: Instant(nanoseconds: 100_000_000))
+        #expect(bound.wrote(1, isFull: false, now: Instant(nanoseconds: 300_000_000)) == UnsentBound.range.lowerBound)
         #expect(!bound.isFast)
         let asked = (1...60 as ClosedRange<Int64>).compactMap { quarter in
-            bound.wrote(1_000, isFull: false, now: Moment(nanoseconds: 300_000_000 + quarter * 15_000_000_000))
+            bound.wrote(1_000, isFull: false, now: Instant(nanoseconds: 300_000_000 + quarter * 15_000_000_000))
         }
         #expect(asked == [UnsentBound.range.upperBound])
         #expect(bound.isFast)
@@ -56,9 +56,9 @@ import TunnelSession
     @Test func aSlowLinkIsRemembered() {
         var bound = UnsentBound()
         _ = self.run(&bound, rate: 32_000, isFull: true)
-        bound.drained(now: Moment(nanoseconds: 1_000_000_000))
+        bound.drained(now: Instant(nanoseconds: 1_000_000_000))
         for second in 2...60 as ClosedRange<Int64> {
-            _ = bound.wrote(30, isFull: false, now: Moment(nanoseconds: second * 1_000_000_000))
+            _ = bound.wrote(30, isFull: false, now: Instant(nanoseconds: second * 1_000_000_000))
         }
         #expect(!bound.isFast && bound.time(for: 32_000) > .milliseconds(500))
     }
@@ -70,12 +70,12 @@ import TunnelSession
         for _ in 0..<8 {
             for _ in 0..<220 {
                 now += 1_000_000
-                _ = bound.wrote(5_000, isFull: false, now: Moment(nanoseconds: now))
+                _ = bound.wrote(5_000, isFull: false, now: Instant(nanoseconds: now))
             }
             for _ in 0..<6 {
-                _ = bound.wrote(25_000, isFull: true, now: Moment(nanoseconds: now))
+                _ = bound.wrote(25_000, isFull: true, now: Instant(nanoseconds: now))
                 now += 5_000_000
-                bound.drained(now: Moment(nanoseconds: now))
+                bound.drained(now: Instant(nanoseconds: now))
             }
         }
         #expect(bound.bytes < 40_000)
@@ -128,7 +128,7 @@ import TunnelSession
     @Test func allThatFillsALinkCounts() {
         var bound = UnsentBound()
         for step in 0..<1_000 as Range<Int64> {
-            let now = Moment(nanoseconds: step * 1_000_000)
+            let now = Instant(nanoseconds: step * 1_000_000)
             _ = bound.wrote(6_250, isFull: false, now: now)
             _ = bound.wrote(6_250, isFull: true, now: now)
         }
@@ -141,7 +141,7 @@ import TunnelSession
         _ = self.run(&bound, rate: 1_000, isFull: true)
         #expect(!bound.isFast)
         for step in 1_000..<2_000 as Range<Int64> {
-            _ = bound.wrote(100_000, isFull: false, now: Moment(nanoseconds: step * 1_000_000))
+            _ = bound.wrote(100_000, isFull: false, now: Instant(nanoseconds: step * 1_000_000))
         }
         #expect(bound.isFast && bound.bytes == UnsentBound.range.upperBound)
     }

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 import TunnelWire
 
@@ -50,7 +51,7 @@ import TunnelWire
     }
 
     @Test(arguments: UInt64(1)...20) func messagesAreCutAndPutTogether(seed: UInt64) throws {
-        var random = SeededRandom(seed: seed)
+        var random = SeededGenerator(seed: seed)
         var assembler = FragmentAssembler()
         let edges = [0, 1, ClusterLimits.fragment - 1, ClusterLimits.fragment, ClusterLimits.fragment + 1]
         for length in edges + (0..<5).map({ _ in Int.random(in: 0...100_000, using: &random) }) {

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 import TunnelWire
 
@@ -7,7 +8,7 @@ import TunnelWire
 @Suite struct DecoderPropertyTests {
     /// One conversation of every kind of frame, cut in two reads at many places, and then in reads of one byte.
     @Test func anySplitGivesTheSameFrames() {
-        var random = SeededRandom(seed: 1)
+        var random = SeededGenerator(seed: 1)
         let wire = Traffic(frames: 20, using: &random).link(after: 0, using: &random).bytes
         for cut in stride(from: 0, through: wire.count, by: 1 + wire.count / 150) {
             let steps = [FrameDecoderCheck.Step(length: cut, breaksLink: false)]
@@ -31,7 +32,7 @@ import TunnelWire
 
     @Test(arguments: UInt64(1)...100)
     func manySplitsGiveTheSameFrames(seed: UInt64) {
-        var random = SeededRandom(seed: seed)
+        var random = SeededGenerator(seed: seed)
         let wire = Traffic(frames: 12, using: &random).link(after: 0, using: &random).bytes
         let longest = [3, 9, 40, 700].randomElement(using: &random) ?? 9
         var steps: [FrameDecoderCheck.Step] = []
@@ -45,7 +46,7 @@ import TunnelWire
     /// comes out once and in order, and of the unsequenced ones those that arrived whole.
     @Test(arguments: UInt64(1)...400)
     func cutLinksLoseNothing(seed: UInt64) throws {
-        var random = SeededRandom(seed: seed)
+        var random = SeededGenerator(seed: seed)
         let traffic = Traffic(frames: Int.random(in: 1...25, using: &random), using: &random)
         let total = UInt64(traffic.stream.count)
         var decoder = FrameDecoder()
@@ -80,7 +81,7 @@ import TunnelWire
 
     /// One cut at every byte of a conversation, and what comes after it.
     @Test func aCutAtEveryByte() throws {
-        var random = SeededRandom(seed: 7)
+        var random = SeededGenerator(seed: 7)
         let traffic = Traffic(frames: 14, using: &random)
         var reference = ReferenceDecoder()
         reference.take(traffic.stream)

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 import TunnelWire
 
@@ -235,7 +236,7 @@ import TunnelWire
     /// As many servers as possible, and never a byte more than a frame holds.
     @Test func theFrameOfAnnouncedServersIsFilledButNotOverfilled() {
         for seed in UInt64(1)...400 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             let servers = (0..<64).map { _ in
                 PeerServer(
                     name: random.name(),

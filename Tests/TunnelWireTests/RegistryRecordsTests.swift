@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 import TunnelWire
 
@@ -6,7 +7,7 @@ import TunnelWire
 @Suite struct RegistryRecordsTests {
     @Test func messagesComeBackAsTheyWent() throws {
         for seed in UInt64(1)...300 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             let message = random.registryMessage()
             var buffer = ByteBuffer()
             message.write(into: &buffer)
@@ -17,7 +18,7 @@ import TunnelWire
 
     @Test func aMessageThatIsCutAnywhereIsRefused() throws {
         for seed in UInt64(1)...40 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             var whole = ByteBuffer()
             random.registryMessage().write(into: &whole)
             for length in 0..<min(whole.readableBytes, 600) {
@@ -30,7 +31,7 @@ import TunnelWire
     @Test func noiseIsReadOrRefusedAndNeverTraps() {
         var accepted = 0
         for seed in UInt64(1)...3_000 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             var whole = ByteBuffer()
             random.registryMessage().write(into: &whole)
             for _ in 0..<3 {
@@ -179,7 +180,7 @@ extension String {
     }
 }
 
-extension SeededRandom {
+extension SeededGenerator {
     fileprivate mutating func registryMessage() -> RegistryMessage {
         Bool.random(using: &self) ? .digest(self.registryDigest()) : .delta(self.registryDelta())
     }

@@ -1,10 +1,11 @@
 import NIOCore
+import Support
 import Testing
 import TunnelWire
 
 /// Random messages come out of the decoder as they went into the encoder, whatever a later version appends to them.
 @Suite struct RoundTripTests {
-    private func check<Message: WirePayload & Equatable>(_ message: Message, _ random: inout SeededRandom) throws {
+    private func check<Message: WirePayload & Equatable>(_ message: Message, _ random: inout SeededGenerator) throws {
         let payload = message.payload().bytes
         #expect(payload.count <= Message.frameType.payloadLimit)
         #expect(try Message.decode(payload) == message)
@@ -14,9 +15,9 @@ import TunnelWire
         }
     }
 
-    private func each(_ body: (inout SeededRandom) throws -> Void) rethrows {
+    private func each(_ body: (inout SeededGenerator) throws -> Void) rethrows {
         for seed in UInt64(1)...200 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             try body(&random)
         }
     }

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import TunnelWire
 
 /// A random conversation: what one end sends, frame by frame, with the frames that no version of the protocol knows yet.
@@ -9,11 +10,11 @@ struct Traffic {
     /// The bytes that are counted and replayed.
     var stream: [UInt8] { self.sequenced.flatMap { $0 } }
 
-    init(frames: Int, using random: inout SeededRandom) {
+    init(frames: Int, using random: inout SeededGenerator) {
         for _ in 0..<frames { self.sequenced.append(Self.sequencedFrame(using: &random)) }
     }
 
-    static func sequencedFrame(using random: inout SeededRandom) -> [UInt8] {
+    static func sequencedFrame(using random: inout SeededGenerator) -> [UInt8] {
         let stream = StreamID.random(in: 1...5, using: &random)
         let short = random.bytes(Int.random(in: 0...30, using: &random))
         return switch Int.random(in: 0..<14, using: &random) {
@@ -31,7 +32,7 @@ struct Traffic {
         }
     }
 
-    static func peers(using random: inout SeededRandom) -> Peers {
+    static func peers(using random: inout SeededGenerator) -> Peers {
         let servers = (0..<Int.random(in: 0...6, using: &random)).map { _ in
             PeerServer(
                 name: Bool.random(using: &random) ? random.name() : "",
@@ -43,11 +44,11 @@ struct Traffic {
     }
 
     /// The type of a sequenced frame that may name any stream, because nobody here knows it.
-    private static func unknownOptionalType(using random: inout SeededRandom) -> UInt8 {
+    private static func unknownOptionalType(using random: inout SeededGenerator) -> UInt8 {
         (UInt8(0x80)...0xBF).filter { ![0x95, 0x96, 0x98, 0x99, 0x9A, 0x9B].contains($0) }.randomElement(using: &random) ?? 0x80
     }
 
-    static func unsequencedFrame(using random: inout SeededRandom) -> [UInt8] {
+    static func unsequencedFrame(using random: inout SeededGenerator) -> [UInt8] {
         switch Int.random(in: 0..<5, using: &random) {
         case 0: LinkFrames.ack(random.next()).bytes
         case 1: LinkFrames.ping(random.next()).bytes
@@ -59,7 +60,7 @@ struct Traffic {
 
     /// What a fresh link carries to a receiver that has `received` bytes: the rest of the frame it was cut in, then the
     /// frames after it, with unsequenced ones between frames.
-    func link(after received: Int, using random: inout SeededRandom) -> LinkBytes {
+    func link(after received: Int, using random: inout SeededGenerator) -> LinkBytes {
         var link = LinkBytes()
         var start = 0
         for frame in self.sequenced {

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 

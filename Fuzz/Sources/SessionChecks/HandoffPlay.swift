@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -8,7 +8,7 @@ import TunnelWire
 struct HandoffPlay {
     private var session: Session
     private var pool = BufferPool()
-    private var now = Moment(nanoseconds: 1_000_000_000)
+    private var now = Instant(nanoseconds: 1_000_000_000)
     private var streams: [StreamID]
     private var broken: String?
 
@@ -147,7 +147,7 @@ struct HandoffPlay {
         case 4: self.pool = BufferPool()
         case 5: self.session.setResumeWindow(.milliseconds(Int64(argument) * 1_000), now: self.now)
         default:
-            while let id = self.session.nextHungry() {
+            while let id = self.session.nextWantingRead() {
                 self.session.send(id, ByteBuffer(repeating: 1, count: 1_000), pool: self.pool)
             }
         }

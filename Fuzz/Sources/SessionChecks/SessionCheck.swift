@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -28,7 +28,7 @@ package enum SessionCheck {
 private struct Play {
     private var session: Session
     private var pool = BufferPool()
-    private var now = Moment(nanoseconds: 1_000_000_000)
+    private var now = Instant(nanoseconds: 1_000_000_000)
     /// What the peer makes of the bytes it is sent; it outlives links as the session's own does.
     private var peer = FrameDecoder()
     private var streams: [StreamID] = []
@@ -172,7 +172,7 @@ private struct Play {
         case 4: self.session.undrain()
         case 5: self.pool = BufferPool()
         default:
-            while let id = self.session.nextHungry() {
+            while let id = self.session.nextWantingRead() {
                 self.session.send(id, ByteBuffer(repeating: 1, count: 1_000), pool: self.pool)
             }
         }

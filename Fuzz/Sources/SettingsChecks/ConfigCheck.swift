@@ -6,14 +6,17 @@ package enum ConfigCheck {
     ///
     /// - Returns: what is broken, nil when the file was taken or refused as it should be.
     package static func run(_ input: [UInt8]) -> String? {
-        let surroundings = Surroundings(environment: [:], hostName: "host-1", userID: 1_000, files: OneFile(contents: input))
+        let configEnvironment = ConfigEnvironment(
+            environment: [:], hostName: "host-1", userID: 1_000, files: OneFile(contents: input))
         return Self.check { () throws(SettingsError) in
-            try SettingsLoader.loadServer(path: OneFile.path, in: surroundings).notices
+            try SettingsLoader.loadServer(path: OneFile.path, in: configEnvironment).notices
         }
             ?? Self.check { () throws(SettingsError) in
-                try SettingsLoader.loadClient(path: OneFile.path, in: surroundings).notices
+                try SettingsLoader.loadClient(path: OneFile.path, in: configEnvironment).notices
             }
-            ?? Self.check { () throws(SettingsError) in try SettingsLoader.check(path: OneFile.path, in: surroundings).notices }
+            ?? Self.check { () throws(SettingsError) in
+                try SettingsLoader.check(path: OneFile.path, in: configEnvironment).notices
+            }
     }
 
     private static func check(_ load: () throws(SettingsError) -> [Notice]) -> String? {
@@ -41,7 +44,7 @@ private struct OneFile: FileAccess {
 
     func exists(_ path: String) -> Bool { path == Self.path }
 
-    func read(_ path: String, limit: Int) throws(FileTrouble) -> FileContents {
+    func read(_ path: String, limit: Int) throws(FileError) -> FileContents {
         guard path == Self.path else { throw .missing }
         guard self.contents.count <= limit else { throw .tooLarge(limit: limit) }
         return FileContents(bytes: self.contents, mode: 0o600)

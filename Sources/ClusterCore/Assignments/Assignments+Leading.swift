@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 extension Assignments {
@@ -9,7 +9,7 @@ extension Assignments {
     /// This server leads `context.term` now. It takes over the highest state among those who voted for it.
     /// - Parameter cluster: the cluster's id, if the state that is found has none: it is founded then.
     package mutating func won(
-        _ grants: [VoteGrant], cluster: WireID, _ context: AssignmentsContext, now: Moment
+        _ grants: [VoteGrant], cluster: WireID, _ context: AssignmentsContext, now: Instant
     ) -> [AssignmentsAction] {
         self.leading = LeadingAssignments(
             term: context.term, phase: .idle, givesUpAt: now + self.configuration.patience,
@@ -28,14 +28,14 @@ extension Assignments {
     package mutating func lost() { self.leading = nil }
 
     private mutating func fetch(
-        _ ballot: Ballot, from holders: [Voter], turn: Int, _ context: AssignmentsContext, _ now: Moment
+        _ ballot: Ballot, from holders: [Voter], turn: Int, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         self.leading?.phase = .fetching(ballot: ballot, from: holders, turn: turn, askAgainAt: now + self.configuration.retry)
         return [.send(.fetch(term: context.term), to: holders[turn % holders.count].name)]
     }
 
     mutating func fetched(
-        _ ballot: Ballot, _ state: AssignmentState, from name: ServerName, _ context: AssignmentsContext, _ now: Moment
+        _ ballot: Ballot, _ state: AssignmentState, from name: ServerName, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         guard case .fetching(let wanted, let holders, _, _) = self.leading?.phase, ballot >= wanted,
             holders.contains(where: { $0.name == name })
@@ -64,13 +64,13 @@ extension Assignments {
     }
 
     /// The write of this ballot is on this server's own disk.
-    package mutating func ownStored(_ ballot: Ballot, _ context: AssignmentsContext, now: Moment) -> [AssignmentsAction] {
+    package mutating func ownStored(_ ballot: Ballot, _ context: AssignmentsContext, now: Instant) -> [AssignmentsAction] {
         guard self.leading?.term == context.term else { return [] }
         return self.count(self.own, ballot, context, now)
     }
 
     mutating func written(
-        _ voter: Voter, _ ballot: Ballot, from name: ServerName, _ context: AssignmentsContext, _ now: Moment
+        _ voter: Voter, _ ballot: Ballot, from name: ServerName, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         guard self.leading?.term == context.term else { return [] }
         if ballot < self.ballot { return self.help(name, holding: ballot, now) }
@@ -78,7 +78,7 @@ extension Assignments {
     }
 
     private mutating func count(
-        _ voter: Voter, _ ballot: Ballot, _ context: AssignmentsContext, _ now: Moment
+        _ voter: Voter, _ ballot: Ballot, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         let known = self.leading?.stored[voter] ?? .zero
         self.leading?.stored[voter] = max(ballot, known)
@@ -90,7 +90,7 @@ extension Assignments {
     }
 
     private mutating func commit(
-        _ write: LeadingAssignments.Write, _ context: AssignmentsContext, _ now: Moment
+        _ write: LeadingAssignments.Write, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         let isFirst = self.leading?.isServing == false
         self.settle(at: write.ballot)
@@ -108,7 +108,7 @@ extension Assignments {
     }
 
     /// Brings a server up to date that holds an older state, or another.
-    private mutating func help(_ name: ServerName, holding ballot: Ballot, _ now: Moment) -> [AssignmentsAction] {
+    private mutating func help(_ name: ServerName, holding ballot: Ballot, _ now: Instant) -> [AssignmentsAction] {
         switch self.leading?.phase {
         case nil, .fetching: return []
         case .writing(let write) where write.base == ballot: return [.send(write.message, to: name)]
@@ -116,7 +116,7 @@ extension Assignments {
         }
     }
 
-    private mutating func install(at name: ServerName, _ now: Moment) -> [AssignmentsAction] {
+    private mutating func install(at name: ServerName, _ now: Instant) -> [AssignmentsAction] {
         if let last = self.leading?.installedAt[name], now < last + self.configuration.installSpacing { return [] }
         self.leading?.installedAt[name] = now
         return [.send(.install(ballot: self.ballot, self.state), to: name)]
@@ -124,7 +124,7 @@ extension Assignments {
 
     /// A server answered a heartbeat and told what it holds, on disk or not.
     package mutating func heard(
-        _ name: ServerName, ballot: Ballot, _ context: AssignmentsContext, now: Moment
+        _ name: ServerName, ballot: Ballot, _ context: AssignmentsContext, now: Instant
     ) -> [AssignmentsAction] {
         guard let leading = self.leading, leading.term == context.term else { return [] }
         if ballot < self.ballot { return self.help(name, holding: ballot, now) }
@@ -137,7 +137,7 @@ extension Assignments {
 
     // MARK: Time
 
-    mutating func leaderTimer(_ context: AssignmentsContext, _ now: Moment) -> [AssignmentsAction] {
+    mutating func leaderTimer(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
         guard let leading = self.leading else { return [] }
         if let end = leading.givesUpAt, now >= end {
             // Nobody could take over from the only voter: it waits for its disk.
@@ -153,7 +153,7 @@ extension Assignments {
     }
 
     /// Takes back the ports whose registration has been gone for long.
-    private mutating func sweep(_ context: AssignmentsContext, _ now: Moment) -> [AssignmentsAction] {
+    private mutating func sweep(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
         // While no quorum writes, what was found before is waiting still.
         var known: Set<UInt16> = []
         for case .end(let port, _) in self.leading?.chores ?? [] { known.insert(port) }

@@ -1,11 +1,11 @@
-import Timing
+import Support
 import TunnelWire
 
 extension Assignments {
     // MARK: Requests
 
     mutating func ask(
-        _ id: UInt64, _ request: LeaderRequest, from name: ServerName, _ context: AssignmentsContext, _ now: Moment
+        _ id: UInt64, _ request: LeaderRequest, from name: ServerName, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         guard self.leading != nil else { return [] }
         if case .command(.forgetVoter(let name)) = request, context.reachable?.contains(name) != true {
@@ -16,13 +16,13 @@ extension Assignments {
     }
 
     /// A quorum has answered this round of heartbeats: this server still leads.
-    package mutating func confirmed(round: UInt64, _ context: AssignmentsContext, now: Moment) -> [AssignmentsAction] {
+    package mutating func confirmed(round: UInt64, _ context: AssignmentsContext, now: Instant) -> [AssignmentsAction] {
         self.leading?.confirmedRound = round
         return self.proceed(context, now)
     }
 
     /// Answers what can be answered from what a quorum has, and puts the rest into the next write.
-    mutating func proceed(_ context: AssignmentsContext, _ now: Moment) -> [AssignmentsAction] {
+    mutating func proceed(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
         // One that came back is not gone, also when its link breaks later.
         self.leading?.gone.subtract(context.reachable ?? [])
         guard var leading = self.leading, leading.isServing, case .idle = leading.phase,
@@ -46,7 +46,7 @@ extension Assignments {
 
     /// False when the request has to wait.
     private func handle(
-        _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64, _ context: AssignmentsContext, _ now: Moment,
+        _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64, _ context: AssignmentsContext, _ now: Instant,
         _ work: inout Batch
     ) -> Bool {
         switch waiter.request {
@@ -58,7 +58,7 @@ extension Assignments {
 
     private func assign(
         _ request: PortRequest, _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64,
-        _ context: AssignmentsContext, _ now: Moment, _ work: inout Batch
+        _ context: AssignmentsContext, _ now: Instant, _ work: inout Batch
     ) -> Bool {
         // What it is to be told is looked up when it may be told, not for every request that comes meanwhile.
         if let round = waiter.round, round > confirmed { return false }
@@ -189,7 +189,7 @@ extension Assignments {
     // MARK: Ports that are taken back
 
     mutating func unbound(
-        _ port: UInt16, _ token: Ballot, by name: ServerName, _ context: AssignmentsContext, _ now: Moment
+        _ port: UInt16, _ token: Ballot, by name: ServerName, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         guard self.leading != nil, let grant = self.state.grants[port],
             (grant.isEnding && grant.token == token) || self.mutation(.releaseWithoutToken)

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// When no port is free.
@@ -7,7 +7,7 @@ extension Assignments {
     /// client has been away for longest, which is taken back now.
     /// - Parameter isAtLimit: the client has as many as it may have: only one of its own makes room.
     func takesBack(
-        for request: PortRequest, isAtLimit: Bool, _ context: AssignmentsContext, _ now: Moment, _ work: inout Batch
+        for request: PortRequest, isAtLimit: Bool, _ context: AssignmentsContext, _ now: Instant, _ work: inout Batch
     ) -> Bool {
         // A server that is down keeps its ports until it is back, and that may take days.
         guard context.reachable.map({ self.listeners(context).isSubset(of: $0) }) ?? true else { return false }
@@ -28,7 +28,8 @@ extension Assignments {
     }
 
     private func longestUnused(
-        of grants: [UInt16: PortGrant], for request: PortRequest, _ isAtLimit: Bool, _ context: AssignmentsContext, _ now: Moment,
+        of grants: [UInt16: PortGrant], for request: PortRequest, _ isAtLimit: Bool, _ context: AssignmentsContext,
+        _ now: Instant,
         _ work: Batch
     ) -> UInt16? {
         // Of a client that has just come back, a request may be here before the registration that says what else it uses.

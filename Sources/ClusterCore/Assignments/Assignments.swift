@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// The state that the voters agree on, replicated as a state and not as a log: every server holds a copy, the leader writes
@@ -22,7 +22,7 @@ package struct Assignments: Sendable {
     var leading: LeadingAssignments?
     /// Ports that this server has been asked to leave, with the grant's token; true: it has left.
     private var leaving: [UInt16: (token: Ballot, hasLeft: Bool)] = [:]
-    private var repeatAt: Moment?
+    private var repeatAt: Instant?
     let mutation: Mutation
 
     /// - Parameters:
@@ -52,13 +52,13 @@ package struct Assignments: Sendable {
         return self.settled.grants.sorted { $0.key < $1.key }.filter { !$0.value.isEnding }.map { $0.value.mapped(to: $0.key) }
     }
 
-    package var deadline: Moment? { Moment.earlier(self.leading?.deadline, self.repeatAt) }
+    package var deadline: Instant? { Instant.earlier(self.leading?.deadline, self.repeatAt) }
 
     // MARK: As any server
 
     /// - Parameter from: who says so; of writes, the leader of their term.
     package mutating func received(
-        _ message: AssignmentsMessage, from name: ServerName, _ context: AssignmentsContext, now: Moment
+        _ message: AssignmentsMessage, from name: ServerName, _ context: AssignmentsContext, now: Instant
     ) -> [AssignmentsAction] {
         switch message {
         case .write(let base, let ballot, let changes):
@@ -110,7 +110,7 @@ package struct Assignments: Sendable {
     }
 
     /// The leader of this server's term says up to where a quorum has its state.
-    package mutating func heard(committed: Ballot, _ context: AssignmentsContext, now: Moment) -> [AssignmentsAction] {
+    package mutating func heard(committed: Ballot, _ context: AssignmentsContext, now: Instant) -> [AssignmentsAction] {
         // A state of an earlier term may be on a branch that the leader's does not continue.
         guard committed.term == context.term, self.ballot.term == context.term, committed >= self.ballot,
             self.settledBallot < self.ballot || (!self.isCurrent && committed == self.ballot)
@@ -131,7 +131,7 @@ package struct Assignments: Sendable {
     // MARK: Ports that are taken back
 
     /// Asks for listeners to be closed, once for each grant that ends.
-    mutating func leave(_ now: Moment) -> [AssignmentsAction] {
+    mutating func leave(_ now: Instant) -> [AssignmentsAction] {
         let ending = self.settled.grants.filter { $0.value.isEnding }
         self.leaving = self.leaving.filter { ending[$0.key]?.token == $0.value.token }
         var actions: [AssignmentsAction] = []
@@ -144,7 +144,7 @@ package struct Assignments: Sendable {
 
     /// This server listens no longer on a port.
     package mutating func left(
-        _ port: UInt16, token: Ballot, leader: ServerName?, now: Moment
+        _ port: UInt16, token: Ballot, leader: ServerName?, now: Instant
     ) -> [AssignmentsAction] {
         guard self.leaving[port]?.token == token else { return [] }
         self.leaving[port]?.hasLeft = true
@@ -152,7 +152,7 @@ package struct Assignments: Sendable {
     }
 
     /// Tells the leader, again and again until the grant is gone: it may be another leader meanwhile.
-    private mutating func repeatLeft(_ leader: ServerName?, _ now: Moment) -> [AssignmentsAction] {
+    private mutating func repeatLeft(_ leader: ServerName?, _ now: Instant) -> [AssignmentsAction] {
         let left = self.leaving.filter { $0.value.hasLeft }.sorted { $0.key < $1.key }
         self.repeatAt = left.isEmpty ? nil : now + .seconds(1)
         guard let leader else { return [] }
@@ -165,7 +165,7 @@ package struct Assignments: Sendable {
 
     // MARK: Time
 
-    package mutating func onTimer(_ context: AssignmentsContext, leader: ServerName?, now: Moment) -> [AssignmentsAction] {
+    package mutating func onTimer(_ context: AssignmentsContext, leader: ServerName?, now: Instant) -> [AssignmentsAction] {
         var actions: [AssignmentsAction] = []
         if let repeatAt = self.repeatAt, now >= repeatAt { actions += self.repeatLeft(leader, now) }
         return actions + self.leaderTimer(context, now)

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What the assignments need to know of the rest of the server when something happens.

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What a leader keeps in mind about the assignments, from winning its term to losing it.
@@ -8,7 +8,7 @@ struct LeadingAssignments: Sendable {
     /// ```
     enum Phase: Sendable {
         /// Asks those who hold the highest state for it, one after the other. Can transition to: writing.
-        case fetching(ballot: Ballot, from: [Voter], turn: Int, askAgainAt: Moment)
+        case fetching(ballot: Ballot, from: [Voter], turn: Int, askAgainAt: Instant)
         /// Waits until a quorum has the write on disk. Can transition to: idle.
         case writing(Write)
         /// Can transition to: writing.
@@ -43,7 +43,7 @@ struct LeadingAssignments: Sendable {
     var electors: [Voter] = []
     var phase: Phase
     /// When it gives up if its first state is not committed; nil when it is.
-    var givesUpAt: Moment?
+    var givesUpAt: Instant?
     var waiters: [Waiter] = []
     var confirmedRound: UInt64 = 0
     /// What each voter has on disk.
@@ -55,17 +55,17 @@ struct LeadingAssignments: Sendable {
     /// Who has left a port whose grant ends.
     var left: [UInt16: Set<ServerName>] = [:]
     /// When a whole state was last sent to a server.
-    var installedAt: [ServerName: Moment] = [:]
+    var installedAt: [ServerName: Instant] = [:]
     /// Since when nobody is registered for a port.
-    var unusedSince: [UInt16: Moment] = [:]
-    var sweepAt: Moment
+    var unusedSince: [UInt16: Instant] = [:]
+    var sweepAt: Instant
 
     /// The first state is committed.
     var isServing: Bool { self.givesUpAt == nil }
 
-    var deadline: Moment? {
-        var deadline = Moment.earlier(self.givesUpAt, self.sweepAt)
-        if case .fetching(_, _, _, let at) = self.phase { deadline = Moment.earlier(deadline, at) }
+    var deadline: Instant? {
+        var deadline = Instant.earlier(self.givesUpAt, self.sweepAt)
+        if case .fetching(_, _, _, let at) = self.phase { deadline = Instant.earlier(deadline, at) }
         return deadline
     }
 

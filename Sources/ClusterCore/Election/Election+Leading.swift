@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 extension Election {
@@ -6,7 +6,7 @@ extension Election {
 
     /// Sends the next round, or gives up when no quorum answers.
     mutating func lead(
-        _ rounds: LeaderRounds, _ electorate: Electorate, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ rounds: LeaderRounds, _ electorate: Electorate, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         // Nobody can have been elected without the only voter, however late it looks at its clock.
         guard now < rounds.confirmedSince + self.configuration.lease || electorate.isOnlyVoter(self.own) else {
@@ -30,7 +30,7 @@ extension Election {
     }
 
     /// Has a round sent soon; `confirmed` tells when a quorum has answered it. Nil when this server does not lead.
-    package mutating func wantRound(now: Moment) -> UInt64? {
+    package mutating func wantRound(now: Instant) -> UInt64? {
         guard case .leading(var rounds) = self.role else { return nil }
         let round = rounds.want()
         self.timerAt = min(self.timerAt, max(now, rounds.lastSentAt + self.configuration.roundSpacing))
@@ -44,7 +44,7 @@ extension Election {
     }
 
     /// Until when no other leader can have been elected, but for servers whose link to this one broke; nil: not leading.
-    package var leaseEnds: Moment? {
+    package var leaseEnds: Instant? {
         guard case .leading(let rounds) = self.role, rounds.confirmed > 0 else { return nil }
         return rounds.confirmedSince + self.configuration.lease
     }
@@ -55,7 +55,7 @@ extension Election {
     }
 
     mutating func received(
-        _ reply: LeaderHeartbeatReply, from name: ServerName, _ electorate: Electorate, _ now: Moment,
+        _ reply: LeaderHeartbeatReply, from name: ServerName, _ electorate: Electorate, _ now: Instant,
         _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         if reply.term > self.term { return self.adopt(term: reply.term, leader: nil, now, &rng) }
@@ -68,7 +68,7 @@ extension Election {
     // MARK: As follower
 
     mutating func received(
-        _ heartbeat: LeaderHeartbeat, from name: ServerName, _ electorate: Electorate, _ now: Moment,
+        _ heartbeat: LeaderHeartbeat, from name: ServerName, _ electorate: Electorate, _ now: Instant,
         _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         guard heartbeat.cluster == electorate.cluster || heartbeat.cluster == nil || electorate.cluster == nil else { return [] }
@@ -92,7 +92,7 @@ extension Election {
     // MARK: Any message
 
     package mutating func received(
-        _ message: ElectionMessage, from name: ServerName, _ electorate: Electorate, now: Moment,
+        _ message: ElectionMessage, from name: ServerName, _ electorate: Electorate, now: Instant,
         rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         guard self.isCredible(message.term) else { return [] }

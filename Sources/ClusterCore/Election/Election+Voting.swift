@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 extension Election {
@@ -6,7 +6,7 @@ extension Election {
 
     /// Asks whether it would be elected: nothing is promised, so a server that merely lost its links disturbs nobody.
     mutating func prevote(
-        _ electorate: Electorate, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ electorate: Electorate, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         self.timerAt = now + randomSpan(self.configuration.patience..<self.configuration.patience * 2, using: &rng)
         guard electorate.includes(self.own) else {
@@ -21,14 +21,14 @@ extension Election {
 
     /// Stands soon, whoever may be patient.
     package mutating func hurry(
-        _ electorate: Electorate, now: Moment, rng: inout some RandomNumberGenerator
+        _ electorate: Electorate, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         self.isLeading ? [] : self.prevote(electorate, now, &rng)
     }
 
     /// Stands for the next term. Its own vote counts when it is on disk.
     mutating func stand(
-        _ electorate: Electorate, isTransfer: Bool, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ electorate: Electorate, isTransfer: Bool, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         self.beginTerm()
         self.role = .standing(grants: [], isTransfer: isTransfer)
@@ -48,11 +48,11 @@ extension Election {
             founders: electorate.founders?.digest ?? 0)
     }
 
-    package mutating func ownVoteStored(_ electorate: Electorate, now: Moment) -> [ElectionAction] {
+    package mutating func ownVoteStored(_ electorate: Electorate, now: Instant) -> [ElectionAction] {
         self.count(VoteGrant(voter: self.own, ballot: electorate.ballot), electorate, now)
     }
 
-    private mutating func count(_ grant: VoteGrant, _ electorate: Electorate, _ now: Moment) -> [ElectionAction] {
+    private mutating func count(_ grant: VoteGrant, _ electorate: Electorate, _ now: Instant) -> [ElectionAction] {
         guard case .standing(var grants, let isTransfer) = self.role, !grants.contains(where: { $0.voter == grant.voter }) else {
             return []
         }
@@ -69,7 +69,7 @@ extension Election {
     }
 
     mutating func received(
-        _ reply: VoteReply, _ electorate: Electorate, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        _ reply: VoteReply, _ electorate: Electorate, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         if reply.term > self.term, !(reply.isPrevote && reply.isGranted) {
             return self.adopt(term: reply.term, leader: nil, now, &rng)
@@ -90,7 +90,7 @@ extension Election {
     // MARK: As a voter
 
     mutating func received(
-        _ request: VoteRequest, from name: ServerName, _ electorate: Electorate, _ now: Moment,
+        _ request: VoteRequest, from name: ServerName, _ electorate: Electorate, _ now: Instant,
         _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         guard self.mayHear(request, electorate, now) else {
@@ -112,7 +112,7 @@ extension Election {
     }
 
     private mutating func vote(
-        _ request: VoteRequest, _ name: ServerName, _ electorate: Electorate, _ now: Moment,
+        _ request: VoteRequest, _ name: ServerName, _ electorate: Electorate, _ now: Instant,
         _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         var actions = self.adopt(term: request.term, leader: nil, now, &rng)
@@ -132,7 +132,7 @@ extension Election {
 
     /// Not while a leader was heard of lately, nor shortly after boot: before, this server may have promised its patience to
     /// one. And never a stranger.
-    private func mayHear(_ request: VoteRequest, _ electorate: Electorate, _ now: Moment) -> Bool {
+    private func mayHear(_ request: VoteRequest, _ electorate: Electorate, _ now: Instant) -> Bool {
         guard request.cluster == electorate.cluster || request.cluster == nil || electorate.cluster == nil else { return false }
         if request.isTransfer { return true }
         if case .leading(let rounds) = self.role { return now >= rounds.confirmedSince + self.configuration.timeout }

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What an `Election` wants done, in this order.
@@ -51,9 +51,9 @@ package struct Election: Sendable {
     package private(set) var votedFor: Voter?
     var role = Role.follower(leader: nil)
     /// No vote against the leader, or shortly after boot, before this.
-    var stickyUntil: Moment
+    var stickyUntil: Instant
     /// When something is due, whatever the role.
-    var timerAt: Moment
+    var timerAt: Instant
     /// How often in a row this server has stood in vain.
     var tries = 0
     let mutation: Mutation
@@ -62,7 +62,7 @@ package struct Election: Sendable {
     ///   - term: the one kept on disk; so is `votedFor`.
     package init(
         own: Voter, term: UInt64, votedFor: Voter?, configuration: ElectionConfiguration, mutation: Mutation = Mutation(nil),
-        now: Moment, rng: inout some RandomNumberGenerator
+        now: Instant, rng: inout some RandomNumberGenerator
     ) {
         self.own = own
         self.term = term
@@ -73,7 +73,7 @@ package struct Election: Sendable {
         self.timerAt = now + randomSpan(configuration.timeout..<configuration.timeout * 2, using: &rng)
     }
 
-    package var deadline: Moment { self.timerAt }
+    package var deadline: Instant { self.timerAt }
 
     package var isLeading: Bool {
         if case .leading = self.role { true } else { false }
@@ -98,7 +98,7 @@ package struct Election: Sendable {
     // MARK: Time
 
     package mutating func onTimer(
-        _ electorate: Electorate, now: Moment, rng: inout some RandomNumberGenerator
+        _ electorate: Electorate, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         guard now >= self.timerAt else { return [] }
         switch self.role {
@@ -112,7 +112,7 @@ package struct Election: Sendable {
     }
 
     /// Waits for a leader from now on.
-    mutating func wait(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func wait(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.timerAt = now + randomSpan(self.configuration.timeout..<self.configuration.timeout * 2, using: &rng)
     }
 
@@ -120,7 +120,7 @@ package struct Election: Sendable {
 
     /// Follows a higher term; what this server did in its own is over.
     mutating func adopt(
-        term: UInt64, leader: ServerName?, _ now: Moment, _ rng: inout some RandomNumberGenerator
+        term: UInt64, leader: ServerName?, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         let wasLeading = self.isLeading
         let isNew = term > self.term
@@ -135,7 +135,7 @@ package struct Election: Sendable {
 
     /// Somebody acts in a term, its leader where that is known.
     package mutating func heard(
-        term: UInt64, leader: ServerName?, now: Moment, rng: inout some RandomNumberGenerator
+        term: UInt64, leader: ServerName?, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         guard term > self.term, self.isCredible(term) else { return [] }
         return self.adopt(term: term, leader: leader, now, &rng)
@@ -148,7 +148,7 @@ package struct Election: Sendable {
     static let longestLeap = UInt64(1) << 32
 
     /// Stops leading, for example because the first state could not be committed.
-    package mutating func abdicate(now: Moment, rng: inout some RandomNumberGenerator) -> [ElectionAction] {
+    package mutating func abdicate(now: Instant, rng: inout some RandomNumberGenerator) -> [ElectionAction] {
         guard self.isLeading else { return [] }
         self.role = .follower(leader: nil)
         self.wait(now, &rng)
@@ -166,11 +166,11 @@ package struct Election: Sendable {
 
     /// The last link to a server is gone. If it led, and did not merely fall silent, its place is free at once.
     package mutating func unlinked(
-        _ name: ServerName, _ ending: LinkEnding, now: Moment, rng: inout some RandomNumberGenerator
+        _ name: ServerName, _ ending: LinkEnding, now: Instant, rng: inout some RandomNumberGenerator
     ) {
         guard ending != .silent, case .follower(leader: name) = self.role else { return }
         self.role = .follower(leader: nil)
         self.stickyUntil = now
-        self.timerAt = now + randomSpan(.zero..<self.configuration.succession, using: &rng)
+        self.timerAt = now + randomSpan(.zero..<self.configuration.upgrades, using: &rng)
     }
 }

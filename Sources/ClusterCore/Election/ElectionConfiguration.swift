@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// The spans of time of an election, all derived from E.
 package struct ElectionConfiguration: Sendable {
@@ -22,7 +22,7 @@ package struct ElectionConfiguration: Sendable {
     /// Rounds that are asked for are at least so far apart.
     var roundSpacing: Duration { .milliseconds(2) }
     /// When the leader is known to be gone: the longest that a server waits before it stands, so that not all do at once.
-    var succession: Duration { self.timeout * 15 / 100 }
+    var upgrades: Duration { self.timeout * 15 / 100 }
     /// How long a candidate waits for votes before it tries again, and up to twice that.
     var patience: Duration { self.timeout * 15 / 100 }
 }

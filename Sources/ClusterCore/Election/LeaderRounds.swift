@@ -1,22 +1,22 @@
-import Timing
+import Support
 import TunnelWire
 
 /// The heartbeats of a leader in its term, and which of them a quorum has answered.
 struct LeaderRounds: Equatable, Sendable {
     /// The last one that was sent; 0: none yet.
     private(set) var last: UInt64 = 0
-    private(set) var lastSentAt: Moment
+    private(set) var lastSentAt: Instant
     /// The last one that a quorum has answered.
     private(set) var confirmed: UInt64 = 0
     /// When that one was sent; before the first, when the lead was won.
-    private(set) var confirmedSince: Moment
+    private(set) var confirmedSince: Instant
     /// A round beyond `last` that somebody waits for.
     private(set) var wanted: UInt64 = 0
     /// Those not confirmed yet, by number.
-    private var sentAt: [UInt64: Moment] = [:]
+    private var sentAt: [UInt64: Instant] = [:]
     private var answered: [Voter: UInt64] = [:]
 
-    init(now: Moment) {
+    init(now: Instant) {
         self.lastSentAt = now
         self.confirmedSince = now
     }
@@ -29,7 +29,7 @@ struct LeaderRounds: Equatable, Sendable {
         return self.wanted
     }
 
-    mutating func begin(now: Moment) -> UInt64 {
+    mutating func begin(now: Instant) -> UInt64 {
         self.last += 1
         self.lastSentAt = now
         self.sentAt[self.last] = now

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What this server is finding out about one member.
@@ -9,10 +9,10 @@ struct Inquiry: Sendable {
 
     var isEmpty: Bool { self.probe == nil && self.suspicion == nil && self.evidence == nil }
 
-    var deadline: Moment? {
-        var deadline = Moment.earlier(self.probe?.indirectAt, self.probe?.deadline)
-        deadline = Moment.earlier(deadline, self.suspicion?.deadline)
-        return Moment.earlier(deadline, self.evidence?.windowEnd)
+    var deadline: Instant? {
+        var deadline = Instant.earlier(self.probe?.indirectAt, self.probe?.deadline)
+        deadline = Instant.earlier(deadline, self.suspicion?.deadline)
+        return Instant.earlier(deadline, self.evidence?.windowEnd)
     }
 }
 
@@ -20,29 +20,29 @@ struct Inquiry: Sendable {
 struct Probe: Sendable {
     var sequence: UInt64
     /// When others are asked to ping as well; nil: they are asked.
-    var indirectAt: Moment?
-    var deadline: Moment
+    var indirectAt: Instant?
+    var deadline: Instant
     /// Who was asked, and when.
     var helpers: [ServerName] = []
-    var askedAt: Moment?
+    var askedAt: Instant?
     /// Who of them had no answer either, but said so: this server hears well.
     var nacks: Set<ServerName> = []
 }
 
 /// The time that a suspected member has to refute.
 struct Suspicion: Sendable {
-    var begun: Moment
+    var begun: Instant
     /// This server has found it silent itself; otherwise it was told.
     var isOwn: Bool
     /// The local health when it began.
     var multiplier: Int
     /// When the member is declared dead.
-    var deadline: Moment
+    var deadline: Instant
     /// How long, and how often, it was put off because this server was late.
     var postponement = Duration.zero
     var postponements = 0
 
-    init(begun: Moment, isOwn: Bool, multiplier: Int) {
+    init(begun: Instant, isOwn: Bool, multiplier: Int) {
         self.begun = begun
         self.isOwn = isOwn
         self.multiplier = multiplier
@@ -50,7 +50,7 @@ struct Suspicion: Sendable {
     }
 
     /// Counts from now on again.
-    mutating func restart(now: Moment) {
+    mutating func restart(now: Instant) {
         self.deadline = now + (self.deadline - self.begun - self.postponement)
         self.begun = now
         self.postponement = .zero
@@ -77,7 +77,7 @@ struct Evidence: Sendable {
     /// Of the requests to the helpers.
     var sequence: UInt64
     /// So long the helpers have to reach it; nil: that time is over.
-    var windowEnd: Moment?
+    var windowEnd: Instant?
     /// Dialled again since, and refused.
     var isRefused = false
     /// Who was asked to reach it.
@@ -92,26 +92,26 @@ struct Evidence: Sendable {
 }
 
 /// A ping for another who had no answer.
-struct Errand: Sendable {
+struct IndirectProbe: Sendable {
     var requester: ServerName
     /// The requester's.
     var requestSequence: UInt64
     var target: ServerName
     /// Of the ping.
     var sequence: UInt64
-    var deadline: Moment
+    var deadline: Instant
 }
 
 /// How well this server keeps its own time (Lifeguard): one that is itself late gives others more time.
 struct LocalHealth: Sendable {
     /// 0: well.
     private(set) var score = 0
-    private var worsenedAt: Moment?
+    private var worsenedAt: Instant?
 
     func multiplier(limit: Int) -> Int { min(1 + self.score, limit) }
 
     /// Once in `spacing` at most: one hiccup shows in many ways.
-    mutating func worsen(now: Moment, spacing: Duration, limit: Int) {
+    mutating func worsen(now: Instant, spacing: Duration, limit: Int) {
         if let last = self.worsenedAt, now < last + spacing { return }
         self.worsenedAt = now
         self.score = min(self.score + 1, limit - 1)

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What is known of one member: the highest of all that was said of it.
@@ -12,16 +12,16 @@ struct MemberRecord: Equatable, Sendable {
     /// Who had no answer from it, while it is suspect: sorted, the first `Limits.suspecters`.
     var suspecters: [ServerName] = []
     /// Dead or left: when it is forgotten. Restarting: when it has to be back.
-    var until: Moment?
+    var until: Instant?
     var addresses: [PeerAddress]
     var id: WireID
     var instance: WireID
     // This server's own affairs, which take no part in merging.
 
     /// When it last told the member what is said of it.
-    var toldAt: Moment?
+    var toldAt: Instant?
     /// When it last heard the member itself.
-    var heardAt: Moment?
+    var heardAt: Instant?
 
     /// A member that is well.
     init(name: ServerName, addresses: [PeerAddress], id: WireID, instance: WireID, incarnation: Incarnation) {
@@ -33,7 +33,7 @@ struct MemberRecord: Equatable, Sendable {
         self.instance = instance
     }
 
-    init(_ update: MemberUpdate, configuration: MembershipConfiguration, now: Moment) {
+    init(_ update: MemberUpdate, configuration: MembershipConfiguration, now: Instant) {
         self.init(
             name: update.name, addresses: update.addresses, id: update.id, instance: update.instance,
             incarnation: update.incarnation)
@@ -56,7 +56,7 @@ struct MemberRecord: Equatable, Sendable {
     }
 
     /// As others are told of it at this moment.
-    func update(now: Moment) -> MemberUpdate {
+    func update(now: Instant) -> MemberUpdate {
         let span = UInt32(clamping: self.until.map { max(0, ($0 - now).wholeMilliseconds) } ?? 0)
         let status: MemberUpdate.Status =
             switch self.state {
@@ -79,7 +79,7 @@ struct MemberRecord: Equatable, Sendable {
     var isGone: Bool { self.state == .dead || self.state == .left }
 
     /// It asked for patience.
-    func isExcused(now: Moment) -> Bool {
+    func isExcused(now: Instant) -> Bool {
         guard self.state == .restarting, let until = self.until else { return false }
         return now < until
     }
@@ -94,7 +94,7 @@ struct MemberRecord: Equatable, Sendable {
             return true
         case .equal:
             // Of two memories of one end the shorter one holds, or no member would ever be forgotten by all.
-            self.until = Moment.earlier(self.until, other.until)
+            self.until = Instant.earlier(self.until, other.until)
             return self.suspect(by: other.suspecters)
         case .orderedAfter:
             return false

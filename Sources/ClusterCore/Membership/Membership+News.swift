@@ -1,10 +1,10 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What is said of members: heard, merged, passed on.
 extension Membership {
     /// Takes in what a peer says of a member.
-    mutating func hear(_ update: MemberUpdate, from peer: ServerName, _ now: Moment) {
+    mutating func hear(_ update: MemberUpdate, from peer: ServerName, _ now: Instant) {
         guard update.name != self.me.name else { return self.hearOfSelf(update, now) }
         var heard = MemberRecord(update, configuration: self.configuration, now: now)
         guard var record = self.records[update.name] else { return self.meet(heard, now) }
@@ -27,7 +27,7 @@ extension Membership {
     }
 
     /// Whether a member that another holds dead has just been heard here itself, in this very life of it.
-    private func knowsBetter(than heard: MemberRecord, _ record: MemberRecord, _ now: Moment) -> Bool {
+    private func knowsBetter(than heard: MemberRecord, _ record: MemberRecord, _ now: Instant) -> Bool {
         guard heard.state == .dead, record.state == .alive, self.links.contains(record.name),
             heard.incarnation == record.incarnation, heard.instance == record.instance, let last = record.heardAt
         else { return false }
@@ -35,7 +35,7 @@ extension Membership {
     }
 
     /// A member that was not known.
-    private mutating func meet(_ record: MemberRecord, _ now: Moment) {
+    private mutating func meet(_ record: MemberRecord, _ now: Instant) {
         guard self.records.count + 1 < Limits.clusterMembers else { return }
         if record.isGone, let until = record.until, until <= now { return }
         let place = self.names.firstIndex { record.name < $0 } ?? self.names.endIndex
@@ -48,7 +48,7 @@ extension Membership {
     }
 
     /// Puts a member's new record in its place, and does what follows from it.
-    mutating func replace(_ before: MemberRecord, with record: MemberRecord, _ now: Moment) {
+    mutating func replace(_ before: MemberRecord, with record: MemberRecord, _ now: Instant) {
         self.records[record.name] = record
         self.mustMeasure = true
         if before.view != record.view { self.actions.append(.changed(record.view)) }
@@ -56,7 +56,7 @@ extension Membership {
         self.follow(record, now)
     }
 
-    private mutating func follow(_ record: MemberRecord, _ now: Moment) {
+    private mutating func follow(_ record: MemberRecord, _ now: Instant) {
         let name = record.name
         switch record.state {
         case .dead, .left, .restarting:
@@ -74,7 +74,7 @@ extension Membership {
         }
     }
 
-    func isInQuestion(_ name: ServerName, _ now: Moment) -> Bool {
+    func isInQuestion(_ name: ServerName, _ now: Instant) -> Bool {
         guard let record = self.records[name] else { return false }
         return !record.isGone && !record.isExcused(now: now)
     }
@@ -86,7 +86,7 @@ extension Membership {
     // MARK: Of this server itself
 
     /// What others say of this server. Whatever is wrong it contradicts with a higher incarnation.
-    private mutating func hearOfSelf(_ update: MemberUpdate, _ now: Moment) {
+    private mutating func hearOfSelf(_ update: MemberUpdate, _ now: Instant) {
         let heard = MemberRecord(update, configuration: self.configuration, now: now)
         guard heard.incarnation.generation >= self.own.generation else { return }
         if heard.incarnation.generation > self.own.generation || heard.instance != self.me.instance || heard.state == .left {
@@ -104,7 +104,7 @@ extension Membership {
     }
 
     /// Tells everybody what this server says of itself now.
-    mutating func announce(_ now: Moment) {
+    mutating func announce(_ now: Instant) {
         self.actions.append(.changed(self.me.view))
         self.spread(self.me.name)
         self.broadcast(self.me.update(now: now), now)
@@ -116,18 +116,18 @@ extension Membership {
 
     /// Has news of a member ride along with the next messages.
     mutating func spread(_ name: ServerName) {
-        self.news.put(name, times: NewsQueue.repetitions(members: self.names.count + 1))
+        self.news.put(name, times: BroadcastQueue.repetitions(members: self.names.count + 1))
     }
 
     /// Tells up to `fanOut` peers at once.
-    mutating func broadcast(_ update: MemberUpdate, _ now: Moment) {
+    mutating func broadcast(_ update: MemberUpdate, _ now: Instant) {
         for name in self.someLinked(self.configuration.fanOut, besides: update.name) {
             self.send(.gossip(updates: [update]), to: name)
         }
     }
 
     /// Tells a member what is said of it, so that it can contradict; not with every message.
-    mutating func tell(_ name: ServerName, _ now: Moment) {
+    mutating func tell(_ name: ServerName, _ now: Instant) {
         guard let record = self.records[name] else { return }
         if let last = record.toldAt, now < last + self.configuration.probeInterval / 2 { return }
         self.records[name]?.toldAt = now
@@ -135,7 +135,7 @@ extension Membership {
     }
 
     /// News for a message to this member; first what is said of itself, when it should contradict.
-    mutating func newsFor(_ name: ServerName, _ now: Moment) -> [MemberUpdate] {
+    mutating func newsFor(_ name: ServerName, _ now: Instant) -> [MemberUpdate] {
         var updates: [MemberUpdate] = []
         if let record = self.records[name], record.state == .suspect || record.isGone { updates.append(record.update(now: now)) }
         guard !self.news.isEmpty else { return updates }
@@ -151,7 +151,7 @@ extension Membership {
     private static var newsPerMessage: Int { 24 }
 
     /// The whole table, this server first.
-    mutating func sendTable(to peer: ServerName, wantsAnswer: Bool, _ now: Moment) {
+    mutating func sendTable(to peer: ServerName, wantsAnswer: Bool, _ now: Instant) {
         var rest = [self.me.update(now: now)] + self.names.compactMap { self.records[$0]?.update(now: now) }
         var wantsAnswer = wantsAnswer
         while !rest.isEmpty {

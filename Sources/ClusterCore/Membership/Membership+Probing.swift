@@ -1,10 +1,10 @@
-import Timing
+import Support
 import TunnelWire
 
 /// Asking members whether they are there, directly and through others.
 extension Membership {
     /// Every probe interval.
-    mutating func tick(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    mutating func tick(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.nextTick = now + self.configuration.probeInterval * self.multiplier
         if self.me.state == .restarting, let until = self.me.until, until <= now { self.resume(now) }
         for name in self.links.subtracting(self.synced).sorted() { self.sendTable(to: name, wantsAnswer: true, now) }
@@ -17,14 +17,14 @@ extension Membership {
     }
 
     /// The announced restart did not take place.
-    private mutating func resume(_ now: Moment) {
+    private mutating func resume(_ now: Instant) {
         self.me.state = .alive
         self.me.until = nil
         self.me.incarnation.counter += 1
         self.announce(now)
     }
 
-    private mutating func forget(_ now: Moment) {
+    private mutating func forget(_ now: Instant) {
         let forgotten = self.names.filter { name in
             guard let record = self.records[name], record.isGone, let until = record.until else { return false }
             return until <= now && !self.links.contains(name)
@@ -39,7 +39,7 @@ extension Membership {
         self.names.removeAll { self.records[$0] == nil }
     }
 
-    private mutating func probeNext(_ now: Moment, _ rng: inout some RandomNumberGenerator) {
+    private mutating func probeNext(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         guard !self.names.isEmpty else { return }
         var wanted = max(1, min(self.names.count, self.configuration.probeBudget / self.names.count))
         var looked = 0
@@ -53,14 +53,14 @@ extension Membership {
         }
     }
 
-    private func mayBeProbed(_ name: ServerName, _ now: Moment) -> Bool {
+    private func mayBeProbed(_ name: ServerName, _ now: Instant) -> Bool {
         guard let record = self.records[name], self.inquiries[name]?.probe == nil else { return false }
         // A dead one that has a link may have come back without having heard that it is thought dead.
         if record.isGone { return record.state == .dead && self.links.contains(name) }
         return !record.isExcused(now: now)
     }
 
-    mutating func beginProbe(of name: ServerName, _ now: Moment) {
+    mutating func beginProbe(of name: ServerName, _ now: Instant) {
         self.lastSequence += 1
         let hasLink = self.links.contains(name)
         let probe = Probe(
@@ -76,7 +76,7 @@ extension Membership {
     }
 
     /// Does what is due for one member.
-    mutating func pursue(_ name: ServerName, _ now: Moment) {
+    mutating func pursue(_ name: ServerName, _ now: Instant) {
         if let end = self.inquiries[name]?.evidence?.windowEnd, end <= now {
             self.inquiries[name]?.evidence?.windowEnd = nil
             self.weighEvidence(of: name, now)
@@ -103,7 +103,7 @@ extension Membership {
         }
     }
 
-    private mutating func askHelpers(about name: ServerName, _ now: Moment) {
+    private mutating func askHelpers(about name: ServerName, _ now: Instant) {
         guard let probe = self.inquiries[name]?.probe else { return }
         self.inquiries[name]?.probe?.indirectAt = nil
         guard self.records[name]?.isGone == false else { return }
@@ -117,7 +117,7 @@ extension Membership {
 
     // MARK: Answers
 
-    mutating func answer(_ message: MembershipMessage, from peer: ServerName, _ now: Moment) {
+    mutating func answer(_ message: MembershipMessage, from peer: ServerName, _ now: Instant) {
         switch message {
         case .ping(let sequence, _):
             self.send(.ack(sequence: sequence, updates: self.newsFor(peer, now)), to: peer)
@@ -147,7 +147,7 @@ extension Membership {
     /// So many pings for others at a time.
     private static var errandLimit: Int { 512 }
 
-    private mutating func runErrand(for peer: ServerName, sequence: UInt64, target: ServerName, _ now: Moment) {
+    private mutating func runErrand(for peer: ServerName, sequence: UInt64, target: ServerName, _ now: Instant) {
         if target == self.me.name {
             return self.send(.indirectAck(sequence: sequence, target: target, updates: self.newsFor(peer, now)), to: peer)
         }
@@ -159,13 +159,13 @@ extension Membership {
         }
         self.lastSequence += 1
         self.errands.append(
-            Errand(
+            IndirectProbe(
                 requester: peer, requestSequence: sequence, target: target, sequence: self.lastSequence,
                 deadline: now + self.configuration.errandTimeout))
         self.send(.ping(sequence: self.lastSequence, updates: self.newsFor(target, now)), to: target)
     }
 
-    private mutating func finishErrands(to target: ServerName, sequence: UInt64, _ now: Moment) {
+    private mutating func finishErrands(to target: ServerName, sequence: UInt64, _ now: Instant) {
         let done = self.takeErrands { $0.target == target && $0.sequence == sequence }
         for errand in done {
             let updates = self.newsFor(errand.requester, now)
@@ -174,14 +174,14 @@ extension Membership {
     }
 
     /// The link to `target` is gone.
-    mutating func refuseErrands(to target: ServerName, _ now: Moment) {
+    mutating func refuseErrands(to target: ServerName, _ now: Instant) {
         self.takeErrands { $0.requester == target }
         self.giveUp(self.takeErrands { $0.target == target }, hasLink: false, now)
     }
 
-    mutating func endErrands(_ now: Moment) { self.giveUp(self.takeErrands { $0.deadline <= now }, hasLink: true, now) }
+    mutating func endErrands(_ now: Instant) { self.giveUp(self.takeErrands { $0.deadline <= now }, hasLink: true, now) }
 
-    private mutating func giveUp(_ errands: [Errand], hasLink: Bool, _ now: Moment) {
+    private mutating func giveUp(_ errands: [IndirectProbe], hasLink: Bool, _ now: Instant) {
         for errand in errands {
             let nack = MembershipMessage.indirectNack(
                 sequence: errand.requestSequence, target: errand.target, hasLink: hasLink,
@@ -191,7 +191,7 @@ extension Membership {
     }
 
     @discardableResult
-    private mutating func takeErrands(where isMeant: (Errand) -> Bool) -> [Errand] {
+    private mutating func takeErrands(where isMeant: (IndirectProbe) -> Bool) -> [IndirectProbe] {
         guard !self.errands.isEmpty else { return [] }
         let taken = self.errands.filter(isMeant)
         if !taken.isEmpty { self.errands.removeAll(where: isMeant) }

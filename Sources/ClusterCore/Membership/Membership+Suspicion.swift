@@ -1,10 +1,10 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What silence and broken links say of a member, and what speaks for it.
 extension Membership {
     /// A member did not answer, directly or through others.
-    mutating func failed(_ name: ServerName, _ now: Moment) {
+    mutating func failed(_ name: ServerName, _ now: Instant) {
         guard let before = self.records[name], self.isInQuestion(name, now) else { return }
         var record = before
         if record.state != .suspect {
@@ -20,7 +20,7 @@ extension Membership {
     }
 
     /// A member's link broke, or it was dialled in vain: the others are asked at once.
-    mutating func gatherEvidence(of name: ServerName, _ now: Moment) {
+    mutating func gatherEvidence(of name: ServerName, _ now: Instant) {
         guard self.inquiries[name]?.evidence == nil else { return }
         // An answer to an earlier request would say nothing of now.
         self.inquiries[name]?.probe = nil
@@ -32,12 +32,12 @@ extension Membership {
         self.actions.append(.dial(name))
     }
 
-    mutating func weighEvidence(of name: ServerName, _ now: Moment) {
+    mutating func weighEvidence(of name: ServerName, _ now: Instant) {
         guard self.inquiries[name]?.evidence?.isProof == true else { return }
         self.convict(name, now)
     }
 
-    private mutating func convict(_ name: ServerName, _ now: Moment) {
+    private mutating func convict(_ name: ServerName, _ now: Instant) {
         guard let before = self.records[name], !before.isGone else { return }
         var record = before
         record.state = .dead
@@ -52,7 +52,7 @@ extension Membership {
     // MARK: Life
 
     /// A member said something itself: it is there.
-    mutating func signOfLife(of name: ServerName, _ now: Moment) {
+    mutating func signOfLife(of name: ServerName, _ now: Instant) {
         self.reached(name, now)
         self.records[name]?.heardAt = now
         guard let record = self.records[name], record.state == .suspect || record.isGone else { return }
@@ -61,7 +61,7 @@ extension Membership {
     }
 
     /// A member was reached, directly or through another.
-    mutating func reached(_ name: ServerName, _ now: Moment) {
+    mutating func reached(_ name: ServerName, _ now: Instant) {
         guard let inquiry = self.inquiries[name] else { return }
         if inquiry.probe != nil { self.health.improve() }
         self.inquiries[name]?.probe = nil
@@ -83,7 +83,7 @@ extension Membership {
     // MARK: Time
 
     /// A suspected member has not contradicted in time.
-    mutating func endSuspicion(_ suspicion: Suspicion, of name: ServerName, _ now: Moment) {
+    mutating func endSuspicion(_ suspicion: Suspicion, of name: ServerName, _ now: Instant) {
         let late = now - suspicion.deadline
         guard late <= self.configuration.convictionTolerance || suspicion.postponements >= self.configuration.postponements else {
             // This server slept; the contradiction may be waiting to be read.
@@ -95,7 +95,7 @@ extension Membership {
     }
 
     /// How long the suspected members have, by how many share the suspicion and how many there are that could.
-    mutating func measureSuspicions(_ now: Moment) {
+    mutating func measureSuspicions(_ now: Instant) {
         guard self.inquiries.values.contains(where: { $0.suspicion != nil }) else { return }
         let others = self.records.values.reduce(0) { $0 + ($1.state == .alive ? 1 : 0) }
         let expected = min(self.configuration.confirmations, others)
@@ -111,7 +111,7 @@ extension Membership {
 
     /// A timer that fires late tells that this server stood still or starves. What it could not hear meanwhile is not held
     /// against anybody: running probes and suspicions get that time back, after a long sleep all of it.
-    mutating func noticeLateness(_ now: Moment) {
+    mutating func noticeLateness(_ now: Instant) {
         guard let planned = self.deadline, now - planned > self.configuration.latenessTolerance else { return }
         let late = now - planned
         self.worsenHealth(now)
@@ -120,7 +120,7 @@ extension Membership {
         for name in self.inquiries.keys { self.giveTimeBack(to: name, late, now) }
     }
 
-    private mutating func giveTimeBack(to name: ServerName, _ late: Duration, _ now: Moment) {
+    private mutating func giveTimeBack(to name: ServerName, _ late: Duration, _ now: Instant) {
         guard var inquiry = self.inquiries[name] else { return }
         let isLong = late > self.configuration.probeInterval
         if var probe = inquiry.probe {

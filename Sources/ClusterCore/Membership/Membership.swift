@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// Who belongs to the cluster and answers: SWIM with Lifeguard's ideas, as one server sees it.
@@ -21,13 +21,13 @@ package struct Membership: Sendable {
     var synced: Set<ServerName> = []
 
     var inquiries: [ServerName: Inquiry] = [:]
-    var errands: [Errand] = []
-    var news = NewsQueue()
+    var errands: [IndirectProbe] = []
+    var news = BroadcastQueue()
     var health = LocalHealth()
     /// Who is probed next: taken from the end, shuffled anew when it is empty.
     var round: [ServerName] = []
-    var nextTick: Moment
-    var nextSync: Moment
+    var nextTick: Instant
+    var nextSync: Instant
     var lastSequence: UInt64 = 0
     /// Chooses among equals in turn; where it begins differs from server to server.
     var turn: Int
@@ -41,7 +41,7 @@ package struct Membership: Sendable {
     /// - Parameter incarnation: of this life: its generation is on disk and was never used before.
     package init(
         own name: ServerName, addresses: [PeerAddress], id: WireID, instance: WireID, incarnation: Incarnation,
-        configuration: MembershipConfiguration = MembershipConfiguration(), now: Moment
+        configuration: MembershipConfiguration = MembershipConfiguration(), now: Instant
     ) {
         self.configuration = configuration
         self.me = MemberRecord(name: name, addresses: addresses, id: id, instance: instance, incarnation: incarnation)
@@ -70,18 +70,18 @@ package struct Membership: Sendable {
     package func hasSynced(with name: ServerName) -> Bool { self.synced.contains(name) }
 
     /// When `onTimer` is due; nil after `leave`.
-    package var deadline: Moment? {
+    package var deadline: Instant? {
         guard self.me.state != .left else { return nil }
-        var deadline: Moment? = self.nextTick
-        for inquiry in self.inquiries.values { deadline = Moment.earlier(deadline, inquiry.deadline) }
-        for errand in self.errands { deadline = Moment.earlier(deadline, errand.deadline) }
+        var deadline: Instant? = self.nextTick
+        for inquiry in self.inquiries.values { deadline = Instant.earlier(deadline, inquiry.deadline) }
+        for errand in self.errands { deadline = Instant.earlier(deadline, errand.deadline) }
         return deadline
     }
 
     // MARK: Events
 
     /// The deadline has come.
-    package mutating func onTimer(now: Moment, rng: inout some RandomNumberGenerator) -> [MembershipAction] {
+    package mutating func onTimer(now: Instant, rng: inout some RandomNumberGenerator) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
         self.endErrands(now)
         for name in self.inquiries.keys.sorted() { self.pursue(name, now) }
@@ -91,7 +91,7 @@ package struct Membership: Sendable {
 
     /// A peer has said something on its control link.
     package mutating func received(
-        _ message: MembershipMessage, from name: ServerName, now: Moment, rng: inout some RandomNumberGenerator
+        _ message: MembershipMessage, from name: ServerName, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         guard name != self.me.name else { return [] }
         guard self.begin(now) else { return self.answerAfterGoodBye(message, from: name, now) }
@@ -104,7 +104,7 @@ package struct Membership: Sendable {
     /// The first control link with a peer is up.
     /// - Parameter hasMissedWords: what the peer said at the beginning was not heard here; it is asked to say it again.
     package mutating func linked(
-        _ peer: PeerIdentity, hasMissedWords: Bool = false, now: Moment, rng: inout some RandomNumberGenerator
+        _ peer: PeerIdentity, hasMissedWords: Bool = false, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         guard peer.name != self.me.name, self.begin(now) else { return [] }
         self.links.insert(peer.name)
@@ -115,7 +115,7 @@ package struct Membership: Sendable {
 
     /// The last control link with a peer is gone.
     package mutating func unlinked(
-        _ name: ServerName, _ ending: LinkEnding, now: Moment, rng: inout some RandomNumberGenerator
+        _ name: ServerName, _ ending: LinkEnding, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         self.links.remove(name)
         self.synced.remove(name)
@@ -133,7 +133,7 @@ package struct Membership: Sendable {
 
     /// A member's address was dialled, and nobody listens there.
     package mutating func dialRefused(
-        _ name: ServerName, now: Moment, rng: inout some RandomNumberGenerator
+        _ name: ServerName, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
         // With a link it is there, whatever its address says.
@@ -149,7 +149,7 @@ package struct Membership: Sendable {
     }
 
     /// This server stops: it says good-bye to all. It probes nobody any more.
-    package mutating func leave(now: Moment) -> [MembershipAction] {
+    package mutating func leave(now: Instant) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
         self.me.state = .left
         self.me.until = now + self.configuration.memory
@@ -159,7 +159,7 @@ package struct Membership: Sendable {
     }
 
     /// This server will be back by then: nobody is to suspect it until that moment.
-    package mutating func restarting(until: Moment, now: Moment) -> [MembershipAction] {
+    package mutating func restarting(until: Instant, now: Instant) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
         self.me.state = .restarting
         self.me.until = until
@@ -170,13 +170,13 @@ package struct Membership: Sendable {
     // MARK: Around each event
 
     /// False after `leave`.
-    private mutating func begin(_ now: Moment) -> Bool {
+    private mutating func begin(_ now: Instant) -> Bool {
         guard self.me.state != .left else { return false }
         self.noticeLateness(now)
         return true
     }
 
-    private mutating func end(_ now: Moment) -> [MembershipAction] {
+    private mutating func end(_ now: Instant) -> [MembershipAction] {
         if self.mustMeasure { self.measureSuspicions(now) }
         if self.hasMissedNacks { self.worsenHealth(now) }
         self.hasMissedNacks = false
@@ -186,20 +186,20 @@ package struct Membership: Sendable {
     }
 
     /// Every link's peer hears what this server says of itself: it will not be there to repeat it.
-    private mutating func tellAll(_ now: Moment) -> [MembershipAction] {
+    private mutating func tellAll(_ now: Instant) -> [MembershipAction] {
         self.actions.append(.changed(self.me.view))
         for name in self.links.sorted() { self.send(.gossip(updates: [self.me.update(now: now)]), to: name) }
         return self.end(now)
     }
 
     private mutating func answerAfterGoodBye(
-        _ message: MembershipMessage, from name: ServerName, _ now: Moment
+        _ message: MembershipMessage, from name: ServerName, _ now: Instant
     ) -> [MembershipAction] {
         guard case .ping(let sequence, _) = message else { return [] }
         return [.send(.ack(sequence: sequence, updates: [self.me.update(now: now)]), to: name)]
     }
 
-    mutating func worsenHealth(_ now: Moment) {
+    mutating func worsenHealth(_ now: Instant) {
         self.health.worsen(now: now, spacing: self.configuration.probeInterval, limit: self.configuration.healthLimit)
     }
 

@@ -1,5 +1,5 @@
 import DequeModule
-import Timing
+import Support
 import TunnelWire
 
 /// The entries of one owner, as the owner itself or another server has them.
@@ -24,7 +24,7 @@ struct OwnerEntries: Sendable {
     struct Tombstone: Sendable {
         var version: UInt64
         var key: RegistryKey
-        var since: Moment
+        var since: Instant
     }
 
     /// A key whose visible record is another one now.
@@ -73,7 +73,7 @@ struct OwnerEntries: Sendable {
     // MARK: - By the owner
 
     /// The owner's own change: it gets the next version. O(1) on average.
-    mutating func publish(_ entry: RegistryEntry, size: Int, now: Moment) {
+    mutating func publish(_ entry: RegistryEntry, size: Int, now: Instant) {
         self.put(entry, size: size, now: now)
         self.version = entry.version
         self.asOf = entry.version
@@ -82,7 +82,7 @@ struct OwnerEntries: Sendable {
 
     /// The owner's entries anew, above `floor`, under a generation that is not lower. Its tombstones are collected with it:
     /// whoever knew an earlier state has to start from nothing.
-    mutating func republish(generation: UInt64, above floor: UInt64, now: Moment) {
+    mutating func republish(generation: UInt64, above floor: UInt64, now: Instant) {
         let old = self
         self = OwnerEntries(generation: generation)
         self.version = floor
@@ -96,7 +96,7 @@ struct OwnerEntries: Sendable {
     }
 
     /// Collects the owner's tombstones that are older than `age`.
-    mutating func collect(olderThan age: Duration, now: Moment) {
+    mutating func collect(olderThan age: Duration, now: Instant) {
         while let first = self.tombstones.first, now - first.since > age { self.dropFirstTombstone(first) }
         self.tidy()
     }
@@ -123,7 +123,7 @@ struct OwnerEntries: Sendable {
     }
 
     /// Applies a part of this generation; returns what is visible of it, nil if the part is of no use here.
-    mutating func apply(_ part: RegistryDelta.Part, now: Moment) -> [Change]? {
+    mutating func apply(_ part: RegistryDelta.Part, now: Instant) -> [Change]? {
         switch self.use(of: part) {
         case .nothing: return nil
         case .delta: break
@@ -151,7 +151,7 @@ struct OwnerEntries: Sendable {
         self.asOf = part.asOf
     }
 
-    private mutating func take(_ entry: RegistryEntry, now: Moment) -> Change? {
+    private mutating func take(_ entry: RegistryEntry, now: Instant) -> Change? {
         let old = self.entries[entry.key]
         // An honest peer never sends an older one; the versions of a key only grow whoever sends.
         if let old, old.version >= entry.version {
@@ -163,7 +163,7 @@ struct OwnerEntries: Sendable {
     }
 
     /// The reset is complete: what it did not confirm is gone, and the index is made anew. O(n log n).
-    private mutating func finishReset(now: Moment) -> [Change] {
+    private mutating func finishReset(now: Instant) -> [Change] {
         var gone: [RegistryKey] = []
         var places: [VersionOrder.Place] = []
         for (key, entry) in self.entries {
@@ -189,7 +189,7 @@ struct OwnerEntries: Sendable {
 
     // MARK: - Storage
 
-    private mutating func put(_ entry: RegistryEntry, size: Int, now: Moment) {
+    private mutating func put(_ entry: RegistryEntry, size: Int, now: Instant) {
         let stored = Entry(version: entry.version, record: entry.record, size: size, reset: self.reset)
         let old = self.entries.updateValue(stored, forKey: entry.key)
         self.liveCount += (entry.record == nil ? 0 : 1) - (old?.record == nil ? 0 : 1)

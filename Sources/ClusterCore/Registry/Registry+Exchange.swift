@@ -1,11 +1,11 @@
-import Timing
+import Support
 import TunnelWire
 
 extension Registry {
     /// A peer's message. What it says of this server's own entries is never applied.
     /// - Parameter peers: who is told if own entries have to be published anew (see `outrun`).
     package mutating func received(
-        _ message: RegistryMessage, from peer: ServerName, peers: [ServerName], now: Moment
+        _ message: RegistryMessage, from peer: ServerName, peers: [ServerName], now: Instant
     ) -> [RegistryAction] {
         guard peer != self.own else { return [] }
         switch message {
@@ -43,14 +43,14 @@ extension Registry {
 
     /// Somebody knows more of this very generation than was ever published in it: its number was used before, the state
     /// directory is an older copy. The own entries are published anew above that, which sweeps out what is not among them.
-    private mutating func outrun(_ digest: RegistryDigest, peers: [ServerName], now: Moment) -> [RegistryAction] {
+    private mutating func outrun(_ digest: RegistryDigest, peers: [ServerName], now: Instant) -> [RegistryAction] {
         guard let claim = digest.owners.first(where: { $0.name == self.own }), claim.generation == self.mine.generation,
             claim.asOf > self.mine.version, claim.asOf < RegistryLimits.number / 2
         else { return [] }
         return self.republish(generation: claim.generation, above: claim.asOf + 1, peers: peers, now: now)
     }
 
-    private mutating func answer(_ digest: RegistryDigest, to peer: ServerName, now: Moment) -> [RegistryAction] {
+    private mutating func answer(_ digest: RegistryDigest, to peer: ServerName, now: Instant) -> [RegistryAction] {
         var known: [ServerName: RegistryDigest.Owner] = [:]
         for owner in digest.owners { known[owner.name] = owner }
         for owner in digest.owners where !owner.isForgotten && self.others[owner.name]?.generation == owner.generation {
@@ -106,7 +106,7 @@ extension Registry {
 
     // MARK: - A delta came
 
-    private mutating func apply(_ delta: RegistryDelta, from peer: ServerName, now: Moment) -> [RegistryAction] {
+    private mutating func apply(_ delta: RegistryDelta, from peer: ServerName, now: Instant) -> [RegistryAction] {
         var actions: [RegistryAction] = []
         var isProgress = false
         for part in delta.parts where part.owner != self.own {
@@ -124,7 +124,7 @@ extension Registry {
     }
 
     /// Nil: the part is of no use here, or there is no room for it.
-    private mutating func apply(_ part: RegistryDelta.Part, now: Moment) -> [OwnerEntries.Change]? {
+    private mutating func apply(_ part: RegistryDelta.Part, now: Instant) -> [OwnerEntries.Change]? {
         if let gone = self.forgotten[part.owner], part.generation <= gone.known.generation { return nil }
         if self.isOver(part.generation, of: part.owner) { return nil }
         // The entries are changed in place: a second reference to them here would make every change a copy of them all.
@@ -140,7 +140,7 @@ extension Registry {
     }
 
     /// An owner that was not known, or a later life of it: that takes the place of all that the earlier one had.
-    private mutating func begin(_ part: RegistryDelta.Part, now: Moment) -> [OwnerEntries.Change]? {
+    private mutating func begin(_ part: RegistryDelta.Part, now: Instant) -> [OwnerEntries.Change]? {
         let earlier = self.others[part.owner]
         guard part.isReset, earlier != nil || self.makeRoomForOwner(besides: part.owner) else { return nil }
         var entries = OwnerEntries(generation: part.generation)

@@ -1,10 +1,10 @@
-import Timing
+import Support
 import TunnelWire
 
 /// Owners that go and come back, and what readers see.
 extension Registry {
     /// An owner is dead or has left: its entries are gone for readers. They are kept for `forgetAfter`.
-    package mutating func ownerHidden(_ owner: ServerName, now: Moment) -> [RegistryAction] {
+    package mutating func ownerHidden(_ owner: ServerName, now: Instant) -> [RegistryAction] {
         guard owner != self.own, self.hidden[owner] == nil else { return [] }
         self.hidden[owner] = now
         guard let entries = self.others[owner] else { return [] }
@@ -15,7 +15,7 @@ extension Registry {
     /// life since, it is asked at once: what an earlier life had published is over. An owner that was not hidden is shown as it
     /// was until its new life has published: it may have kept its clients.
     /// - Parameter generation: of the life that it is said to be in.
-    package mutating func ownerShown(_ owner: ServerName, generation: UInt64 = 0, now: Moment) -> [RegistryAction] {
+    package mutating func ownerShown(_ owner: ServerName, generation: UInt64 = 0, now: Instant) -> [RegistryAction] {
         self.heardOf(min(generation, RegistryLimits.number), of: owner)
         guard self.hidden.removeValue(forKey: owner) != nil else { return [] }
         let gone = self.forgotten.removeValue(forKey: owner)
@@ -43,7 +43,7 @@ extension Registry {
 
     /// Drops the entries of those who have been gone for too long. How far they were known is kept, so that a peer that still
     /// has them does not bring them back.
-    mutating func forget(now: Moment) {
+    mutating func forget(now: Instant) {
         for (owner, since) in self.hidden where now - since >= self.configuration.forgetAfter {
             let life = self.lives.removeValue(forKey: owner)
             guard let entries = self.others.removeValue(forKey: owner) else { continue }

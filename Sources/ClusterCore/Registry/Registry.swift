@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What the servers know of each other's clients, services and selves (Scuttlebutt reconciliation: van Renesse, Dumitriu,
@@ -31,7 +31,7 @@ package struct Registry: Sendable {
     /// The others, without those that were forgotten.
     var others: [ServerName: OwnerEntries] = [:]
     /// Who is gone, and since when.
-    var hidden: [ServerName: Moment] = [:]
+    var hidden: [ServerName: Instant] = [:]
     /// Who was gone for so long that the entries were dropped; how far they were known, so that they do not come back.
     var forgotten: [ServerName: Forgotten] = [:]
     /// The life that an owner is said to be in, while only an earlier one is known here: what that had published is over, so
@@ -40,21 +40,21 @@ package struct Registry: Sendable {
     /// Which peers were lately asked with a digest, and when.
     var asked: [ServerName: Question] = [:]
     /// When an answer that was cut was last continued: a transfer is under way.
-    var lastContinued: Moment?
-    private var nextExchange: Moment
+    var lastContinued: Instant?
+    private var nextExchange: Instant
 
     struct Question: Sendable {
-        var at: Moment
+        var at: Instant
         var forOwn: Bool
     }
 
     struct Forgotten: Sendable {
         var known: RegistryVersion
-        var since: Moment
+        var since: Instant
     }
 
     /// - Parameter generation: of this life of the server, higher than in all earlier ones.
-    package init(own: ServerName, generation: UInt64, configuration: RegistryConfiguration = .init(), now: Moment) {
+    package init(own: ServerName, generation: UInt64, configuration: RegistryConfiguration = .init(), now: Instant) {
         self.own = own
         self.configuration = configuration
         self.mine = OwnerEntries(generation: min(generation, RegistryLimits.number))
@@ -62,7 +62,7 @@ package struct Registry: Sendable {
     }
 
     /// When `onTimer` wants to be called.
-    package var deadline: Moment? { self.nextExchange }
+    package var deadline: Instant? { self.nextExchange }
 
     /// An own entry has a new record, or none any more. Without a change nothing is said.
     ///
@@ -70,7 +70,7 @@ package struct Registry: Sendable {
     /// than the registry may hold) counts as none, so that nobody acts on an outdated one; `refusals` counts them.
     /// - Parameter peers: who is told at once; the others learn it from a digest exchange.
     package mutating func set(
-        _ key: RegistryKey, _ record: RegistryRecord?, peers: [ServerName], now: Moment
+        _ key: RegistryKey, _ record: RegistryRecord?, peers: [ServerName], now: Instant
     ) -> [RegistryAction] {
         guard self.mine.record(key) != record else { return [] }
         var entry = RegistryEntry(key: key, version: self.mine.version + 1, record: record)
@@ -92,7 +92,7 @@ package struct Registry: Sendable {
 
     /// Collects, forgets, and asks one of the peers in reach, when it is time to.
     package mutating func onTimer(
-        peers: [ServerName], now: Moment, rng: inout some RandomNumberGenerator
+        peers: [ServerName], now: Instant, rng: inout some RandomNumberGenerator
     ) -> [RegistryAction] {
         guard now >= self.nextExchange else { return [] }
         self.nextExchange = now + self.configuration.exchangeInterval
@@ -107,13 +107,13 @@ package struct Registry: Sendable {
     }
 
     /// A peer can be reached now: it is asked for its own entries at once, and may ask for those of this server.
-    package mutating func joined(_ peer: ServerName, now: Moment) -> [RegistryAction] {
+    package mutating func joined(_ peer: ServerName, now: Instant) -> [RegistryAction] {
         peer == self.own ? [] : [self.ask(peer, wantsDigest: true, forOwn: true, now: now)]
     }
 
     /// The generation of this server has grown (it had lost its disk): its entries are published anew under it. A generation
     /// that is not higher changes nothing.
-    package mutating func raise(generation: UInt64, peers: [ServerName], now: Moment) -> [RegistryAction] {
+    package mutating func raise(generation: UInt64, peers: [ServerName], now: Instant) -> [RegistryAction] {
         guard generation > self.mine.generation, generation <= RegistryLimits.number else { return [] }
         return self.republish(generation: generation, above: 0, peers: peers, now: now)
     }
@@ -122,7 +122,7 @@ package struct Registry: Sendable {
     var heldCount: Int { self.others.values.reduce(self.mine.entries.count) { $0 + $1.entries.count } }
 
     mutating func republish(
-        generation: UInt64, above floor: UInt64, peers: [ServerName], now: Moment
+        generation: UInt64, above floor: UInt64, peers: [ServerName], now: Instant
     ) -> [RegistryAction] {
         self.mine.republish(generation: generation, above: floor, now: now)
         var batch = self.newBatch()
@@ -132,7 +132,7 @@ package struct Registry: Sendable {
     }
 
     /// A digest to a peer. It answers with what is missing here.
-    mutating func ask(_ peer: ServerName, wantsDigest: Bool, forOwn: Bool, now: Moment) -> RegistryAction {
+    mutating func ask(_ peer: ServerName, wantsDigest: Bool, forOwn: Bool, now: Instant) -> RegistryAction {
         self.asked[peer] = Question(at: now, forOwn: forOwn)
         return .send(.digest(self.digest(wantsDigest: wantsDigest, asksForOwn: forOwn)), to: peer)
     }

@@ -1,4 +1,4 @@
-import Admin
+import AdminServer
 import NIOCore
 import Settings
 import TunnelTransport

@@ -1,10 +1,10 @@
-import Admin
+import AdminModel
 import Foundation
 import Logging
 import NIOCore
+import Support
 import Synchronization
 import Systemd
-import Timing
 import TunnelTransport
 import TunnelWire
 
@@ -105,7 +105,7 @@ package enum BootTime {
 }
 
 /// All that a process was given at its start, besides its command line and its configuration.
-package struct Inheritance: Sendable {
+package struct InheritedState: Sendable {
     package let manager: ServiceEnvironment
     package let sockets: InheritedSockets
     package let handoff: IncomingHandoff?
@@ -117,7 +117,7 @@ package struct Inheritance: Sendable {
     /// - Parameters:
     ///   - program: whose handoff is expected.
     ///   - known: the records that it may have.
-    package static func receive(program: String, known: Set<HandoffKind>) throws(SystemdError) -> Inheritance {
+    package static func receive(program: String, known: Set<HandoffKind>) throws(SystemdError) -> InheritedState {
         // A program that was executed in the place of another has its descriptors from that, whatever systemd had said to it.
         if getenv(IncomingHandoff.variable) != nil {
             for name in ["LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"] { unsetenv(name) }
@@ -137,7 +137,7 @@ package struct Inheritance: Sendable {
         guard let found else {
             let lost = SocketPool(stored.map(\.descriptor)).closeRest()
             let problem = "the service manager kept \(lost) sockets and not the file that says whose they are"
-            return Inheritance(manager: manager, sockets: sockets, handoff: nil, problem: lost == 0 ? nil : problem)
+            return InheritedState(manager: manager, sockets: sockets, handoff: nil, problem: lost == 0 ? nil : problem)
         }
         do {
             let handoff = try IncomingHandoff(found.carrier, found.file, found.pool, program: program, known: known)
@@ -145,11 +145,12 @@ package struct Inheritance: Sendable {
                 guard let socket = found.pool.take(listener.cookie) else { continue }
                 sockets.add(SocketRole(rawValue: listener.role), .init(descriptor: socket, isActivated: listener.isActivated))
             }
-            return Inheritance(manager: manager, sockets: sockets, handoff: handoff, problem: nil)
+            return InheritedState(manager: manager, sockets: sockets, handoff: handoff, problem: nil)
         } catch {
             found.file.close()
             let lost = found.pool.closeRest()
-            return Inheritance(manager: manager, sockets: sockets, handoff: nil, problem: "\(error); \(lost) sockets were closed")
+            return InheritedState(
+                manager: manager, sockets: sockets, handoff: nil, problem: "\(error); \(lost) sockets were closed")
         }
     }
 

@@ -1,6 +1,6 @@
-import Admin
-import CSpawn
+import AdminModel
 import Foundation
+import Support
 
 #if canImport(Glibc)
 import Glibc
@@ -36,12 +36,12 @@ struct NextProgram: Sendable {
 
     /// Which formats of a handoff it reads. Throws, for the operator, when it cannot be started or would refuse the configuration.
     func vet() async throws -> ClosedRange<UInt16> {
-        let program = SafeText.line(self.setup.program)
+        let program = PrintableText.clean(self.setup.program)
         let check = try await self.examination()
         guard check.code == 0 else {
             throw AdminError(
                 422,
-                "nothing was changed: \(program) would not start with this configuration: \(SafeText.line(check.text.trimmingCharacters(in: .whitespacesAndNewlines), limit: 1_000))"
+                "nothing was changed: \(program) would not start with this configuration: \(PrintableText.clean(check.text.trimmingCharacters(in: .whitespacesAndNewlines), limit: 1_000))"
             )
         }
         let answer = try await self.ask(["--handoff-formats"])
@@ -60,18 +60,18 @@ struct NextProgram: Sendable {
 
     /// Returns only when it fails, with the error number.
     func execute(environment: [String: String]) -> CInt {
-        let arguments = CStrings([self.setup.program] + self.setup.arguments.dropFirst())
-        let variables = CStrings(environment.map { "\($0)=\($1)" }.sorted())
         // A signal that comes before the new program listens must not end it.
         for number in [SIGHUP, SIGTERM, SIGINT] { signal(number, SIG_IGN) }
         var none = sigset_t()
         sigemptyset(&none)
         pthread_sigmask(SIG_SETMASK, &none, nil)
-        execve(self.setup.program, arguments.pointers, variables.pointers)
-        let failure = errno
-        // The file may be gone; what this process runs is still there.
-        execve("/proc/self/exe", arguments.pointers, variables.pointers)
-        return failure
+        return Spawn.withVectors([self.setup.program] + self.setup.arguments.dropFirst(), environment) { argv, envp in
+            execve(self.setup.program, argv, envp)
+            let failure = errno
+            // The file may be gone; the running image is still there.
+            execve("/proc/self/exe", argv, envp)
+            return failure
+        }
     }
 
     private func ask(_ arguments: [String]) async throws -> (code: CInt, text: String) {
@@ -85,13 +85,6 @@ struct NextProgram: Sendable {
         guard pipe(&ends) == 0 else { throw SystemCallFailure("pipe", errno) }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         defer { close(ends[0]) }
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_adddup2(&actions, ends[1], 1)
-        posix_spawn_file_actions_adddup2(&actions, ends[1], 2)
-        posix_spawn_file_actions_addclosefrom_np(&actions, 3)
         var environment = self.setup.environment
         // It must not take itself for the service.
         for name in ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_FDS", "LISTEN_PID", "LISTEN_FDNAMES"] {
@@ -99,14 +92,13 @@ struct NextProgram: Sendable {
         }
         environment[Self.nameVariable] = self.setup.ownName
         environment[ListenCheck.variable] = self.setup.heldAddresses.joined(separator: " ")
-        let words = CStrings([self.setup.program] + arguments)
-        let variables = CStrings(environment.map { "\($0)=\($1)" }.sorted())
-        var process = pid_t()
-        let result = posix_spawn(&process, self.setup.program, &actions, nil, words.pointers, variables.pointers)
-        close(ends[1])
-        guard result == 0 else {
-            let program = SafeText.line(self.setup.program)
-            throw AdminError(422, "nothing was changed: \(program) cannot be started: \(String(cString: strerror(result)))")
+        let process: pid_t
+        do {
+            defer { close(ends[1]) }
+            process = try Spawn.start(
+                [self.setup.program] + arguments, environment: environment, output: ends[1], errors: ends[1])
+        } catch {
+            throw AdminError(422, "nothing was changed: \(PrintableText.clean(self.setup.program)) cannot be started: \(error)")
         }
         let text = self.output(of: process, ends[0])
         var status: CInt = 0
@@ -131,13 +123,4 @@ struct NextProgram: Sendable {
             text.append(contentsOf: buffer.prefix(min(count, Self.longestAnswer - text.count)))
         }
     }
-}
-
-/// Null-terminated strings for calls that want them.
-private final class CStrings {
-    private(set) var pointers: [UnsafeMutablePointer<CChar>?]
-
-    init(_ strings: [String]) { self.pointers = strings.map { strdup($0) } + [nil] }
-
-    deinit { for pointer in self.pointers { free(pointer) } }
 }

@@ -1,5 +1,5 @@
-import Admin
 import Logging
+import Observability
 import Settings
 import Systemd
 

@@ -25,7 +25,7 @@ struct ClientDecoder {
         let forwards = self.forwards()
         settings.forwards = forwards.map(\.settings)
         let listeners = forwards.flatMap(\.listen) + [adminAddress].compactMap { $0 }
-        report.duplicates(listeners, what: "the address", mend: "give each listener an address or port of its own") {
+        report.duplicates(listeners, what: "the address", hint: "give each listener an address or port of its own") {
             $0.collides(with: $1)
         }
         settings.exposures = exposures()
@@ -60,7 +60,7 @@ struct ClientDecoder {
         default: break
         }
         let found = several ?? []
-        report.duplicates(found, what: "the server", mend: "remove one of the two", same: ==)
+        report.duplicates(found, what: "the server", hint: "remove one of the two", same: ==)
         return one.map { [$0.value] } ?? found.map(\.value)
     }
 
@@ -145,8 +145,8 @@ struct ClientDecoder {
                 section.line(of: "exposures"), section.keyPath("exposures"),
                 "expected at most \(Bounds.exposures) together with local_ports, found \(result.count)", "remove some")
         }
-        report.duplicates(names, what: "the name", mend: "choose another name", same: ==)
-        report.duplicates(ports, what: "the mapped port", mend: "choose another port", same: ==)
+        report.duplicates(names, what: "the name", hint: "choose another name", same: ==)
+        report.duplicates(ports, what: "the mapped port", hint: "choose another port", same: ==)
         return result
     }
 
@@ -154,7 +154,7 @@ struct ClientDecoder {
 
     private func decodePlace(into settings: inout ClientSettings) {
         let addresses = section.list("addresses", .host) ?? []
-        report.duplicates(addresses, what: "the address", mend: "remove one of the two", same: ==)
+        report.duplicates(addresses, what: "the address", hint: "remove one of the two", same: ==)
         settings.addresses = addresses.map(\.value)
         settings.routes = section.list("routes", .cidr, most: Bounds.claims)?.map(\.value) ?? []
         // Released files may have these two keys, which never had an effect.
@@ -165,7 +165,7 @@ struct ClientDecoder {
         }
         _ = section.list("mirror_allow", .cidr)
         let pins = section.list("server_pins", .pin) ?? []
-        report.duplicates(pins, what: "the pin", mend: "remove one of the two", same: ==)
+        report.duplicates(pins, what: "the pin", hint: "remove one of the two", same: ==)
         if section.isNull("server_pins") {
             report.notice(
                 section.line(of: "server_pins"), section.keyPath("server_pins"),

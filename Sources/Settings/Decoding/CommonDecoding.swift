@@ -1,7 +1,9 @@
+import Support
+
 /// What decoding a section needs beside the section.
 struct DecodingContext {
     let role: Role
-    let surroundings: Surroundings
+    let configEnvironment: ConfigEnvironment
     /// Whether the files that the section names are tried, so that a missing one is reported with the line that names it.
     let readsFiles: Bool
     /// Whether it is for another process than the one that reads the file: what that one finds in its environment is not here.
@@ -34,11 +36,11 @@ extension Section {
     func processName(_ context: DecodingContext) -> String {
         if let name = value("name", .processName) { return name }
         if has("name") { return "unnamed" }
-        if let name = Names.processName(context.surroundings.hostName) { return name }
+        if let name = Names.processName(context.configEnvironment.hostName) { return name }
         report.problem(
             line, keyPath("name"),
-            "it is not given, and the host's name \(PrintableText.quoted(context.surroundings.hostName)) is no name",
-            "write name: \(Names.suggestion(for: context.surroundings.hostName))")
+            "it is not given, and the host's name \(PrintableText.quoted(context.configEnvironment.hostName)) is no name",
+            "write name: \(Names.suggestion(for: context.configEnvironment.hostName))")
         return "unnamed"
     }
 
@@ -59,7 +61,7 @@ extension Section {
     func stateDirectory(_ context: DecodingContext) -> String {
         // Version 0.1.0 expanded nothing. Leaving its directory would make this a new installation, without its ports and vote.
         if case .text(let text, _)? = node("state_dir")?.content, text.hasPrefix("~") || text.contains("$"),
-            context.surroundings.files.exists("\(text)/installation-id")
+            context.configEnvironment.files.exists("\(text)/installation-id")
         {
             report.notice(
                 line(of: "state_dir"), keyPath("state_dir"),
@@ -67,12 +69,12 @@ extension Section {
                     + "stop the process and move it to where the path is meant to lead")
             return text
         }
-        return value("state_dir", .path("/var/lib/gotunnel")) ?? context.surroundings.stateDirectory(for: context.role)
+        return value("state_dir", .path("/var/lib/gotunnel")) ?? context.configEnvironment.stateDirectory(for: context.role)
     }
 
     /// `admin`, and its TCP address with its place.
     func adminSettings(_ context: DecodingContext) -> (settings: AdminSettings, address: Found<HostPort>?) {
-        var settings = AdminSettings(socket: context.surroundings.adminSocket(for: context.role))
+        var settings = AdminSettings(socket: context.configEnvironment.adminSocket(for: context.role))
         guard let admin = section("admin") else { return (settings, nil) }
         settings.socket = admin.value("socket", .socketPath) ?? settings.socket
         let address = admin.found("addr", .listenAddress(context.role == .server ? "127.0.0.1:17080" : "127.0.0.1:17081"))
@@ -133,12 +135,12 @@ extension Section {
         guard let found = filePath(key, example, context) else { return nil }
         guard context.readsFiles else { return found.value }
         if isPrivate {
-            do { _ = try SecretSource.privateBytes(found.value, in: context.surroundings, limit: 1 << 20) } catch {
-                report.problem(found.line, found.path, error.wrong, error.mend)
+            do { _ = try SecretSource.privateBytes(found.value, in: context.configEnvironment, limit: 1 << 20) } catch {
+                report.problem(found.line, found.path, error.wrong, error.hint)
             }
         } else {
-            do { _ = try context.surroundings.files.read(found.value, limit: 1 << 20) } catch {
-                report.problem(found.line, found.path, "cannot read \(PrintableText.clean(found.value)): \(error)", error.mend)
+            do { _ = try context.configEnvironment.files.read(found.value, limit: 1 << 20) } catch {
+                report.problem(found.line, found.path, "cannot read \(PrintableText.clean(found.value)): \(error)", error.hint)
             }
         }
         return found.value
@@ -149,7 +151,7 @@ extension Section {
         guard let path = found(key, .path(example).expanding(.credentialPath)) else { return nil }
         let prefix = "$\(Variables.credentials)/"
         guard path.value.hasPrefix(prefix) else { return path }
-        guard let file = context.surroundings.credential(named: path.value.dropFirst(prefix.count)) else {
+        guard let file = context.configEnvironment.credential(named: path.value.dropFirst(prefix.count)) else {
             guard context.readsFiles else { return path }
             reportMissingCredentials(path)
             return nil
@@ -160,12 +162,12 @@ extension Section {
     /// Most often somebody looks at a service's file by hand. Said once for a file: all its credentials lack the same.
     private func reportMissingCredentials(_ path: Found<String>) {
         let load = "LoadCredential=secret:/etc/gotunnel/secrets"
-        let mend =
+        let hint =
             "check it as the service sees it, with systemd-run -q --pipe --wait -p User=gotunnel -p \(load) gotunnelctl config check "
             + "FILE (its whole path), or with --without-files; if this is the service, its unit lacks \(load)"
-        guard !report.problems.contains(where: { $0.mend == mend }) else { return }
+        guard !report.problems.contains(where: { $0.hint == hint }) else { return }
         report.problem(
-            path.line, path.path, "it names a credential of a service, and $CREDENTIALS_DIRECTORY is not set here", mend)
+            path.line, path.path, "it names a credential of a service, and $CREDENTIALS_DIRECTORY is not set here", hint)
     }
 
     /// The secret of one of two keys, such as `token` and `token_file`; nil when neither is there (or both are: reported).
@@ -179,8 +181,8 @@ extension Section {
             return nil
         }
         if let file, context.readsFiles {
-            do { _ = try file.value.read(in: context.surroundings) } catch {
-                report.problem(file.line, file.path, error.wrong, error.mend)
+            do { _ = try file.value.read(in: context.configEnvironment) } catch {
+                report.problem(file.line, file.path, error.wrong, error.hint)
             }
         }
         return inline ?? file
@@ -206,6 +208,6 @@ extension DecodingContext {
     /// Whether the secret can be read here, and is weak.
     func isWeak(_ source: SecretSource) -> Bool {
         let isKnown = if case .inline = source { true } else { readsFiles }
-        return isKnown && (try? source.read(in: surroundings))?.isStrong == false
+        return isKnown && (try? source.read(in: configEnvironment))?.isStrong == false
     }
 }

@@ -1,3 +1,5 @@
+import Support
+
 /// How one kind of scalar is read, and what a message about it says.
 package struct Rule<Value: Sendable>: Sendable {
     /// Why a text was refused; what is left out comes from the rule.
@@ -7,12 +9,12 @@ package struct Rule<Value: Sendable>: Sendable {
         /// A value that would be right; nil for the rule's example.
         package var right: String?
         /// The whole advice; nil for "write KEY: …".
-        package var mend: String?
+        package var hint: String?
 
-        package init(wrong: String? = nil, right: String? = nil, mend: String? = nil) {
+        package init(wrong: String? = nil, right: String? = nil, hint: String? = nil) {
             self.wrong = wrong
             self.right = right
-            self.mend = mend
+            self.hint = hint
         }
     }
 
@@ -81,7 +83,7 @@ extension Rule where Value == Int {
         return Rule("a size from \(bounds)", example: example) { text, _ in
             guard let size = ByteSize.parse(text) else {
                 return .failure(
-                    Complaint(mend: "write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"))
+                    Complaint(hint: "write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"))
             }
             return range.contains(size) ? .success(size) : .failure(Complaint(right: ByteSize.format(range.nearest(to: size))))
         }
@@ -123,7 +125,7 @@ extension Rule where Value: RawRepresentable<String> & CaseIterable {
         let words = Value.allCases.map(\.rawValue)
         return Rule("one of \(words.joined(separator: ", "))", example: example) { text, _ in
             if let value = Value(rawValue: text.lowercased()) ?? also[text.lowercased()] { return .success(value) }
-            return .failure(Complaint(right: PrintableText.nearest(to: text, among: words)))
+            return .failure(Complaint(right: Spelling.nearest(to: text, among: words)))
         }
     }
 }
@@ -189,7 +191,7 @@ extension Rule where Value == Secret {
             return .failure(
                 Complaint(
                     wrong: "it is empty, longer than 1 KiB, or holds spaces or unprintable bytes",
-                    mend: "run gotunnelctl token new"))
+                    hint: "run gotunnelctl token new"))
         }
         return .success(Secret(text))
     }
@@ -217,10 +219,10 @@ extension Rule where Value == HostPort {
                 if let list = listed(text) {
                     return Complaint(
                         wrong: "\(shown): these are several addresses",
-                        mend: listKey.map { "write \($0): \(list)" } ?? "write one, or a list where the key takes one: \(list)")
+                        hint: listKey.map { "write \($0): \(list)" } ?? "write one, or a list where the key takes one: \(list)")
                 }
                 let right = fault.right ?? completed(text, from: example)
-                return Complaint(wrong: "\(shown): \(fault.wrong)", right: right.map { "\"\($0)\"" }, mend: fault.hint)
+                return Complaint(wrong: "\(shown): \(fault.wrong)", right: right.map { "\"\($0)\"" }, hint: fault.hint)
             }
         }
     }
@@ -277,7 +279,8 @@ extension Rule where Value == PortRange {
 }
 
 extension Rule where Value == NamePattern {
-    package static let pattern = Rule("a name or a pattern such as k8s-*", example: "\"k8s-*\"", reading: { NamePattern($0) })
+    package static let pattern = Rule(
+        "a name or a pattern such as k8s-*", example: "\"k8s-*\"", reading: { try? NamePattern($0) })
 }
 
 extension Rule where Value == CertificatePin {

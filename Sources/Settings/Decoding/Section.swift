@@ -1,3 +1,5 @@
+import Support
+
 /// A value with the place it was read from, for checks that compare several.
 package struct Found<Value: Sendable>: Sendable {
     package let value: Value
@@ -121,7 +123,7 @@ package final class Section {
             let shown = rule.isSecret ? "something else" : expanded == text ? node.shown : PrintableText.quoted(expanded)
             let origin = expanded != text && text.contains("${") && !rule.isSecret ? " (from \(node.shown))" : ""
             let wrong = (complaint.wrong ?? "expected \(rule.expected), found \(shown)") + origin
-            report.problem(node.line, path, wrong, complaint.mend ?? "write \(prefix)\(complaint.right ?? rule.example)")
+            report.problem(node.line, path, wrong, complaint.hint ?? "write \(prefix)\(complaint.right ?? rule.example)")
             return nil
         }
     }
@@ -231,32 +233,32 @@ package final class Section {
         let candidates = known.filter { !present.contains($0) }
         let asked = Set(known)
         for entry in entries where !asked.contains(entry.key) {
-            let mend: String
+            let hint: String
             if report.isFull {
                 // It is only counted from here on: guessing what 100 000 keys were meant to be would take minutes.
-                mend = "remove it"
+                hint = "remove it"
             } else if entry.key == "<<" {
-                mend = "write <<: *NAME, where &NAME marks a mapping"
-            } else if let near = PrintableText.nearest(to: entry.key, among: candidates) {
-                mend = "did you mean \(near)?"
+                hint = "write <<: *NAME, where &NAME marks a mapping"
+            } else if let near = Spelling.nearest(to: entry.key, among: candidates) {
+                hint = "did you mean \(near)?"
             } else if let place = elsewhere(entry.key) {
-                mend = "write it under \(place)"
+                hint = "write it under \(place)"
             } else {
-                mend = "known here: \(known.sorted().joined(separator: ", "))"
+                hint = "known here: \(known.sorted().joined(separator: ", "))"
             }
-            report.problem(entry.line, keyPath(entry.key), "unknown key", mend)
+            report.problem(entry.line, keyPath(entry.key), "unknown key", hint)
         }
     }
 }
 
 extension Report {
     /// Reports each value that an earlier one of the list equals, or collides with.
-    package func duplicates<Value>(_ found: [Found<Value>], what: String, mend: String, same: (Value, Value) -> Bool) {
+    package func duplicates<Value>(_ found: [Found<Value>], what: String, hint: String, same: (Value, Value) -> Bool) {
         // Lists are short (at most 1000, by the section reader), so comparing all pairs is cheap.
         for (index, later) in found.enumerated() {
             guard let earlier = found[..<index].first(where: { same($0.value, later.value) }) else { continue }
             problem(
-                later.line, later.path, "\(what) \(later.value) is already used by \(earlier.path) on line \(earlier.line)", mend)
+                later.line, later.path, "\(what) \(later.value) is already used by \(earlier.path) on line \(earlier.line)", hint)
         }
     }
 }

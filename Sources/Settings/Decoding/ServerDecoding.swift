@@ -1,3 +1,5 @@
+import Support
+
 /// Decodes the `server` section.
 struct ServerDecoder {
     let section: Section
@@ -28,7 +30,7 @@ struct ServerDecoder {
         settings.address = address?.value ?? settings.address
         settings.log = section.logSettings()
         let advertise = section.list("advertise", .address("203.0.113.11:17000"), most: Bounds.advertised) ?? []
-        report.duplicates(advertise, what: "the address", mend: "remove one of the two", same: ==)
+        report.duplicates(advertise, what: "the address", hint: "remove one of the two", same: ==)
         settings.advertise = advertise.map(\.value)
         settings.clients = section.section("clients").map(policies)
         settings.cluster = section.section("cluster").map { ClusterDecoder($0, context).decode(listening: settings.address) }
@@ -41,7 +43,7 @@ struct ServerDecoder {
         decodeBounds(into: &settings)
         let written = address ?? Found(value: settings.address, line: section.line, path: section.keyPath("addr"))
         let listeners = [written, adminAddress, egress?.address].compactMap { $0 }
-        report.duplicates(listeners, what: "the address", mend: "give each listener a port of its own") { $0.collides(with: $1) }
+        report.duplicates(listeners, what: "the address", hint: "give each listener a port of its own") { $0.collides(with: $1) }
         section.finish(elsewhere: SettingsKeys.place)
         LegacyNotices(section).server()
         return settings
@@ -109,7 +111,7 @@ struct ServerDecoder {
         var found: [ClientPolicy] = []
         var patterns: Set<NamePattern> = []
         for (key, entry) in clients.named() {
-            guard let pattern = NamePattern(key.value) else {
+            guard let pattern = try? NamePattern(key.value) else {
                 report.problem(
                     key.line, key.path,
                     "expected a client name or a pattern such as k8s-*, found \(PrintableText.quoted(key.value))",
@@ -137,8 +139,8 @@ struct ServerDecoder {
             found.append(policy)
         }
         return found.sorted { a, b in
-            (a.pattern.isExact ? 0 : 1, -a.pattern.text.utf8.count, a.pattern.text)
-                < (b.pattern.isExact ? 0 : 1, -b.pattern.text.utf8.count, b.pattern.text)
+            (a.pattern.isExact ? 0 : 1, -a.pattern.description.utf8.count, a.pattern.description)
+                < (b.pattern.isExact ? 0 : 1, -b.pattern.description.utf8.count, b.pattern.description)
         }
     }
 

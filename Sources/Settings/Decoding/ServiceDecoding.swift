@@ -1,3 +1,5 @@
+import Support
+
 /// Decodes `server.services`.
 extension ServerDecoder {
     func services(_ services: Section) -> [ServiceSettings] {
@@ -30,7 +32,7 @@ extension ServerDecoder {
                 entry.line(of: "targets"), entry.keyPath("targets"), "a service needs a target",
                 "write targets: [\"127.0.0.1:6443\"]")
         }
-        report.duplicates(targets ?? [], what: "the target", mend: "remove one of the two", same: ==)
+        report.duplicates(targets ?? [], what: "the target", hint: "remove one of the two", same: ==)
         var service = ServiceSettings(name: name, targets: targets?.map(\.value) ?? [])
         service.hedgeDial = entry.value("hedge_dial", .boolean) ?? false
         if let health = entry.section("health") { service.health = self.health(health) }

@@ -18,9 +18,9 @@ struct TokenDecoder {
     private func fileTokens(weakAllowed: Bool) -> [TokenSettings] {
         guard let path = section.filePath("tokens_file", "/etc/gotunnel/tokens", context), context.readsFiles else { return [] }
         do {
-            return try TokensFile.read(path.value, in: context.surroundings, weakAllowed: weakAllowed)
+            return try TokensFile.read(path.value, in: context.configEnvironment, weakAllowed: weakAllowed)
         } catch {
-            report.problem(path.line, path.path, error.wrong, error.mend)
+            report.problem(path.line, path.path, error.wrong, error.hint)
             return []
         }
     }
@@ -66,7 +66,7 @@ struct TokenDecoder {
     private func fallback(required: Bool) -> SecretSource? {
         // A key that is there but wrong has been reported.
         if ["token", "token_file", "tokens", "tokens_file"].contains(where: section.has) { return nil }
-        if context.surroundings.variable(SecretSource.variable) != nil { return .environment }
+        if context.configEnvironment.variable(SecretSource.variable) != nil { return .environment }
         if required, !context.isForeign {
             report.problem(section.line, section.keyPath("token_file"), "there is no token", Self.advice)
         }
@@ -96,7 +96,7 @@ struct TokenDecoder {
             }
             entry.finish()
             if let id, let earlier = ids.updateValue(id, forKey: id.value) {
-                report.duplicates([earlier, id], what: "the id", mend: "choose another id", same: ==)
+                report.duplicates([earlier, id], what: "the id", hint: "choose another id", same: ==)
             }
             guard let source else { continue }
             entry.noteStrength(of: source, weakAllowed: weakAllowed, context)
@@ -131,7 +131,7 @@ struct ClusterDecoder {
                 section.line(of: "peers"), section.keyPath("peers"), "the list is empty: no server could be elected",
                 "write peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]")
         }
-        report.duplicates(peers, what: "the peer", mend: "remove one of the two", same: ==)
+        report.duplicates(peers, what: "the peer", hint: "remove one of the two", same: ==)
         if context.isCheck, !peers.contains(where: { $0.value == advertise ?? address }) {
             report.notice(
                 section.line(of: "peers"), section.keyPath("peers"),

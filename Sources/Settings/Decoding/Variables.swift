@@ -1,3 +1,5 @@
+import Support
+
 /// Expands `${NAME}`, `${NAME:-default}` and `~` in the values of a configuration. What a variable holds is never parsed as YAML or
 /// expanded again, so it cannot add keys.
 struct Variables {
@@ -10,7 +12,7 @@ struct Variables {
 
     static let credentials = "CREDENTIALS_DIRECTORY"
 
-    let surroundings: Surroundings
+    let configEnvironment: ConfigEnvironment
     /// The section is another process's, whose environment is not known here.
     let isForeign: Bool
 
@@ -57,9 +59,9 @@ struct Variables {
 
     private func value(of name: String, default fallback: Substring?) throws(Failure) -> String {
         // An empty one counts as unset: "${DIR}/state" must not become "/state".
-        if let value = surroundings.variable(name) ?? fallback.map(String.init) { return value }
+        if let value = configEnvironment.variable(name) ?? fallback.map(String.init) { return value }
         // Shells know it without exporting it.
-        if name == "HOSTNAME" { return surroundings.hostName }
+        if name == "HOSTNAME" { return configEnvironment.hostName }
         let shown = PrintableText.looksLikeSecret(name) ? "a variable" : "$\(PrintableText.clean(name, limit: 64))"
         throw Failure(problem: "\(shown) is not set, or empty", hint: "set it, or write the value here", isUnset: true)
     }

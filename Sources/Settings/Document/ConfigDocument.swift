@@ -1,3 +1,4 @@
+import Support
 import Yams
 
 /// Turns the text of a configuration file into `ConfigNode`s, bounded in size, depth and in what aliases can multiply.
@@ -51,8 +52,8 @@ package struct ConfigDocument {
                 }
                 text = marked
             } catch {
-                let trouble = SyntaxTrouble(error, in: text)
-                report.problem(trouble.line ?? 1, nil, "not valid YAML: \(trouble.text)", trouble.mend)
+                let trouble = SyntaxHint(error, in: text)
+                report.problem(trouble.line ?? 1, nil, "not valid YAML: \(trouble.text)", trouble.hint)
                 return nil
             }
         }

@@ -1,3 +1,5 @@
+import Support
+
 /// A part of a configuration file, with the line it stands on. The rest of the module sees this instead of the YAML library.
 package struct ConfigNode {
     /// One `key: value` of a mapping.

@@ -1,3 +1,5 @@
+import Support
+
 /// Something wrong with a configuration, as one line: where, what, and how to mend it.
 package struct Problem: Error, Sendable, Equatable, CustomStringConvertible {
     /// The file as the user named it.
@@ -9,21 +11,21 @@ package struct Problem: Error, Sendable, Equatable, CustomStringConvertible {
     /// What is wrong.
     package let wrong: String
     /// How to mend it.
-    package let mend: String
+    package let hint: String
 
     /// A problem of a file; `line` and `key` only where they apply.
-    package init(file: String, line: Int?, key: String?, wrong: String, mend: String) {
+    package init(file: String, line: Int?, key: String?, wrong: String, hint: String) {
         self.file = file
         self.line = line
         self.key = key
         self.wrong = wrong
-        self.mend = mend
+        self.hint = hint
     }
 
     /// `FILE:LINE: KEY.PATH: what is wrong; how to mend it`, without the parts that do not apply.
     package var rendered: String {
         let place = line.map { "\(PrintableText.clean(file)):\($0)" } ?? PrintableText.clean(file)
-        return ([place] + (key.map { [$0] } ?? []) + ["\(wrong); \(mend)"]).joined(separator: ": ")
+        return ([place] + (key.map { [$0] } ?? []) + ["\(wrong); \(hint)"]).joined(separator: ": ")
     }
 
     /// The same as `rendered`.
@@ -91,10 +93,10 @@ package final class Report {
     /// Whether further problems are only counted. The bound is above `limit`, since problems come in another order than lines.
     var isFull: Bool { problems.count >= 1_000 }
 
-    package func problem(_ line: Int, _ key: String?, _ wrong: String, _ mend: String) {
+    package func problem(_ line: Int, _ key: String?, _ wrong: String, _ hint: String) {
         count += 1
         guard !isFull else { return }
-        problems.append(Problem(file: file, line: line, key: key, wrong: wrong, mend: mend))
+        problems.append(Problem(file: file, line: line, key: key, wrong: wrong, hint: hint))
     }
 
     package func notice(_ line: Int, _ key: String, _ text: String) {

@@ -7,7 +7,7 @@ import Darwin
 #endif
 
 /// Why a file could not be read, in words that end a sentence.
-package enum FileTrouble: Error, Sendable, Equatable, CustomStringConvertible {
+package enum FileError: Error, Sendable, Equatable, CustomStringConvertible {
     case missing
     case isDirectory
     /// A pipe, socket or device.
@@ -31,7 +31,7 @@ package enum FileTrouble: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     /// What to do about it.
-    var mend: String {
+    var hint: String {
         switch self {
         case .missing: "create it or mend the path"
         case .isDirectory: "name the file inside it"
@@ -67,7 +67,7 @@ package struct FileContents: Sendable, Equatable {
 /// Where configuration and secret files are read from: the machine, or a table in tests.
 package protocol FileAccess: Sendable {
     /// The contents of a regular file of at most `limit` bytes.
-    func read(_ path: String, limit: Int) throws(FileTrouble) -> FileContents
+    func read(_ path: String, limit: Int) throws(FileError) -> FileContents
     /// Whether something is there, readable or not.
     func exists(_ path: String) -> Bool
 }
@@ -84,7 +84,7 @@ package struct SystemFiles: FileAccess {
     }
 
     /// The contents of a regular file; never waits, whatever the path names.
-    package func read(_ path: String, limit: Int) throws(FileTrouble) -> FileContents {
+    package func read(_ path: String, limit: Int) throws(FileError) -> FileContents {
         // Non-blocking: opening a pipe without a writer would wait for ever.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw Self.trouble(errno) }
@@ -102,7 +102,7 @@ package struct SystemFiles: FileAccess {
             bytes: bytes, mode: UInt32(status.st_mode & 0o7777), isAssignedToGroup: status.st_uid == 0 && status.st_gid != 0)
     }
 
-    private static func readAll(_ descriptor: Int32, limit: Int) throws(FileTrouble) -> [UInt8] {
+    private static func readAll(_ descriptor: Int32, limit: Int) throws(FileError) -> [UInt8] {
         var result: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 65_536)
         while true {
@@ -128,7 +128,7 @@ package struct SystemFiles: FileAccess {
         #endif
     }
 
-    private static func trouble(_ number: Int32) -> FileTrouble {
+    private static func trouble(_ number: Int32) -> FileError {
         switch number {
         case ENOENT, ENOTDIR: .missing
         case EACCES, EPERM: .permissionDenied

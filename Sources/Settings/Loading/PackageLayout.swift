@@ -9,8 +9,8 @@ package enum PackageLayout {
     }
 
     /// `surroundings` with what systemd would add for the file at the absolute `path`. What is set already stays.
-    package static func surroundings(of path: String, from surroundings: Surroundings) -> Surroundings {
-        var result = surroundings
+    package static func configEnvironment(of path: String, from configEnvironment: ConfigEnvironment) -> ConfigEnvironment {
+        var result = configEnvironment
         if result.files.exists(secrets) { result.credentialStore = secrets }
         guard let service = service(of: path) else { return result }
         let runtime = service.hasPrefix("client-") ? "/run/gotunnel-\(service)" : "/run/gotunnel"

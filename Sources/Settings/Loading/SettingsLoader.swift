@@ -1,3 +1,5 @@
+import Support
+
 /// Settings read from a file, with what to say about them at start.
 package struct LoadedSettings<Settings: Sendable>: Sendable {
     /// The section that was asked for, complete.
@@ -26,10 +28,10 @@ package enum SettingsLoader {
     /// The `server` section of a file. A `client` section beside it must be right too, unless it is the original gotunnel's. The
     /// secret files that it names are tried.
     package static func loadServer(
-        path: String, in surroundings: Surroundings
+        path: String, in configEnvironment: ConfigEnvironment
     ) throws(SettingsError) -> LoadedSettings<ServerSettings> {
-        let file = try read(path, in: surroundings)
-        let decoded = try FileDecoder(file, surroundings, wanted: .server, readsFiles: true).decode()
+        let file = try read(path, in: configEnvironment)
+        let decoded = try FileDecoder(file, configEnvironment, wanted: .server, readsFiles: true).decode()
         guard let server = decoded.server else { throw missing(.server, file) }
         return LoadedSettings(settings: server, notices: decoded.notices, path: path)
     }
@@ -37,10 +39,10 @@ package enum SettingsLoader {
     /// The `client` section of a file. A `server` section beside it must be right too, unless it is the original gotunnel's. The
     /// secret files that it names are tried.
     package static func loadClient(
-        path: String, in surroundings: Surroundings
+        path: String, in configEnvironment: ConfigEnvironment
     ) throws(SettingsError) -> LoadedSettings<ClientSettings> {
-        let file = try read(path, in: surroundings)
-        let decoded = try FileDecoder(file, surroundings, wanted: .client, readsFiles: true).decode()
+        let file = try read(path, in: configEnvironment)
+        let decoded = try FileDecoder(file, configEnvironment, wanted: .client, readsFiles: true).decode()
         guard let client = decoded.client else { throw missing(.client, file) }
         return LoadedSettings(settings: client, notices: decoded.notices, path: path)
     }
@@ -48,47 +50,47 @@ package enum SettingsLoader {
     /// Whatever sections a file has. Files that it names are tried when `readsFiles` says so (they may not be readable by, or
     /// not even be on the machine of, whoever checks).
     package static func check(
-        path: String, in surroundings: Surroundings, readsFiles: Bool = true
+        path: String, in configEnvironment: ConfigEnvironment, readsFiles: Bool = true
     ) throws(SettingsError) -> CheckedSettings {
-        let file = try read(path, in: surroundings)
-        return try FileDecoder(file, surroundings, wanted: nil, readsFiles: readsFiles, isCheck: true).decode()
+        let file = try read(path, in: configEnvironment)
+        return try FileDecoder(file, configEnvironment, wanted: nil, readsFiles: readsFiles, isCheck: true).decode()
     }
 
     /// As `check`, of a text that was read already; `name` stands for the file in messages.
     package static func check(
-        text: String, name: String, in surroundings: Surroundings, readsFiles: Bool = false
+        text: String, name: String, in configEnvironment: ConfigEnvironment, readsFiles: Bool = false
     ) throws(SettingsError) -> CheckedSettings {
         try FileDecoder(
-            ConfigFile(name: name, text: text, isOpenToOthers: false), surroundings, wanted: nil, readsFiles: readsFiles
+            ConfigFile(name: name, text: text, isOpenToOthers: false), configEnvironment, wanted: nil, readsFiles: readsFiles
         ).decode()
     }
 
     /// The sections of a text that one of its processes would start with, when a file has both and only one is filled in; nil: none, or
     /// both.
-    static func halfFilled(text: String, name: String, in surroundings: Surroundings) -> CheckedSettings? {
+    static func halfFilled(text: String, name: String, in configEnvironment: ConfigEnvironment) -> CheckedSettings? {
         let file = ConfigFile(name: name, text: text, isOpenToOthers: false)
         let halves = Role.allCases.compactMap { role -> CheckedSettings? in
-            let half = try? FileDecoder(file, surroundings, wanted: role, readsFiles: false).decode()
+            let half = try? FileDecoder(file, configEnvironment, wanted: role, readsFiles: false).decode()
             return (role == .server ? half?.server != nil : half?.client != nil) ? half : nil
         }
         return halves.count == 1 ? halves[0] : nil
     }
 
     /// The text of a configuration file.
-    package static func text(of path: String, in surroundings: Surroundings) throws(SettingsError) -> String {
-        try read(path, in: surroundings).text
+    package static func text(of path: String, in configEnvironment: ConfigEnvironment) throws(SettingsError) -> String {
+        try read(path, in: configEnvironment).text
     }
 
-    private static func read(_ path: String, in surroundings: Surroundings) throws(SettingsError) -> ConfigFile {
+    private static func read(_ path: String, in configEnvironment: ConfigEnvironment) throws(SettingsError) -> ConfigFile {
         let contents: FileContents
         do {
-            contents = try surroundings.files.read(path, limit: largestFile)
+            contents = try configEnvironment.files.read(path, limit: largestFile)
         } catch {
-            throw SettingsError([Problem(file: path, line: nil, key: nil, wrong: "cannot be read: \(error)", mend: error.mend)])
+            throw SettingsError([Problem(file: path, line: nil, key: nil, wrong: "cannot be read: \(error)", hint: error.hint)])
         }
         guard let text = TextEncoding.decode(contents.bytes) else {
             let line = ConfigFile.lineOfFirstBadByte(contents.bytes)
-            throw SettingsError([Problem(file: path, line: line, key: nil, wrong: "not UTF-8 text", mend: "save it as UTF-8")])
+            throw SettingsError([Problem(file: path, line: line, key: nil, wrong: "not UTF-8 text", hint: "save it as UTF-8")])
         }
         return ConfigFile(name: path, text: text, isOpenToOthers: contents.isReadableByOthers)
     }
@@ -97,7 +99,7 @@ package enum SettingsLoader {
         SettingsError([
             Problem(
                 file: file.name, line: 1, key: role.rawValue, wrong: "the section is missing",
-                mend: "see gotunnelctl config example \(role.rawValue)")
+                hint: "see gotunnelctl config example \(role.rawValue)")
         ])
     }
 }
@@ -120,16 +122,16 @@ struct ConfigFile {
 /// Decodes one file: the document, then its sections.
 private struct FileDecoder {
     let file: ConfigFile
-    let surroundings: Surroundings
+    let configEnvironment: ConfigEnvironment
     /// The section that the process needs; nil when all are checked alike.
     let wanted: Role?
     let readsFiles: Bool
     let isCheck: Bool
 
-    init(_ file: ConfigFile, _ surroundings: Surroundings, wanted: Role?, readsFiles: Bool, isCheck: Bool = false) {
+    init(_ file: ConfigFile, _ configEnvironment: ConfigEnvironment, wanted: Role?, readsFiles: Bool, isCheck: Bool = false) {
         self.isCheck = isCheck
         self.file = file
-        self.surroundings = surroundings
+        self.configEnvironment = configEnvironment
         self.wanted = wanted
         self.readsFiles = readsFiles
     }
@@ -142,7 +144,7 @@ private struct FileDecoder {
         else {
             try report.throwIfAnything()
             throw SettingsError([
-                Problem(file: file.name, line: 1, key: nil, wrong: "it cannot be parsed", mend: "compare it with an example")
+                Problem(file: file.name, line: 1, key: nil, wrong: "it cannot be parsed", hint: "compare it with an example")
             ])
         }
         let server = section(.server, of: top).map { ServerDecoder($0, context(.server)).decode() }
@@ -165,14 +167,15 @@ private struct FileDecoder {
     private func section(_ role: Role, of top: Section) -> Section? {
         guard let section = top.section(role.rawValue) else { return nil }
         let isNeeded = wanted == nil || wanted == role
-        section.variables = Variables(surroundings: surroundings, isForeign: !isNeeded)
+        section.variables = Variables(configEnvironment: configEnvironment, isForeign: !isNeeded)
         return isNeeded || !section.isOriginal(role) ? section : nil
     }
 
     private func context(_ role: Role) -> DecodingContext {
         let isForeign = (wanted ?? role) != role
         return DecodingContext(
-            role: role, surroundings: surroundings, readsFiles: readsFiles && !isForeign, isForeign: isForeign, isCheck: isCheck)
+            role: role, configEnvironment: configEnvironment, readsFiles: readsFiles && !isForeign, isForeign: isForeign,
+            isCheck: isCheck)
     }
 
     /// A process says nothing about the other one's section.
@@ -185,8 +188,8 @@ private struct FileDecoder {
     private func checkSecrets(_ server: ServerSettings?, _ report: Report, line: Int) {
         guard let server, let cluster = server.cluster else { return }
         func isKnown(_ source: SecretSource) -> Bool { if case .inline = source { true } else { context(.server).readsFiles } }
-        let tokens = Set(server.tokens.map(\.source).filter(isKnown).compactMap { try? $0.read(in: surroundings) })
-        let secrets = cluster.secrets.filter(isKnown).compactMap { try? $0.read(in: surroundings) }
+        let tokens = Set(server.tokens.map(\.source).filter(isKnown).compactMap { try? $0.read(in: configEnvironment) })
+        let secrets = cluster.secrets.filter(isKnown).compactMap { try? $0.read(in: configEnvironment) }
         guard secrets.contains(where: tokens.contains) else { return }
         report.problem(
             line, "server.cluster", "a cluster secret is the same as a token", "make another with openssl rand -hex 32")

@@ -1,3 +1,5 @@
+import Support
+
 /// `server.tokens_file`: many tokens in one file, because systemd gives a service room for only 256 credentials.
 ///
 ///     # TOKEN CLIENT...
@@ -9,11 +11,11 @@ package enum TokensFile {
 
     /// Throws the first line that is wrong, by its number only: any word of it may be a token.
     package static func read(
-        _ path: String, in surroundings: Surroundings, weakAllowed: Bool
-    ) throws(SecretTrouble) -> [TokenSettings] {
+        _ path: String, in configEnvironment: ConfigEnvironment, weakAllowed: Bool
+    ) throws(SecretError) -> [TokenSettings] {
         let shown = PrintableText.clean(path)
-        guard let text = TextEncoding.decode(try SecretSource.privateBytes(path, in: surroundings, limit: largest)) else {
-            throw SecretTrouble(wrong: "\(shown) is not UTF-8 text", mend: "save it as UTF-8")
+        guard let text = TextEncoding.decode(try SecretSource.privateBytes(path, in: configEnvironment, limit: largest)) else {
+            throw SecretError(wrong: "\(shown) is not UTF-8 text", hint: "save it as UTF-8")
         }
         var tokens: [TokenSettings] = []
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
@@ -21,19 +23,20 @@ package enum TokensFile {
             guard let first = words.first else { continue }
             let place = "\(shown):\(index + 1)"
             let secret = Secret(first)
-            let clients = words.dropFirst().compactMap { PrintableText.looksLikeSecret($0) ? nil : NamePattern($0) }
+            let clients = words.dropFirst().compactMap { PrintableText.looksLikeSecret($0) ? nil : try? NamePattern($0) }
             // A missing name is an error, so that a line that was cut short is not good for every client.
             guard !clients.isEmpty, clients.count == words.count - 1 else {
-                throw SecretTrouble(
+                throw SecretError(
                     wrong: "\(place) is not a token followed by client names",
-                    mend: "write TOKEN NAME, with * as the name for any client")
+                    hint: "write TOKEN NAME, with * as the name for any client")
             }
             guard secret.isStrong || weakAllowed else {
-                throw SecretTrouble(wrong: "the token at \(place) is weak", mend: "make one with gotunnelctl token new")
+                throw SecretError(wrong: "the token at \(place) is weak", hint: "make one with gotunnelctl token new")
             }
             // `*` alone makes a shared token, of which the server warns.
             tokens.append(
-                TokenSettings(source: .listed(secret, place: place), clients: clients.contains { $0.text == "*" } ? [] : clients))
+                TokenSettings(
+                    source: .listed(secret, place: place), clients: clients.contains { $0.description == "*" } ? [] : clients))
         }
         return tokens
     }

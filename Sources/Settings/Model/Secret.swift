@@ -1,3 +1,5 @@
+import Support
+
 /// A token or cluster secret. It never shows in a description, a dump or an error; only `reveal` gives the text.
 package struct Secret: Sendable, Hashable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     private let text: String
@@ -45,65 +47,65 @@ package enum SecretSource: Sendable, Hashable {
     static let largestFile = 4_096
 
     /// The secret, without white space around it. Throws what is wrong with the file or the variable, never the text.
-    package func read(in surroundings: Surroundings) throws(SecretTrouble) -> Secret {
+    package func read(in configEnvironment: ConfigEnvironment) throws(SecretError) -> Secret {
         switch self {
         case .inline(let secret), .listed(let secret, _): return secret
         case .environment:
-            guard let text = surroundings.variable(Self.variable) else {
-                throw SecretTrouble(wrong: "$\(Self.variable) is not set", mend: "set it, or name a token_file")
+            guard let text = configEnvironment.variable(Self.variable) else {
+                throw SecretError(wrong: "$\(Self.variable) is not set", hint: "set it, or name a token_file")
             }
             return try Self.checked(Array(text.utf8), from: "$\(Self.variable)")
         case .file(let path):
             return try Self.checked(
-                Self.privateBytes(path, in: surroundings, limit: Self.largestFile), from: PrintableText.clean(path))
+                Self.privateBytes(path, in: configEnvironment, limit: Self.largestFile), from: PrintableText.clean(path))
         }
     }
 
     /// The bytes of a file that only its owner (or, below `$CREDENTIALS_DIRECTORY`, systemd) lets be read.
-    static func privateBytes(_ path: String, in surroundings: Surroundings, limit: Int) throws(SecretTrouble) -> [UInt8] {
+    static func privateBytes(_ path: String, in configEnvironment: ConfigEnvironment, limit: Int) throws(SecretError) -> [UInt8] {
         let shown = PrintableText.looksLikeSecret(path) ? "a file" : PrintableText.clean(path)
         let contents: FileContents
         do {
-            contents = try surroundings.files.read(path, limit: limit)
+            contents = try configEnvironment.files.read(path, limit: limit)
         } catch {
-            throw SecretTrouble(wrong: "cannot read \(shown): \(error)", mend: error.mend)
+            throw SecretError(wrong: "cannot read \(shown): \(error)", hint: error.hint)
         }
-        if contents.isReadableByOthers, !isCredential(path, in: surroundings) {
-            throw SecretTrouble(
+        if contents.isReadableByOthers, !isCredential(path, in: configEnvironment) {
+            throw SecretError(
                 wrong: "\(shown) is readable by others than its owner",
-                mend: "run chmod 600 \(shown) (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440")
+                hint: "run chmod 600 \(shown) (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440")
         }
         return contents.bytes
     }
 
     /// Whether a path lies below `$CREDENTIALS_DIRECTORY`, whose files systemd guards by other means than their modes.
-    private static func isCredential(_ path: String, in surroundings: Surroundings) -> Bool {
-        guard let directory = surroundings.credentialsDirectory, directory.hasPrefix("/") else { return false }
+    private static func isCredential(_ path: String, in configEnvironment: ConfigEnvironment) -> Bool {
+        guard let directory = configEnvironment.credentialsDirectory, directory.hasPrefix("/") else { return false }
         let steps = path.split(separator: "/")
         return path.hasPrefix("/") && !steps.contains("..") && steps.starts(with: directory.split(separator: "/"))
     }
 
-    private static func checked(_ bytes: [UInt8], from place: String) throws(SecretTrouble) -> Secret {
+    private static func checked(_ bytes: [UInt8], from place: String) throws(SecretError) -> Secret {
         let blank: Set<UInt8> = [0x20, 0x09, 0x0a, 0x0d]
         let decoded = TextEncoding.decode(bytes).map { Array($0.utf8) } ?? bytes
         let text = decoded.drop { blank.contains($0) }.reversed().drop { blank.contains($0) }.reversed()
-        guard !text.isEmpty else { throw SecretTrouble(wrong: "\(place) is empty", mend: "run gotunnelctl token new") }
+        guard !text.isEmpty else { throw SecretError(wrong: "\(place) is empty", hint: "run gotunnelctl token new") }
         guard text.allSatisfy({ (0x21...0x7e).contains($0) }) else {
-            throw SecretTrouble(
+            throw SecretError(
                 wrong: "\(place) holds more than one word, or bytes that are not printable",
-                mend: "keep the secret alone in it, on one line")
+                hint: "keep the secret alone in it, on one line")
         }
         return Secret(String(decoding: text, as: UTF8.self))
     }
 }
 
 /// Why a secret cannot be had; never holds a part of it.
-package struct SecretTrouble: Error, Sendable, Equatable, CustomStringConvertible {
+package struct SecretError: Error, Sendable, Equatable, CustomStringConvertible {
     /// What is wrong.
     package let wrong: String
     /// How to mend it.
-    package let mend: String
+    package let hint: String
 
     /// Both, in one line.
-    package var description: String { "\(wrong); \(mend)" }
+    package var description: String { "\(wrong); \(hint)" }
 }

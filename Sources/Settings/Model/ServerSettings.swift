@@ -1,3 +1,5 @@
+import Support
+
 /// The `server` section of `config.yaml`, complete: what the file leaves out has its default.
 package struct ServerSettings: Sendable, Equatable {
     /// Unique in the cluster; by default the host's name.

@@ -10,14 +10,16 @@ package enum ConfigMigration {
 
     /// Migrates a text; `name` stands for the file in messages. A file that is not right as it stands is refused, with its
     /// problems; one that holds keys which the original never had is given back unchanged.
-    package static func migrate(text: String, name: String, in surroundings: Surroundings) throws(SettingsError) -> Outcome {
+    package static func migrate(
+        text: String, name: String, in configEnvironment: ConfigEnvironment
+    ) throws(SettingsError) -> Outcome {
         let checked: CheckedSettings
         var problem = ""
         do throws(SettingsError) {
-            checked = try SettingsLoader.check(text: text, name: name, in: surroundings)
+            checked = try SettingsLoader.check(text: text, name: name, in: configEnvironment)
         } catch {
             // The original's template has both sections, and people filled in the one that they used.
-            guard let half = SettingsLoader.halfFilled(text: text, name: name, in: surroundings) else { throw error }
+            guard let half = SettingsLoader.halfFilled(text: text, name: name, in: configEnvironment) else { throw error }
             checked = half
             problem = error.lines.first ?? ""
         }

@@ -1,3 +1,5 @@
+import Support
+
 /// Names of servers, clients, services and exposures: RFC 1123, lower-cased.
 package enum Names {
     /// The longest name of a process, in bytes: it must fit whole wherever text from outside is bounded.
@@ -33,26 +35,6 @@ package enum Names {
         let trimmed = String(mapped.prefix(60)).split(separator: "-").joined(separator: "-")
         return trimmed.isEmpty ? "worker-1" : trimmed
     }
-}
-
-/// A pattern of names: letters, digits, hyphens and dots, `*` for any run of them.
-package struct NamePattern: Sendable, Hashable, CustomStringConvertible {
-    /// The pattern, lower-cased.
-    package let text: String
-
-    /// The pattern of a text such as `k8s-*`, or nil.
-    package init?(_ text: String) {
-        guard (1...Names.longest).contains(text.utf8.count),
-            text.utf8.allSatisfy({ Names.isLetterOrDigit($0) || "-.*".utf8.contains($0) })
-        else { return nil }
-        self.text = text.lowercased()
-    }
-
-    /// Whether it is one name, without a star.
-    package var isExact: Bool { !text.utf8.contains(UInt8(ascii: "*")) }
-
-    /// The pattern, lower-cased.
-    package var description: String { text }
 }
 
 /// Ports from `first` to `last`, both included, as in `20000-20999`.

@@ -1,5 +1,5 @@
 import CSystemd
-import Timing
+import Support
 
 #if canImport(Glibc)
 import Glibc

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// What a service says to its manager: lines of `NAME=value` (sd_notify(3)).
 struct ServiceMessage: Equatable {

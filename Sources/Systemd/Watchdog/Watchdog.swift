@@ -1,7 +1,7 @@
 import Dispatch
 import Foundation
+import Support
 import Synchronization
-import Timing
 
 /// Keeps telling systemd that the process is well, as long as it is.
 ///
@@ -25,7 +25,7 @@ package final class Watchdog: Sendable {
 
     private let state: Mutex<State>
     private let notifier: Notifier
-    private let clock: @Sendable () -> Moment
+    private let clock: @Sendable () -> Instant
     private let report: @Sendable (Event) -> Void
     private let wake = DispatchSemaphore(value: 0)
 
@@ -33,7 +33,7 @@ package final class Watchdog: Sendable {
     ///   - interval: that of `WatchdogSec=`; see ``WatchdogInterval``.
     ///   - report: called on the watchdog's thread; must not wait on what is watched.
     package init(
-        interval: Duration, notifier: Notifier, clock: @escaping @Sendable () -> Moment = { MonotonicTime.now },
+        interval: Duration, notifier: Notifier, clock: @escaping @Sendable () -> Instant = { MonotonicTime.now },
         report: @escaping @Sendable (Event) -> Void
     ) {
         self.state = Mutex(State(gate: WatchdogGate(interval: interval)))
@@ -88,7 +88,7 @@ package final class Watchdog: Sendable {
     /// One look at all sources: tells systemd, then asks each source that owes no answer.
     ///
     /// - Returns: when the next one is due.
-    func beat(now: Moment) -> Moment {
+    func beat(now: Instant) -> Instant {
         let (verdict, before) = self.state.withLock { state in
             let before = state.verdict
             let margin = state.gate.margin(now: now)

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// Decides whether the process is well enough for a sign of life. Pure: time is an argument.
 ///
@@ -24,7 +24,7 @@ package struct WatchdogGate: Sendable {
     private struct Source {
         let id: SourceID
         let name: String
-        var heard: Moment
+        var heard: Instant
     }
 
     package let interval: Duration
@@ -33,12 +33,12 @@ package struct WatchdogGate: Sendable {
 
     private var sources: [Source] = []
     private var registered = 0
-    private var ticked: Moment?
+    private var ticked: Instant?
 
     package init(interval: Duration) { self.interval = interval }
 
     /// - Parameter now: counts as the first answer.
-    package mutating func register(_ name: String, now: Moment) -> SourceID {
+    package mutating func register(_ name: String, now: Instant) -> SourceID {
         self.registered += 1
         let id = SourceID(number: self.registered)
         self.sources.append(Source(id: id, name: name, heard: now))
@@ -51,7 +51,7 @@ package struct WatchdogGate: Sendable {
     }
 
     /// The source has run a task. Answers of removed sources come late and mean nothing.
-    package mutating func answered(_ id: SourceID, now: Moment) {
+    package mutating func answered(_ id: SourceID, now: Instant) {
         guard let index = self.sources.firstIndex(where: { $0.id == id }) else { return }
         self.sources[index].heard = max(self.sources[index].heard, now)
     }
@@ -60,7 +60,7 @@ package struct WatchdogGate: Sendable {
     ///
     /// A tick that comes a whole period late means that nothing of this process ran: it was stopped, or the machine was.
     /// No source could have answered, so what is beyond the period is not held against them; systemd's own clock has gone on.
-    package mutating func tick(now: Moment) -> Verdict {
+    package mutating func tick(now: Instant) -> Verdict {
         let gap = self.ticked.map { now - $0 } ?? .zero
         self.ticked = now
         if gap > self.period * 2 {
@@ -76,18 +76,18 @@ package struct WatchdogGate: Sendable {
 
     /// The share of the interval that the slowest source has left: 1 just after every answer, 0 and less when the process is to
     /// be killed. Just before a tick's questions, a healthy process has 0.75.
-    package func margin(now: Moment) -> Double {
+    package func margin(now: Instant) -> Double {
         let longest = self.sources.map { now - $0.heard }.max() ?? .zero
         return 1 - longest.inSeconds / max(self.interval.inSeconds, 1e-9)
     }
 
     /// When the next tick is due: after a period, and earlier when a source reaches its limits before.
-    package func nextTick(after now: Moment) -> Moment {
+    package func nextTick(after now: Instant) -> Instant {
         let limits = self.sources.flatMap { [$0.heard + self.interval / 2, $0.heard + self.interval] }
         return min(now + self.period, limits.filter { $0 > now }.min() ?? now + self.period)
     }
 
-    private func silent(for span: Duration, now: Moment) -> [String] {
+    private func silent(for span: Duration, now: Instant) -> [String] {
         self.sources.filter { now - $0.heard >= span }.map(\.name)
     }
 }

@@ -13,7 +13,7 @@ struct ClientThaw {
 
     let handoff: IncomingHandoff
     let worker: NIOLoopBound<ClientWorker>
-    let exposures: ExposureBoard
+    let exposures: ExposureRegistry
     let settings: ClientSettings
     let logger: Logger
 
@@ -37,7 +37,7 @@ struct ClientThaw {
             switch record.kind {
             case .link: links.append((try record.document(FrozenLink.self), try input.readDriver()))
             case .board:
-                let board = try record.document(FrozenBoard.self)
+                let board = try record.document(FrozenExposures.self)
                 self.exposures.thaw(version: board.registration)
                 let (worker, podCIDRs) = (self.worker, (board.podCIDRs ?? []).compactMap { CIDR($0) })
                 worker.eventLoop.execute { worker.value.destinations.podCIDRs = podCIDRs }

@@ -7,7 +7,7 @@ import TunnelWire
 extension HandoffKind {
     /// A session with a server: a ``FrozenLink``, then its driver.
     static let link = HandoffKind(rawValue: 0x0402)
-    /// Connections to forwards that are no streams yet, behind a ``FrozenBoard``.
+    /// Connections to forwards that are no streams yet, behind a ``FrozenExposures``.
     static let board = HandoffKind(rawValue: 0x0403)
 }
 
@@ -72,7 +72,7 @@ struct FrozenLink: Codable, Sendable {
 }
 
 /// What the client itself has to remember.
-struct FrozenBoard: Codable, Sendable {
+struct FrozenExposures: Codable, Sendable {
     /// The version of the registration that was sent last.
     var registration: UInt64
     /// Of this machine's Node; absent in the handoff of a version without routing.

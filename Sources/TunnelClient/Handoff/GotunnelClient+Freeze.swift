@@ -1,5 +1,6 @@
-import Admin
+import AdminModel
 import Daemon
+import Support
 import TunnelTransport
 import TunnelWire
 
@@ -7,7 +8,7 @@ extension GotunnelClient {
     /// What was accepted a moment ago becomes a stream, or something that can be handed over.
     private static let settling = Duration.milliseconds(20)
     /// How long the good-byes of links may take to leave.
-    private static let farewell = Duration.milliseconds(100)
+    private static let closeFrame = Duration.milliseconds(100)
 
     /// The records of a handoff that a client understands.
     package static var handoffKinds: Set<HandoffKind> { ClientThaw.kinds }
@@ -30,11 +31,11 @@ extension GotunnelClient {
             try output.append(.link, about)
             try output.append(driver)
         }
-        try output.append(.board, FrozenBoard(registration: frozen.registration, podCIDRs: frozen.podCIDRs))
+        try output.append(.board, FrozenExposures(registration: frozen.registration, podCIDRs: frozen.podCIDRs))
         try output.append(frozen.openings)
         try output.finish()
         ConnectionLimit.complain(lost: lost, kept: connections.count, self.log)
-        try? await Task.sleep(for: Self.farewell)
+        try? await Task.sleep(for: Self.closeFrame)
         return Handoff(file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)
     }
 }

@@ -1,9 +1,10 @@
-import Admin
+import AdminModel
 import Daemon
 import Intercept
 import Logging
 import NIOCore
 import NIOPosix
+import Observability
 import Settings
 import Synchronization
 import TunnelTransport

@@ -1,5 +1,5 @@
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -10,17 +10,17 @@ extension LinkPlan {
         /// What it led to when it was last resolved with success.
         var addresses: [HostPort] = []
         /// Since when a lookup is under way.
-        var lookup: Moment?
+        var lookup: Instant?
         /// When the last lookup was answered.
-        var answered: Moment?
+        var answered: Instant?
         /// When to look for new addresses though nothing is to be dialled.
-        var lookAgain = Moment.beginning
+        var lookAgain = Instant.beginning
 
         /// Whether a dial may use the addresses without asking anew.
-        func isFresh(now: Moment) -> Bool { self.answered.map { now - $0 < LinkPlan.lookupFreshness } ?? false }
+        func isFresh(now: Instant) -> Bool { self.answered.map { now - $0 < LinkPlan.lookupFreshness } ?? false }
         /// Whether a lookup takes so long that the last known addresses are used meanwhile.
-        func isSlow(now: Moment) -> Bool { self.lookup.map { now - $0 >= LinkPlan.patience } ?? false }
-        func isDue(now: Moment) -> Bool { self.lookup == nil && self.lookAgain <= now }
+        func isSlow(now: Instant) -> Bool { self.lookup.map { now - $0 >= LinkPlan.patience } ?? false }
+        func isDue(now: Instant) -> Bool { self.lookup == nil && self.lookAgain <= now }
     }
 
     /// What is known of an endpoint.
@@ -31,15 +31,15 @@ extension LinkPlan {
         var failures = 0
         var backoff = Backoff()
         /// Not to be dialled before.
-        var due: Moment
+        var due: Instant
         /// The server that answered there last.
         var server: WireID?
         /// When to look whether it still does, while a session with that server stands elsewhere.
-        var secondLook = Moment.beginning
+        var secondLook = Instant.beginning
         /// The last answer was that this client's credentials are not accepted.
         var isRefused = false
 
-        init(rank: UInt64, due: Moment) {
+        init(rank: UInt64, due: Instant) {
             self.rank = rank
             self.due = due
         }
@@ -47,11 +47,11 @@ extension LinkPlan {
 
     /// A dial in flight.
     struct Dial: Sendable {
-        let since: Moment
+        let since: Instant
         /// Dialled because somebody asked for its server, whatever other links are up.
         var isDemanded: Bool
         /// Who answers there, by its own unproved word, and since when that is known.
-        var met: (server: WireID, at: Moment)?
+        var met: (server: WireID, at: Instant)?
         /// What was made of that.
         var verdict = Verdict.go
     }
@@ -65,7 +65,7 @@ extension LinkPlan {
     }
 
     /// The step of a server that was asked for: its addresses are tried one after the other, each once.
-    mutating func demandedStep(now: Moment) -> Step? {
+    mutating func demandedStep(now: Instant) -> Step? {
         while let entry = self.demanded.first {
             let isWaiting = self.dials.values.contains { $0.isDemanded && now - $0.since < Self.patience }
             if isWaiting || self.names[entry]?.lookup != nil { return nil }
@@ -89,7 +89,7 @@ extension LinkPlan {
 
     /// The endpoint to try next: one never tried or with the fewest failures in a row, those that lead to a connected
     /// server last.
-    func bestCandidate(among endpoints: [Endpoint], now: Moment) -> Endpoint? {
+    func bestCandidate(among endpoints: [Endpoint], now: Instant) -> Endpoint? {
         let candidates = endpoints.filter { endpoint in
             let isBeingLookedUp = self.names[endpoint.entry].map { $0.lookup != nil && !$0.isSlow(now: now) } ?? false
             let isUseless = endpoint.isUnresolved && self.names[endpoint.entry]?.lookup != nil
@@ -108,7 +108,7 @@ extension LinkPlan {
     }
 
     /// Dials the endpoint, or resolves its name first.
-    mutating func attempt(_ endpoint: Endpoint, now: Moment) -> Step {
+    mutating func attempt(_ endpoint: Endpoint, now: Instant) -> Step {
         if let name = self.names[endpoint.entry] {
             let isUsable = name.isFresh(now: now) || name.isSlow(now: now)
             if endpoint.isUnresolved || !isUsable { return self.lookUp(endpoint.entry, now: now) }
@@ -116,18 +116,18 @@ extension LinkPlan {
         return self.dial(endpoint, isDemanded: false, now: now)
     }
 
-    mutating func lookUp(_ entry: HostPort, now: Moment) -> Step {
+    mutating func lookUp(_ entry: HostPort, now: Instant) -> Step {
         self.names[entry]?.lookup = now
         return .resolve(entry)
     }
 
-    private mutating func dial(_ endpoint: Endpoint, isDemanded: Bool, now: Moment) -> Step {
+    private mutating func dial(_ endpoint: Endpoint, isDemanded: Bool, now: Instant) -> Step {
         self.dials[endpoint] = Dial(since: now, isDemanded: isDemanded)
         return .dial(endpoint)
     }
 
     /// When the endpoint may be dialled, were there need.
-    func due(_ endpoint: Endpoint) -> Moment {
+    func due(_ endpoint: Endpoint) -> Instant {
         guard let place = self.places[endpoint] else { return .beginning }
         let due = self.isAlias(endpoint) ? max(place.secondLook, place.due) : place.due
         return max(due, place.server.flatMap { self.shunned[$0] } ?? due)
@@ -153,7 +153,7 @@ extension LinkPlan {
     }
 
     /// Whether a session with this server stands or is being made at another endpoint.
-    func holds(_ server: WireID, elsewhereThan endpoint: Endpoint, at now: Moment) -> Bool {
+    func holds(_ server: WireID, elsewhereThan endpoint: Endpoint, at now: Instant) -> Bool {
         self.standing.contains { $0.key != endpoint && $0.value.holds(server, at: now) }
             || self.dials.contains { $0.key != endpoint && $0.value.verdict == .go && $0.value.met?.server == server }
     }

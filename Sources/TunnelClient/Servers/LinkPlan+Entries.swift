@@ -1,5 +1,5 @@
 import Settings
-import Timing
+import Support
 import TunnelSession
 
 /// Which endpoints there are.
@@ -8,7 +8,7 @@ extension LinkPlan {
     /// - Parameter configured: how many of them, from the first on, the configuration says; nil: all. The others are
     ///   hearsay.
     mutating func setEntries(
-        _ entries: [HostPort], configured: Int? = nil, now: Moment, using rng: inout some RandomNumberGenerator
+        _ entries: [HostPort], configured: Int? = nil, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
         self.configured = Set(entries.prefix(configured ?? entries.count))
         self.entries = entries.withoutDuplicates()
@@ -20,7 +20,7 @@ extension LinkPlan {
 
     /// A name was looked up. `addresses`: IP address and port each, as text; what is none is passed over.
     mutating func resolved(
-        _ entry: HostPort, _ addresses: [String], now: Moment, using rng: inout some RandomNumberGenerator
+        _ entry: HostPort, _ addresses: [String], now: Instant, using rng: inout some RandomNumberGenerator
     ) {
         let usable = addresses.compactMap { HostPort($0) }.filter { !$0.isName }.withoutDuplicates()
         guard !usable.isEmpty else { return self.resolveFailed(entry, now: now, using: &rng) }
@@ -30,13 +30,13 @@ extension LinkPlan {
     }
 
     /// A name could not be looked up: the addresses it had stay in use.
-    mutating func resolveFailed(_ entry: HostPort, now: Moment, using rng: inout some RandomNumberGenerator) {
+    mutating func resolveFailed(_ entry: HostPort, now: Instant, using rng: inout some RandomNumberGenerator) {
         self.lookupEnded(entry, now: now, using: &rng)
         self.failed(Endpoint(entry: entry), now: now, using: &rng)
     }
 
     /// A session at this entry cannot be resumed: the lookup of its name, unless one is under way or was answered just now.
-    mutating func refresh(_ entry: HostPort, now: Moment) -> Step? {
+    mutating func refresh(_ entry: HostPort, now: Instant) -> Step? {
         guard let name = self.names[entry], name.lookup == nil, !name.isFresh(now: now) else { return nil }
         return self.lookUp(entry, now: now)
     }
@@ -65,7 +65,7 @@ extension LinkPlan {
         self.demandTried = []
     }
 
-    private mutating func lookupEnded(_ entry: HostPort, now: Moment, using rng: inout some RandomNumberGenerator) {
+    private mutating func lookupEnded(_ entry: HostPort, now: Instant, using rng: inout some RandomNumberGenerator) {
         guard var name = self.names[entry] else { return }
         name.lookup = nil
         name.answered = now
@@ -74,7 +74,7 @@ extension LinkPlan {
     }
 
     /// Keeps what is known of the endpoints there still are, and takes in new ones.
-    private mutating func reviewPlaces(now: Moment, using rng: inout some RandomNumberGenerator) {
+    private mutating func reviewPlaces(now: Instant, using rng: inout some RandomNumberGenerator) {
         let current = self.endpoints
         let known = Set(current)
         let gone = self.places.filter { !known.contains($0.key) && !$0.key.isUnresolved }

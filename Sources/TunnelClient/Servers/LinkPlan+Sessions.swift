@@ -1,5 +1,5 @@
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -36,7 +36,7 @@ extension LinkPlan {
     struct Standing: Sendable {
         let server: WireID
         let name: String
-        let began: Moment
+        let began: Instant
         var isUp = true
         /// False while its server drains or is suspect.
         var isUsable = true
@@ -50,12 +50,12 @@ extension LinkPlan {
         var isActive = false
         var roundTrip: Duration?
         /// Who answered when the endpoint was dialled anew beside this session, and until when that may come to something.
-        var successor: (server: WireID, until: Moment)?
+        var successor: (server: WireID, until: Instant)?
 
         /// Counts as a link.
         var isHot: Bool { self.isUp && self.isUsable && !self.isRetiring }
 
-        func holds(_ server: WireID, at now: Moment) -> Bool {
+        func holds(_ server: WireID, at now: Instant) -> Bool {
             if self.server == server { return true }
             return self.successor.map { $0.server == server && $0.until > now } ?? false
         }
@@ -70,7 +70,7 @@ extension LinkPlan {
     mutating func keep(_ endpoint: Endpoint) { self.standing[endpoint]?.isRetiring = false }
 
     /// A server has said who it is, and is not the one that this dial was made for.
-    mutating func isAnother(at endpoint: Endpoint, _ server: WireID, now: Moment) {
+    mutating func isAnother(at endpoint: Endpoint, _ server: WireID, now: Instant) {
         self.dials[endpoint]?.met = (server, now)
         self.dials[endpoint]?.verdict = .enough
     }
@@ -80,7 +80,7 @@ extension LinkPlan {
 
     /// A server has said who it is and nothing is proved yet: is it wanted? With `.go` no other endpoint gets to the same
     /// server until this dial has failed or its session has ended.
-    mutating func verdict(on server: WireID, at endpoint: Endpoint, now: Moment) -> Verdict {
+    mutating func verdict(on server: WireID, at endpoint: Endpoint, now: Instant) -> Verdict {
         let isHeld = self.holds(server, elsewhereThan: endpoint, at: now)
         if self.standing[endpoint] != nil {
             if isHeld { return .alreadyConnected }
@@ -106,7 +106,7 @@ extension LinkPlan {
 
     /// A dial came to nothing.
     mutating func dialFailed(
-        _ endpoint: Endpoint, _ failure: DialFailure, now: Moment, using rng: inout some RandomNumberGenerator
+        _ endpoint: Endpoint, _ failure: DialFailure, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
         self.standing[endpoint]?.successor = nil
         guard let dial = self.dials.removeValue(forKey: endpoint), self.places[endpoint] != nil else { return }
@@ -126,7 +126,7 @@ extension LinkPlan {
 
     /// A session stands, in place of an older one at the same endpoint if there was one.
     mutating func sessionBegan(
-        _ endpoint: Endpoint, server: WireID, name: String, now: Moment, using rng: inout some RandomNumberGenerator
+        _ endpoint: Endpoint, server: WireID, name: String, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
         if self.dials.removeValue(forKey: endpoint)?.isDemanded == true { self.demanded = [] }
         self.standing[endpoint] = Standing(server: server, name: name, began: now)
@@ -137,13 +137,13 @@ extension LinkPlan {
         self.reviewLinks(now: now, using: &rng)
     }
 
-    mutating func linkLost(_ endpoint: Endpoint, now: Moment, using rng: inout some RandomNumberGenerator) {
+    mutating func linkLost(_ endpoint: Endpoint, now: Instant, using rng: inout some RandomNumberGenerator) {
         self.standing[endpoint]?.isUp = false
         self.reviewLinks(now: now, using: &rng)
     }
 
     /// The session has another link.
-    mutating func linkBack(_ endpoint: Endpoint, now: Moment) {
+    mutating func linkBack(_ endpoint: Endpoint, now: Instant) {
         self.standing[endpoint]?.isUp = true
         self.closeVacancies()
         self.reviewSurplus(now: now)
@@ -152,7 +152,8 @@ extension LinkPlan {
     /// Takes what there is to know of a session: whether its server takes new streams (it neither drains nor is suspect), whether a service
     /// that is wanted is down there, whether it has no streams, whether new ones go there, and its smoothed round trip.
     mutating func review(
-        _ endpoint: Endpoint, isUsable: Bool, lacksService: Bool, isIdle: Bool, isActive: Bool, roundTrip: Duration?, now: Moment,
+        _ endpoint: Endpoint, isUsable: Bool, lacksService: Bool, isIdle: Bool, isActive: Bool, roundTrip: Duration?,
+        now: Instant,
         using rng: inout some RandomNumberGenerator
     ) {
         guard var session = self.standing[endpoint] else { return }
@@ -169,7 +170,7 @@ extension LinkPlan {
     /// - Returns: how long its server will be left alone because another process has taken over; nil otherwise.
     @discardableResult
     mutating func sessionEnded(
-        _ endpoint: Endpoint, _ kind: SessionEndKind, now: Moment, using rng: inout some RandomNumberGenerator
+        _ endpoint: Endpoint, _ kind: SessionEndKind, now: Instant, using rng: inout some RandomNumberGenerator
     ) -> Duration? {
         guard let session = self.standing.removeValue(forKey: endpoint) else { return nil }
         defer { self.reviewLinks(now: now, using: &rng) }
@@ -189,14 +190,14 @@ extension LinkPlan {
 
     /// Somebody's connection waits and no session is up: attempts that are far off are made soon, still not in step with
     /// other clients.
-    mutating func hurry(now: Moment, using rng: inout some RandomNumberGenerator) {
+    mutating func hurry(now: Instant, using rng: inout some RandomNumberGenerator) {
         guard self.hotLinks == 0 else { return }
         self.hurriedUntil = now + Self.hurryDuration
         self.bringForward(now: now, using: &rng)
     }
 
     /// Has attempts made soon that are far off.
-    mutating func bringForward(now: Moment, using rng: inout some RandomNumberGenerator) {
+    mutating func bringForward(now: Instant, using rng: inout some RandomNumberGenerator) {
         for endpoint in self.endpoints {
             guard let due = self.places[endpoint]?.due, due > now + Self.hurriedWait else { continue }
             self.places[endpoint]?.due = now + Self.hurriedWait * Double.random(in: 0.2...1, using: &rng)
@@ -204,7 +205,7 @@ extension LinkPlan {
     }
 
     /// An attempt at an endpoint failed: the next comes later each time.
-    mutating func failed(_ endpoint: Endpoint, now: Moment, using rng: inout some RandomNumberGenerator) {
+    mutating func failed(_ endpoint: Endpoint, now: Instant, using rng: inout some RandomNumberGenerator) {
         guard var place = self.places[endpoint] else { return }
         place.failures += 1
         let isHurried = now < self.hurriedUntil
@@ -213,7 +214,7 @@ extension LinkPlan {
         self.places[endpoint] = place
     }
 
-    private mutating func answered(_ endpoint: Endpoint, by server: WireID?, secondLook: Moment) {
+    private mutating func answered(_ endpoint: Endpoint, by server: WireID?, secondLook: Instant) {
         guard var place = self.places[endpoint] else { return }
         place.server = server
         place.secondLook = secondLook
@@ -224,7 +225,7 @@ extension LinkPlan {
 
 extension LinkPlan.Dial {
     /// May become a link any moment: the server answered, is wanted, and has not been silent for long since.
-    fileprivate func isPromising(now: Moment) -> Bool {
+    fileprivate func isPromising(now: Instant) -> Bool {
         guard let met = self.met, self.verdict == .go else { return false }
         return now - met.at < LinkPlan.patience
     }

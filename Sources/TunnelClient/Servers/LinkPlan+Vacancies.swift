@@ -1,10 +1,10 @@
-import Timing
+import Support
 import TunnelSession
 
 /// How many links are missing, or too many.
 extension LinkPlan {
     /// Opens, closes and hastens vacancies after the links may have changed.
-    mutating func reviewLinks(now: Moment, using rng: inout some RandomNumberGenerator) {
+    mutating func reviewLinks(now: Instant, using rng: inout some RandomNumberGenerator) {
         self.closeVacancies()
         let hot = self.hotLinks
         while self.vacancies.count < self.links - self.fullLinks {
@@ -28,7 +28,7 @@ extension LinkPlan {
         if filled > 0 { self.vacancies.removeLast(filled) }
     }
 
-    mutating func reviewSurplus(now: Moment) {
+    mutating func reviewSurplus(now: Instant) {
         guard self.fullLinks > self.links else {
             self.surplusReview = nil
             return
@@ -37,7 +37,7 @@ extension LinkPlan {
     }
 
     /// The link to give up: one without streams that new streams do not go to, the slowest or else the youngest.
-    mutating func surplus(now: Moment) -> Endpoint? {
+    mutating func surplus(now: Instant) -> Endpoint? {
         self.reviewSurplus(now: now)
         guard let review = self.surplusReview, review <= now else { return nil }
         self.surplusReview = now + Self.surplusRecheck

@@ -1,5 +1,5 @@
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -64,22 +64,22 @@ struct LinkPlan: Sendable {
     var dials: [Endpoint: Dial] = [:]
     var standing: [Endpoint: Standing] = [:]
     /// For each missing link, when it may be filled; sorted.
-    var vacancies: [Moment]
+    var vacancies: [Instant]
     /// Servers to be left alone, and until when.
-    var shunned: [WireID: Moment] = [:]
+    var shunned: [WireID: Instant] = [:]
     /// Addresses still to be tried because somebody asked for this server, and what of them was tried.
     var demanded: [HostPort] = []
     var demandTried: Set<Endpoint> = []
     /// The entries that the configuration says.
     var configured: Set<HostPort> = []
-    var hurriedUntil = Moment.beginning
+    var hurriedUntil = Instant.beginning
     /// When to look for a link to retire; nil while there is none too many.
-    var surplusReview: Moment?
+    var surplusReview: Instant?
     var everBegan = false
     /// Since when there has always been a link that takes new streams.
-    var linkedSince: Moment?
+    var linkedSince: Instant?
     /// When `next` was last asked.
-    var lastLook = Moment.beginning
+    var lastLook = Instant.beginning
 
     /// A plan that wants `links` links from the start.
     init(links: Int) {
@@ -109,7 +109,7 @@ struct LinkPlan: Sendable {
     }
 
     /// The next thing to do at this moment; nil when there is none before `nextTimer`.
-    mutating func next(now: Moment, using rng: inout some RandomNumberGenerator) -> Step? {
+    mutating func next(now: Instant, using rng: inout some RandomNumberGenerator) -> Step? {
         self.lastLook = now
         self.shunned = self.shunned.filter { $0.value > now }
         if let endpoint = self.surplus(now: now) {
@@ -125,7 +125,7 @@ struct LinkPlan: Sendable {
     }
 
     /// When `next` may have something to do again without any event; always later than it was last asked.
-    var nextTimer: Moment? {
+    var nextTimer: Instant? {
         var moments = [self.surplusReview].compactMap(\.self)
         if !self.demanded.isEmpty { moments += self.dials.values.filter(\.isDemanded).map { $0.since + Self.patience } }
         if !self.vacancies.isEmpty {
@@ -138,16 +138,16 @@ struct LinkPlan: Sendable {
         return moments.filter { $0 > self.lastLook }.min()
     }
 
-    private func openVacancies(now: Moment) -> Int { self.vacancies.count { $0 <= now } }
+    private func openVacancies(now: Instant) -> Int { self.vacancies.count { $0 <= now } }
 
     /// Dials and lookups that may be answered any moment.
-    private func youngAttempts(now: Moment) -> Int {
+    private func youngAttempts(now: Instant) -> Int {
         self.dials.values.count { now - $0.since < Self.patience }
             + self.names.values.count { name in name.lookup.map { now - $0 < Self.patience } ?? false }
     }
 }
 
-extension Moment {
+extension Instant {
     /// Before everything that happens.
-    static let beginning = Moment(nanoseconds: 0)
+    static let beginning = Instant(nanoseconds: 0)
 }

@@ -1,6 +1,6 @@
-import Admin
+import AdminModel
+import Support
 import Synchronization
-import Timing
 import TunnelSession
 import TunnelTransport
 

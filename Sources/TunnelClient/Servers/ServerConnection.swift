@@ -1,9 +1,9 @@
-import Admin
+import AdminModel
 import Identity
 import Logging
 import NIOCore
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -79,7 +79,7 @@ final class ServerConnection {
     private var isReplacing = false
     private var isOver = false
     private var retry: Scheduled<Void>?
-    private var retryAt: Moment?
+    private var retryAt: Instant?
 
     /// - Parameter dialer: asked for each dial, so that new credentials count.
     init(
@@ -110,12 +110,12 @@ final class ServerConnection {
     // MARK: From process to process
 
     /// Hands the session over; nil when there is none. Says nothing to its owner.
-    func freeze(farewell: Close) -> (about: FrozenLink, driver: FrozenDriver)? {
+    func freeze(closeFrame: Close) -> (about: FrozenLink, driver: FrozenDriver)? {
         self.isOver = true
         self.isFrozen = true
         self.retry?.cancel()
         self.owner = nil
-        guard let peer, let ticket, let driver = self.driver?.freeze(farewell: farewell) else { return nil }
+        guard let peer, let ticket, let driver = self.driver?.freeze(closeFrame: closeFrame) else { return nil }
         return (FrozenLink(to: self.endpoint, peer, ticket, announced: self.announced), driver)
     }
 
@@ -252,7 +252,7 @@ final class ServerConnection {
 
     /// The client has given the session up, and nobody could tell the server, which goes on waiting: to the programs there, its streams
     /// look alive. It is told as soon as it can be reached, unless `deadline` comes first or `isWanted` says no.
-    func announceEnd(until deadline: Moment, isWanted: @escaping () -> Bool) {
+    func announceEnd(until deadline: Instant, isWanted: @escaping () -> Bool) {
         guard let driver, let ticket, isWanted(), self.environment.now < deadline else { return }
         self.dialer().dial(
             host: self.place.dialAddress.host, port: self.place.dialAddress.port, ticket: ticket, received: driver.received,

@@ -1,9 +1,8 @@
-import Admin
 import Identity
 import Logging
 import NIOCore
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire

@@ -1,8 +1,7 @@
-import Admin
 import Logging
 import NIOCore
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -92,14 +91,14 @@ extension ServerLinks {
         guard self.plan.demand(server: move.server, addresses: addresses) else {
             return self.noteMove(
                 .warning, "asked to move to a server that is not known here", move.server,
-                mend: "add its address to server_addrs")
+                hint: "add its address to server_addrs")
         }
         self.wanted = move.server
         self.moveEnd = self.environment.eventLoop.assumeIsolated()
             .scheduleTask(in: .nanoseconds(Self.moveTime.wholeNanoseconds)) { [weak self] in
                 guard let self, self.wanted != nil else { return }
                 self.wanted = nil
-                self.noteMove(.warning, "the server to move to was not found", move.server, mend: "see gotunnelctl status")
+                self.noteMove(.warning, "the server to move to was not found", move.server, hint: "see gotunnelctl status")
             }
         self.noteMove(.info, "looking for the server to move to", move.server)
         self.carryOut()
@@ -121,10 +120,10 @@ extension ServerLinks {
         for connection in self.connections { self.reviewUse(of: connection) }
     }
 
-    private func noteMove(_ level: Logger.Level, _ message: Logger.Message, _ server: String, mend: String? = nil) {
+    private func noteMove(_ level: Logger.Level, _ message: Logger.Message, _ server: String, hint: String? = nil) {
         guard let suppressed = self.moveLog.admit(kind: "\(message)", source: server) else { return }
         var metadata: Logger.Metadata = ["server": "\(server)", "suppressed": "\(suppressed)"]
-        if let mend { metadata["mend"] = "\(mend)" }
+        if let hint { metadata["mend"] = "\(hint)" }
         self.logger.log(level: level, message, metadata: metadata)
     }
 }

@@ -1,4 +1,4 @@
-import Admin
+import AdminModel
 import TunnelSession
 import TunnelTransport
 

@@ -1,9 +1,9 @@
-import Admin
 import Daemon
 import Logging
 import NIOCore
+import Observability
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -83,7 +83,7 @@ final class ServerLinks {
         self.table.values.sorted { $0.endpoint.description < $1.endpoint.description }
     }
 
-    var now: Moment { self.environment.now }
+    var now: Instant { self.environment.now }
 
     // MARK: Life
 
@@ -226,12 +226,12 @@ final class ServerLinks {
     // MARK: From process to process
 
     /// Hands every session over; there are none afterwards.
-    func freeze(farewell: Close) -> [(about: FrozenLink, driver: FrozenDriver)] {
+    func freeze(closeFrame: Close) -> [(about: FrozenLink, driver: FrozenDriver)] {
         self.isStopped = true
         for timer in [self.timer, self.upkeep, self.movePause, self.moveEnd, self.savePause] { timer?.cancel() }
         if self.isSaveDue { self.remember() }
         defer { self.table = [:] }
-        return self.connections.compactMap { $0.freeze(farewell: farewell) }
+        return self.connections.compactMap { $0.freeze(closeFrame: closeFrame) }
     }
 
     /// Goes on with a session of another process. To be called before `start`.

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 #if canImport(Glibc)
 import Glibc
@@ -6,9 +6,9 @@ import Glibc
 
 /// CLOCK_BOOTTIME: monotonic, and it goes on while the machine sleeps, as a lease does elsewhere.
 enum BootClock {
-    static var now: Moment {
+    static var now: Instant {
         var time = timespec()
         clock_gettime(CLOCK_BOOTTIME, &time)
-        return Moment(nanoseconds: Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec))
+        return Instant(nanoseconds: Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec))
     }
 }

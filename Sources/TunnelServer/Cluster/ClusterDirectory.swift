@@ -1,6 +1,6 @@
 import ClusterCore
+import Support
 import Synchronization
-import Timing
 import TunnelWire
 
 /// What this server knows of the cluster, for its event loops: who holds which client, who offers which service, which ports
@@ -132,7 +132,7 @@ final class ClusterDirectory: Sendable {
     }
 
     /// Ports of clients that did not come back are given up. To be called now and then.
-    func expirePorts(now: Moment) { self.changePorts { $0.expire(now: now) } }
+    func expirePorts(now: Instant) { self.changePorts { $0.expire(now: now) } }
 
     func conflict(on port: UInt16, for holder: PortHolder) -> String? {
         self.state.withLock { $0.ports.conflict(on: port, for: holder) }

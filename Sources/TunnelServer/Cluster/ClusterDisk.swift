@@ -2,8 +2,8 @@ import ClusterCore
 import Dispatch
 import Identity
 import NIOCore
+import Support
 import Synchronization
-import Timing
 import TunnelWire
 
 /// Writes a server's cluster state beside its event loop, in order, one record at a time. Each record is the whole state: of
@@ -13,7 +13,7 @@ final class ClusterDisk: Sendable {
         var next: (state: StoredState, ticket: UInt64)?
         var isBusy = false
         /// Since when the disk owes an answer.
-        var since: Moment?
+        var since: Instant?
     }
 
     private let file: ClusterFile
@@ -49,7 +49,7 @@ final class ClusterDisk: Sendable {
     }
 
     /// For how long the disk has not answered.
-    func delay(now: Moment) -> Duration { self.waiting.withLock { $0.since.map { now - $0 } } ?? .zero }
+    func delay(now: Instant) -> Duration { self.waiting.withLock { $0.since.map { now - $0 } } ?? .zero }
 
     /// Calls `body` behind what is being written.
     func whenIdle(_ body: @escaping @Sendable () -> Void) { self.queue.async(execute: body) }

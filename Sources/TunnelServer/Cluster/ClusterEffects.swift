@@ -1,8 +1,8 @@
 import ClusterCore
 import Logging
 import NIOCore
+import Support
 import Synchronization
-import Timing
 import TunnelTransport
 import TunnelWire
 

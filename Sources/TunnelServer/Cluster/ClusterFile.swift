@@ -43,7 +43,7 @@ struct ClusterFile: Sendable {
         guard firstLine == Self.magic + Self.version else {
             throw IdentityProblem(
                 .damaged, at: self.path, "was written by another version (format \(firstLine.dropFirst(Self.magic.count)))",
-                mend: "start the version that wrote it, or one that is newer")
+                hint: "start the version that wrote it, or one that is newer")
         }
         guard file.bytes.count >= 32, let body = buffer.readSlice(length: file.bytes.count - 32),
             let checksum = buffer.readBytes(length: 32),
@@ -71,7 +71,7 @@ struct ClusterFile: Sendable {
         guard found.installation == self.installation else {
             throw IdentityProblem(
                 .damaged, at: self.path, "belongs to the state directory of another server (\(found.name))",
-                mend: "put the right one there; two servers must never share one")
+                hint: "put the right one there; two servers must never share one")
         }
         guard found.name == self.name else {
             let before = Voter(name: found.name, id: found.id)
@@ -79,7 +79,7 @@ struct ClusterFile: Sendable {
             throw IdentityProblem(
                 .damaged, at: self.path,
                 "belongs to this server under the name \(found.name), and server.name is \(self.name)",
-                mend: "name it \(found.name) again; for another name, move this file away, start it, and on another server run"
+                hint: "name it \(found.name) again; for another name, move this file away, start it, and on another server run"
                     + " gotunnelctl cluster remove \(found.name), again when it has lost its vote, and gotunnelctl cluster add \(self.name)"
             )
         }
@@ -89,7 +89,7 @@ struct ClusterFile: Sendable {
     private func damaged(_ what: String) -> IdentityProblem {
         IdentityProblem(
             .damaged, at: self.path, what,
-            mend:
+            hint:
                 "move it away: this server comes back without its vote, and gotunnelctl cluster add \(self.name) on another server"
                 + " gives it one again")
     }

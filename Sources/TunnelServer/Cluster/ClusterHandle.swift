@@ -1,6 +1,6 @@
-import Admin
 import ClusterCore
 import NIOCore
+import Observability
 import Synchronization
 import TunnelWire
 

@@ -1,12 +1,13 @@
-import Admin
+import AdminModel
 import ClusterCore
 import Daemon
 import DequeModule
 import Identity
 import Logging
 import NIOCore
+import Observability
+import Support
 import Systemd
-import Timing
 import TunnelTransport
 import TunnelWire
 
@@ -34,7 +35,7 @@ final class ClusterRuntime {
     private var pending: Deque<ClusterEvent> = []
     private var isHandling = false
     private var timer: Scheduled<Void>?
-    private var timerAt: Moment?
+    private var timerAt: Instant?
     private var lastID = ClusterRuntime.ownIDs + UInt64.random(in: 0..<1 << 62)
     /// Operators' wishes that are not answered yet.
     private var wishes: [UInt64: EventLoopPromise<RequestOutcome>] = [:]

@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// What the admin API shows of the cluster, as it was a moment ago.

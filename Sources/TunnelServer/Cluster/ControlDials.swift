@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// When to dial which peer for a control link. Sans-IO.
@@ -9,7 +9,7 @@ struct ControlDials: Sendable {
     private struct Place: Sendable {
         /// Who answered there last.
         var peer: ServerName?
-        var due: Moment
+        var due: Instant
         var isDialling = false
         /// The link that was dialled there stands.
         var isLinked = false
@@ -28,24 +28,24 @@ struct ControlDials: Sendable {
     static let secondLook = Duration.seconds(60)
 
     /// The addresses that the configuration says, without this server's own.
-    mutating func configure(_ addresses: some Sequence<PeerAddress>, now: Moment) {
+    mutating func configure(_ addresses: some Sequence<PeerAddress>, now: Instant) {
         self.configured = Set(addresses)
         self.review(now)
     }
 
     /// Where a member says that it is dialled.
-    mutating func learn(_ name: ServerName, _ addresses: [PeerAddress], now: Moment) {
+    mutating func learn(_ name: ServerName, _ addresses: [PeerAddress], now: Instant) {
         guard self.learned[name] != addresses else { return }
         self.learned[name] = addresses
         self.review(now)
     }
 
-    mutating func forget(_ name: ServerName, now: Moment) {
+    mutating func forget(_ name: ServerName, now: Instant) {
         self.learned[name] = nil
         self.review(now)
     }
 
-    private mutating func review(_ now: Moment) {
+    private mutating func review(_ now: Instant) {
         let wanted = self.learned.values.reduce(into: self.configured) { $0.formUnion($1) }
         self.places = self.places.filter { wanted.contains($0.key) || $0.value.isDialling || $0.value.isLinked }
         for address in wanted where self.places[address] == nil { self.places[address] = Place(due: now) }
@@ -53,12 +53,12 @@ struct ControlDials: Sendable {
 
     // MARK: Dialling
 
-    var deadline: Moment? {
+    var deadline: Instant? {
         self.places.values.filter { !$0.isDialling && !$0.isLinked }.map(\.due).min()
     }
 
     /// The addresses to dial now.
-    mutating func due(now: Moment) -> [PeerAddress] {
+    mutating func due(now: Instant) -> [PeerAddress] {
         let due = self.places.filter { !$0.value.isDialling && !$0.value.isLinked && $0.value.due <= now }.keys
             .sorted { ($0.host, $0.port) < ($1.host, $1.port) }
         for address in due { self.places[address]?.isDialling = true }
@@ -66,7 +66,7 @@ struct ControlDials: Sendable {
     }
 
     /// Dial this peer soon, whatever the backoff says.
-    mutating func hurry(_ name: ServerName, now: Moment) {
+    mutating func hurry(_ name: ServerName, now: Instant) {
         for (address, place) in self.places where self.leads(address, place, to: name) { self.places[address]?.due = now }
     }
 
@@ -98,7 +98,7 @@ struct ControlDials: Sendable {
     }
 
     /// The address leads to somebody with whom there is a link already, or to this server.
-    mutating func superfluous(_ address: PeerAddress, peer name: ServerName?, now: Moment) {
+    mutating func superfluous(_ address: PeerAddress, peer name: ServerName?, now: Instant) {
         guard self.places[address] != nil else { return }
         if let name { self.places[address]?.peer = name }
         self.places[address]?.isDialling = false
@@ -109,7 +109,7 @@ struct ControlDials: Sendable {
 
     /// - Parameter problem: for people.
     mutating func failed(
-        _ address: PeerAddress, _ problem: String = "", now: Moment, rng: inout some RandomNumberGenerator
+        _ address: PeerAddress, _ problem: String = "", now: Instant, rng: inout some RandomNumberGenerator
     ) {
         guard let place = self.places[address] else { return }
         if !problem.isEmpty { self.places[address]?.problem = problem }
@@ -121,7 +121,7 @@ struct ControlDials: Sendable {
     }
 
     /// The link that was dialled there is gone: it is dialled again at once, unless it did not last.
-    mutating func lost(_ address: PeerAddress, lasted: Duration, now: Moment, rng: inout some RandomNumberGenerator) {
+    mutating func lost(_ address: PeerAddress, lasted: Duration, now: Instant, rng: inout some RandomNumberGenerator) {
         guard self.places[address] != nil else { return }
         self.places[address]?.isLinked = false
         if lasted < .seconds(1) {

@@ -1,7 +1,7 @@
 import ClusterCore
 import Logging
 import NIOCore
-import Timing
+import Support
 import TunnelTransport
 import TunnelWire
 
@@ -11,7 +11,7 @@ import TunnelWire
 final class ControlLinks: ControlHost, PeerLinkOwner {
     private struct Standing {
         var link: PeerLink
-        var since: Moment
+        var since: Instant
         /// Where it was dialled; nil for an accepted one.
         var address: PeerAddress?
     }
@@ -62,7 +62,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
 
     func hurry(_ name: ServerName) { self.change { $0.hurry(name, now: $1) } }
 
-    private func change(_ body: (inout ControlDials, Moment) -> Void) {
+    private func change(_ body: (inout ControlDials, Instant) -> Void) {
         body(&self.dials, BootClock.now)
         self.plan()
     }

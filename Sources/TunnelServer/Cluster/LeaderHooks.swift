@@ -1,11 +1,10 @@
-import CSpawn
 import Daemon
 import Dispatch
 import Foundation
 import Logging
+import Support
 import Synchronization
 import Systemd
-import Timing
 import TunnelWire
 
 #if canImport(Glibc)
@@ -57,8 +56,8 @@ final class LeaderHooks: Sendable {
         guard let next, let command = self.commands[next.part], let program = command.first else { return }
         let metadata: Logger.Metadata = ["hook": "on_\(next.part.rawValue)", "program": "\(program)", "term": "\(next.term)"]
         let environment = [
-            "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "GOTUNNEL_TERM=\(next.term)",
-            "GOTUNNEL_SERVER=\(self.server)", "GOTUNNEL_ROLE=\(next.part.rawValue)",
+            "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "GOTUNNEL_TERM": "\(next.term)",
+            "GOTUNNEL_SERVER": "\(self.server)", "GOTUNNEL_ROLE": next.part.rawValue,
         ]
         switch HookProcess.run(command, environment: environment, limit: Self.limit) {
         case .exit(0): self.logger.notice("hook has run", metadata: metadata)
@@ -87,10 +86,13 @@ enum HookProcess {
     }
 
     /// Waits for the end of it; what it has started itself is killed with it when it takes too long.
-    static func run(_ command: [String], environment: [String], limit: Duration) -> End {
-        var pid: pid_t = 0
-        let result = Self.spawn(command, environment, &pid)
-        guard result == 0 else { return .notStarted(String(cString: strerror(result))) }
+    static func run(_ command: [String], environment: [String: String], limit: Duration) -> End {
+        let pid: pid_t
+        do {
+            pid = try Spawn.start(command, environment: environment, output: STDERR_FILENO, errors: STDERR_FILENO)
+        } catch {
+            return .notStarted("\(error)")
+        }
         let deadline = ContinuousClock.now + limit
         var status: Int32 = 0
         while true {
@@ -103,38 +105,5 @@ enum HookProcess {
         kill(-pid, SIGKILL)
         waitpid(pid, &status, 0)
         return .tooSlow
-    }
-
-    private static func spawn(_ command: [String], _ environment: [String], _ pid: inout pid_t) -> Int32 {
-        var actions = posix_spawn_file_actions_t()
-        var attributes = posix_spawnattr_t()
-        posix_spawn_file_actions_init(&actions)
-        posix_spawnattr_init(&attributes)
-        defer {
-            posix_spawn_file_actions_destroy(&actions)
-            posix_spawnattr_destroy(&attributes)
-        }
-        posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_adddup2(&actions, 2, 1)
-        // Sockets and listeners are not the command's to keep open.
-        posix_spawn_file_actions_addclosefrom_np(&actions, 3)
-        var none = sigset_t()
-        var all = sigset_t()
-        sigemptyset(&none)
-        sigfillset(&all)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setsigdefault(&attributes, &all)
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
-        return self.withStrings(command) { arguments in
-            self.withStrings(environment) { posix_spawn(&pid, command[0], &actions, &attributes, arguments, $0) }
-        }
-    }
-
-    private static func withStrings<Result>(
-        _ texts: [String], _ body: ([UnsafeMutablePointer<CChar>?]) -> Result
-    ) -> Result {
-        let pointers = texts.map { strdup($0) }
-        defer { for pointer in pointers { free(pointer) } }
-        return body(pointers + [nil])
     }
 }

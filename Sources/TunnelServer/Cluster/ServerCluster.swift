@@ -5,8 +5,8 @@ import Logging
 import NIOCore
 import NIOPosix
 import Settings
+import Support
 import Synchronization
-import Timing
 import TunnelTransport
 import TunnelWire
 

@@ -1,6 +1,6 @@
 import NIOCore
 import Settings
-import Timing
+import Support
 import TunnelTransport
 import TunnelWire
 
@@ -26,7 +26,7 @@ final class EgressDial {
     private let source: String
     private let context: ServerContext
     private let environment: TransportEnvironment
-    private let holdUntil: Moment
+    private let holdUntil: Instant
     private var completion: ((Result<Connected, ConnectError>) -> Void)?
     private var deadline: Scheduled<Void>?
     private var remaining: ArraySlice<AddressRouter.Route> = []

@@ -1,4 +1,4 @@
-import Admin
+import AdminServer
 import Daemon
 import Glibc
 import Identity
@@ -22,7 +22,7 @@ final class EgressListeners: Sendable {
     private let listening = Mutex<[Listening]>([])
 
     /// Reads the certificates, and throws what is wrong with them. Nothing listens yet.
-    init(_ settings: EgressSettings?, _ surroundings: Surroundings) throws {
+    init(_ settings: EgressSettings?, _ configEnvironment: ConfigEnvironment) throws {
         self.settings = settings?.listeners
         guard settings?.listeners.address != nil, let files = settings?.listeners.tls, let certificate = files.certificate,
             let key = files.key, let authority = files.clientCA
@@ -31,10 +31,10 @@ final class EgressListeners: Sendable {
             return
         }
         self.tls = try StartupError.naming("server.egress.tls") {
-            let credentials = surroundings.credentialsDirectory
+            let credentials = configEnvironment.credentialsDirectory
             return try EgressTLS(
                 try ServerCertificate.load(certificate: certificate, key: key, credentials: credentials),
-                clientCA: try surroundings.files.read(authority, limit: 1 << 20).bytes)
+                clientCA: try configEnvironment.files.read(authority, limit: 1 << 20).bytes)
         }
     }
 
@@ -66,7 +66,7 @@ final class EgressListeners: Sendable {
         } catch {
             let failure = ListenFailure(error)
             throw StartupError(
-                "server.egress.addr: cannot listen on \(address): \(failure.reason); \(failure.mend)", .unavailable)
+                "server.egress.addr: cannot listen on \(address): \(failure.reason); \(failure.hint)", .unavailable)
         }
         context.logger.notice("egress is listening", metadata: ["addr": "\(address)"])
     }

@@ -1,8 +1,9 @@
-import Admin
 import Daemon
 import Logging
 import NIOCore
+import Observability
 import Settings
+import Support
 import TunnelTransport
 import TunnelWire
 
@@ -71,7 +72,7 @@ final class EgressService: ConnectHost {
     func rejected(_ error: ConnectError, source: String) { self.note(error, target: "none", source: source) }
 
     private func reject(_ request: ConnectHandler, target: String, _ error: ConnectError) {
-        self.note(error, target: TunnelWire.PrintableText.clean(target), source: request.source)
+        self.note(error, target: PrintableText.clean(target), source: request.source)
         request.reject(error)
     }
 

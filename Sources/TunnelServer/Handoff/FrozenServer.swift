@@ -21,8 +21,8 @@ extension HandoffKind {
 /// What a server's event loop leaves to the next process. Holds descriptors and buffers of this one.
 struct FrozenLoop: Sendable {
     var clients: [(about: FrozenClient, driver: FrozenDriver)] = []
-    var inbound: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipLane.Frozen)] = []
-    var lanes: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipLane.Frozen)] = []
+    var inbound: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipChannel.Frozen)] = []
+    var lanes: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipChannel.Frozen)] = []
     var openings: [FrozenConnection] = []
     var splices: [FrozenConnection] = []
     var listeners: [HandoffListener] = []

@@ -1,7 +1,8 @@
-import Admin
+import AdminModel
 import Daemon
 import Logging
 import NIOCore
+import Support
 import TunnelTransport
 import TunnelWire
 
@@ -9,7 +10,7 @@ extension GotunnelServer {
     /// What was accepted a moment ago becomes a stream, or something that can be handed over.
     private static let settling = Duration.milliseconds(20)
     /// How long the good-byes of links may take to leave.
-    private static let farewell = Duration.milliseconds(100)
+    private static let closeFrame = Duration.milliseconds(100)
 
     /// The records of a handoff that a server understands.
     package static var handoffKinds: Set<HandoffKind> { ServerThaw.kinds }
@@ -50,7 +51,7 @@ extension GotunnelServer {
         }
         try output.finish()
         ConnectionLimit.complain(lost: lost, kept: connections.count, self.context.logger)
-        try? await Task.sleep(for: Self.farewell)
+        try? await Task.sleep(for: Self.closeFrame)
         return Handoff(
             file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)
     }

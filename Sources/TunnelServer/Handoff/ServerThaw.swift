@@ -37,7 +37,7 @@ struct ServerThaw {
                 await self.thaw(about, try input.readDriver(), pairs)
             case .inbound, .lane:
                 let about = try record.document(FrozenPeer.self)
-                let (driver, lane) = (try input.readDriver(), try input.readLane())
+                let (driver, lane) = (try input.readDriver(), try input.readGossipChannel())
                 await self.thaw(about, driver, lane, isInbound: record.kind == .inbound, pairs)
             case .openings:
                 await self.thaw(try input.readConnections())
@@ -57,7 +57,7 @@ struct ServerThaw {
     }
 
     private func thaw(
-        _ about: FrozenPeer, _ driver: FrozenDriver, _ lane: GossipLane.Frozen, isInbound: Bool, _ pairs: SharedPairs
+        _ about: FrozenPeer, _ driver: FrozenDriver, _ lane: GossipChannel.Frozen, isInbound: Bool, _ pairs: SharedPairs
     ) async {
         // A machine with fewer processors has fewer loops: nobody would look for the session elsewhere.
         guard let home = self.loops.indices.contains(about.loop) ? self.loops[about.loop].loop : nil else {
@@ -67,7 +67,7 @@ struct ServerThaw {
             if isInbound {
                 try loop.thawInbound(about, driver, lane, sockets, pairs, done: done)
             } else {
-                try loop.thawLane(about, driver, lane, sockets, pairs, done: done)
+                try loop.thawGossipChannel(about, driver, lane, sockets, pairs, done: done)
             }
         }
     }
@@ -158,7 +158,7 @@ extension ServerLoop {
     }
 
     func thawInbound(
-        _ about: FrozenPeer, _ frozen: FrozenDriver, _ lane: GossipLane.Frozen, _ sockets: SocketPool, _ pairs: SharedPairs,
+        _ about: FrozenPeer, _ frozen: FrozenDriver, _ lane: GossipChannel.Frozen, _ sockets: SocketPool, _ pairs: SharedPairs,
         done: @escaping @Sendable (Int) -> Void
     ) throws {
         guard let secret = SessionSecret(about.secret) else {
@@ -167,12 +167,12 @@ extension ServerLoop {
         }
         let driver = try self.driver(frozen, self.context.currentRules.peerSession, sockets, pairs, done: done)
         self.inbound[about.session] = PeerInbound(
-            thawing: about, secret: secret, driver: driver, lane: GossipLane(thawing: lane), loop: self)
+            thawing: about, secret: secret, driver: driver, lane: GossipChannel(thawing: lane), loop: self)
         driver.goOn()
     }
 
-    func thawLane(
-        _ about: FrozenPeer, _ frozen: FrozenDriver, _ lane: GossipLane.Frozen, _ sockets: SocketPool, _ pairs: SharedPairs,
+    func thawGossipChannel(
+        _ about: FrozenPeer, _ frozen: FrozenDriver, _ lane: GossipChannel.Frozen, _ sockets: SocketPool, _ pairs: SharedPairs,
         done: @escaping @Sendable (Int) -> Void
     ) throws {
         guard let secret = SessionSecret(about.secret) else {

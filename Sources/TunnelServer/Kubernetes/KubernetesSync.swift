@@ -1,10 +1,11 @@
-import Admin
 import Daemon
 import Kubernetes
 import Logging
 import NIOCore
 import NIOPosix
+import Observability
 import Settings
+import Support
 import TunnelWire
 
 /// Runs the watch of `server.kubernetes` and keeps the tunnelled Nodes on disk.
@@ -23,10 +24,11 @@ struct KubernetesSync: Sendable {
     }
 
     /// The routing table for these settings. Throws what is wrong with the kubeconfig or the state file; writes nothing.
-    static func table(for settings: ServerSettings, _ surroundings: Surroundings, logger: Logger) throws -> RoutingTable {
+    static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> RoutingTable
+    {
         guard let kubernetes = settings.kubernetes else { return RoutingTable(logger: logger) }
         let watcher = try StartupError.naming("server.kubernetes.kubeconfig") {
-            try KubernetesWatcher(kubeconfig: kubernetes.kubeconfig, files: surroundings.files)
+            try KubernetesWatcher(kubeconfig: kubernetes.kubeconfig, files: configEnvironment.files)
         }
         return RoutingTable(
             watcher: watcher, tunnelled: try TunnelledNodesFile(directory: settings.stateDirectory).load(), logger: logger)
@@ -53,7 +55,7 @@ struct KubernetesSync: Sendable {
             self.metrics.countAPIError()
             guard let suppressed = self.errorLog.admit(kind: "\(error.status ?? 0)", source: resource) else { return }
             var metadata: Logger.Metadata = [
-                "resource": "\(resource)", "reason": "\(TunnelWire.PrintableText.clean("\(error)", limit: 400))",
+                "resource": "\(resource)", "reason": "\(PrintableText.clean("\(error)", limit: 400))",
                 "suppressed": "\(suppressed)",
             ]
             if error.status == 401 { metadata["mend"] = "renew the credentials in server.kubernetes.kubeconfig" }

@@ -1,15 +1,15 @@
-import Admin
 import Identity
 import NIOCore
 import Settings
+import Support
 
 extension AccessPolicy {
-    init(_ settings: ServerSettings) throws {
-        let entries = try settings.clients?.map { policy in
+    init(_ settings: ServerSettings) {
+        let entries = settings.clients?.map { policy in
             AccessPolicy.Entry(
-                clients: try Identity.NamePattern(policy.pattern.description),
-                services: try policy.services?.map { try Identity.NamePattern($0.description) },
-                exposures: try policy.exposures?.map { try Identity.NamePattern($0.description) },
+                clients: policy.pattern,
+                services: policy.services,
+                exposures: policy.exposures,
                 ports: policy.ports?.map { $0.wireRange })
         }
         self.init(

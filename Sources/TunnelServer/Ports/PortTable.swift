@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// What a mapped port leads to.
@@ -40,7 +40,7 @@ struct PortTable: Sendable {
     /// The exposures of a registration that have, or wait for, an assigned port.
     private var wanting: [Source: Set<PortHolder>] = [:]
     /// Claims that vanished: the port stays as it is for a while, because the client may be on its way to another server.
-    private var lingering: [UInt16: (holder: PortHolder, until: Moment)] = [:]
+    private var lingering: [UInt16: (holder: PortHolder, until: Instant)] = [:]
     /// The highest token heard of for each port.
     private var tokens: [UInt16: Ballot] = [:]
     /// Ports where something may be different now.
@@ -130,14 +130,14 @@ struct PortTable: Sendable {
         self.reservations.takeChangedClients().map { ($0, self.reservations.record(of: $0)) }
     }
 
-    var nextLingerEnd: Moment? { self.lingering.values.map(\.until).min() }
+    var nextLingerEnd: Instant? { self.lingering.values.map(\.until).min() }
 
     // MARK: Changes
 
     /// A client's registration at a server, or none any more. It is told whole whenever anything in it is different: only the
     /// ports of which it says something else than before count as changed.
     /// - Parameter time: milliseconds since 1970, here and below.
-    mutating func set(_ source: Source, _ record: ClientRecord?, now: Moment, time: UInt64) {
+    mutating func set(_ source: Source, _ record: ClientRecord?, now: Instant, time: UInt64) {
         var claims: [UInt16: Claim] = [:]
         var health: [PortHolder: Bool] = [:]
         for exposure in record?.exposures ?? [] {
@@ -159,7 +159,7 @@ struct PortTable: Sendable {
     }
 
     /// - Parameter until: how long a port stays that nobody claims any more; nil: it does not.
-    private mutating func replaceClaims(of source: Source, with claims: [UInt16: Claim], until: Moment?) {
+    private mutating func replaceClaims(of source: Source, with claims: [UInt16: Claim], until: Instant?) {
         let ports = self.claimed[source, default: []].union(claims.keys)
         for port in ports where self.claims[port]?[source] != claims[port] {
             let former = self.claims[port]?[source]
@@ -208,7 +208,7 @@ struct PortTable: Sendable {
     }
 
     /// Nobody came back for these ports.
-    mutating func expire(now: Moment) {
+    mutating func expire(now: Instant) {
         for (port, entry) in self.lingering where entry.until <= now {
             self.lingering[port] = nil
             self.changed.insert(port)

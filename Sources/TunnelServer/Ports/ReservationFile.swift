@@ -48,7 +48,7 @@ struct ReservationFile: Sendable {
         else {
             throw IdentityProblem(
                 .damaged, at: self.path, "is damaged or of a newer version",
-                mend: "remove it; reservations are learned again from peers and from clients that link")
+                hint: "remove it; reservations are learned again from peers and from clients that link")
         }
         return Dictionary(grouping: document.reservations, by: \.client).mapValues {
             ReservationRecord(ports: $0.map(\.reservation))

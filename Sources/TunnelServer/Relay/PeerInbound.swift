@@ -14,7 +14,7 @@ final class PeerInbound: GossipTaker {
     /// When the handshake of its last link began.
     var linkedSince = NIODeadline.uptimeNanoseconds(0)
     private unowned let loop: ServerLoop
-    private var lane = GossipLane()
+    private var lane = GossipChannel()
 
     init(id: WireID, peer: AuthenticatedPeer, secret: SessionSecret, driver: SessionDriver, loop: ServerLoop) {
         self.id = id
@@ -28,7 +28,7 @@ final class PeerInbound: GossipTaker {
     }
 
     /// Goes on with a session of another process.
-    init(thawing frozen: FrozenPeer, secret: SessionSecret, driver: SessionDriver, lane: GossipLane, loop: ServerLoop) {
+    init(thawing frozen: FrozenPeer, secret: SessionSecret, driver: SessionDriver, lane: GossipChannel, loop: ServerLoop) {
         self.id = frozen.session
         self.server = frozen.server
         self.instance = frozen.instance
@@ -44,7 +44,7 @@ final class PeerInbound: GossipTaker {
         FrozenPeer(server: self.server, instance: self.instance, session: self.id, secret: self.secret.reveal(), loop: loop)
     }
 
-    var frozenLane: GossipLane.Frozen { self.lane.freeze() }
+    var frozenGossipChannel: GossipChannel.Frozen { self.lane.freeze() }
 
     /// A message of the cluster, for a peer that this server cannot reach by itself.
     func send(_ message: ByteBuffer) { _ = self.driver.gossip(message, by: &self.lane) }

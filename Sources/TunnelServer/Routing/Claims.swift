@@ -1,6 +1,7 @@
 import Identity
 import Kubernetes
 import Settings
+import Support
 import TunnelWire
 
 /// One entry of `client.addresses` or `client.routes`.
@@ -44,20 +45,16 @@ struct ClaimPolicy: Sendable {
     }
 
     private struct Entry {
-        var clients: Identity.NamePattern
+        var clients: NamePattern
         var routes: [CIDR]
-        var names: [Identity.NamePattern]
+        var names: [NamePattern]
     }
 
     /// The most specific first, as in `AccessPolicy`.
     private let entries: [Entry]
 
-    init(_ policies: [ClientPolicy]) throws {
-        self.entries = try policies.map { policy in
-            Entry(
-                clients: try Identity.NamePattern(policy.pattern.text), routes: policy.routes,
-                names: try policy.addresses.map { try Identity.NamePattern($0.text) })
-        }
+    init(_ policies: [ClientPolicy]) {
+        self.entries = policies.map { Entry(clients: $0.pattern, routes: $0.routes, names: $0.addresses) }
     }
 
     func review(_ claims: RouteClaims, of client: String, isBoundToName: Bool) -> (allowed: RouteClaims, refused: [Refused]) {

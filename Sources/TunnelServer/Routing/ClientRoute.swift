@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -14,7 +14,7 @@ final class ClientRoute {
     private var local: PathID?
     private var relays: [ServerName: PathID] = [:]
     private var names: [PathID: ServerName] = [:]
-    private(set) var lastUsed: Moment
+    private(set) var lastUsed: Instant
 
     /// - Parameter onNotHere: a server did not hold the client, although the registry says so.
     init(client: String, environment: TransportEnvironment, onNotHere: @escaping (ServerName) -> Void) {

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelTransport
 import TunnelWire
 
@@ -11,10 +11,10 @@ final class ClientRoutes {
 
     private let directory: ClusterDirectory
     private let environment: TransportEnvironment
-    private let lanes: PeerLanes
+    private let lanes: PeerPool
     private var routes: [String: ClientRoute] = [:]
 
-    init(directory: ClusterDirectory, environment: TransportEnvironment, lanes: PeerLanes) {
+    init(directory: ClusterDirectory, environment: TransportEnvironment, lanes: PeerPool) {
         self.directory = directory
         self.environment = environment
         self.lanes = lanes

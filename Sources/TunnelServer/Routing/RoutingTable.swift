@@ -1,6 +1,6 @@
-import Admin
 import Kubernetes
 import Logging
+import Observability
 import Settings
 import Synchronization
 import TunnelWire

@@ -1,6 +1,6 @@
 import Identity
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -32,10 +32,10 @@ final class StreamDispatcher {
 
     private let context: ServerContext
     private let environment: TransportEnvironment
-    private let lanes: PeerLanes
-    private let learningUntil: Moment
+    private let lanes: PeerPool
+    private let learningUntil: Instant
 
-    init(context: ServerContext, environment: TransportEnvironment, lanes: PeerLanes) {
+    init(context: ServerContext, environment: TransportEnvironment, lanes: PeerPool) {
         self.context = context
         self.environment = environment
         self.lanes = lanes

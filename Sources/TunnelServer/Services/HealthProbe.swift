@@ -2,7 +2,7 @@ import AsyncHTTPClient
 import NIOCore
 import NIOSSL
 import Settings
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import TunnelWire
 
 /// Everything that a session needs to go on in another process with the same peer, who only sees a lost link and a resume.

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 /// Turns a frozen session into records of a handoff, one at a time, so that never more than one of them is a copy.

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 extension Session {
@@ -25,7 +25,7 @@ extension Session {
     /// Every stream with bytes and credit is scheduled, every stream that wants its source is hungry, credit that was due is
     /// due. Rates begin anew. Bounds of `configuration` that are narrower than what the session holds apply to what comes.
     /// For `outstanding` bytes see ``FrozenSession``.
-    package init(thawing frozen: FrozenSession, configuration: SessionConfiguration, now: Moment) throws(ThawError) {
+    package init(thawing frozen: FrozenSession, configuration: SessionConfiguration, now: Instant) throws(ThawError) {
         if let fault = frozen.fault { throw ThawError(fault) }
         self.init(side: frozen.side, configuration: configuration, now: now)
         self.decoder = FrameDecoder(received: frozen.received, incomplete: frozen.incomplete)
@@ -70,7 +70,7 @@ extension Session {
             self.creditDue.append(id)
         }
         self.schedule(id, at: place)
-        self.markHungry(id, at: place)
+        self.markWantsRead(id, at: place)
         self.finishIfDrained(id, at: place)
     }
 }

@@ -1,6 +1,6 @@
 import DequeModule
 import HeapModule
-import Timing
+import Support
 import TunnelWire
 
 /// Opens streams by the best of several sessions, and by a second one where the first does not answer in time (Dean
@@ -32,7 +32,7 @@ package struct HedgedOpener: Sendable {
 
     /// An entry of the queue of times; it may be out of date.
     private struct Due: Comparable, Sendable {
-        var at: Moment
+        var at: Instant
         var opening: OpeningID
 
         static func < (left: Due, right: Due) -> Bool { (left.at, left.opening) < (right.at, right.opening) }
@@ -40,7 +40,7 @@ package struct HedgedOpener: Sendable {
 
     package internal(set) var choice = PathChoice()
     /// Until then a new session may come that is worth waiting for.
-    package var expectsSessionUntil: Moment?
+    package var expectsSessionUntil: Instant?
     private var openings: [OpeningID: Opening] = [:]
     private var actions: Deque<Action> = []
     private var timers = Heap<Due>()
@@ -63,7 +63,7 @@ package struct HedgedOpener: Sendable {
     package var held: Int { self.heldCount }
 
     /// `held` and `nextTimer`, which the driver asks for after every event. Mutating for the reason given at ``Session/upkeep()``.
-    package mutating func upkeep() -> (held: Int, nextTimer: Moment?) { (self.held, self.nextTimer) }
+    package mutating func upkeep() -> (held: Int, nextTimer: Instant?) { (self.held, self.nextTimer) }
 
     /// Whether the other end of a path may not answer.
     package func isSuspect(_ path: PathID) -> Bool { self.choice[path]?.isSuspect ?? false }
@@ -74,7 +74,7 @@ package struct HedgedOpener: Sendable {
     // MARK: The local side
 
     /// A local connection wants a stream.
-    package mutating func open(_ destination: Destination, now: Moment) -> OpeningID {
+    package mutating func open(_ destination: Destination, now: Instant) -> OpeningID {
         self.lastID += 1
         let id = OpeningID(rawValue: self.lastID)
         self.openings[id] = Opening(destination: destination, since: now)
@@ -92,7 +92,7 @@ package struct HedgedOpener: Sendable {
     // MARK: Answers
 
     /// The other end has the OPEN and dials.
-    package mutating func accepted(_ id: OpeningID, by path: PathID, now: Moment) {
+    package mutating func accepted(_ id: OpeningID, by path: PathID, now: Instant) {
         guard let place = self.openings.index(forKey: id), let index = self.openings.values[place].attempt(by: path) else {
             return
         }
@@ -108,7 +108,7 @@ package struct HedgedOpener: Sendable {
     }
 
     /// The stream is open there: the first to say so wins.
-    package mutating func opened(_ id: OpeningID, by path: PathID, now: Moment) {
+    package mutating func opened(_ id: OpeningID, by path: PathID, now: Instant) {
         guard let index = self.attempt(id, path), let opening = self.take(id) else {
             return self.actions.append(.cancel(id, path))
         }
@@ -128,7 +128,7 @@ package struct HedgedOpener: Sendable {
     /// The attempt came to nothing: REFUSED, RESET, or the session is over.
     /// - Parameter isAnswer: whether the other end said so; then it is not silent.
     package mutating func refused(
-        _ id: OpeningID, by path: PathID, _ refusal: Refusal, isAnswer: Bool = true, now: Moment
+        _ id: OpeningID, by path: PathID, _ refusal: Refusal, isAnswer: Bool = true, now: Instant
     ) {
         guard let index = self.attempt(id, path) else { return }
         self.openings[id]?.attempts.remove(at: index)
@@ -140,9 +140,9 @@ package struct HedgedOpener: Sendable {
     // MARK: Time
 
     /// When `onTimer` should be called next.
-    package var nextTimer: Moment? { self.timers.min?.at }
+    package var nextTimer: Instant? { self.timers.min?.at }
 
-    package mutating func onTimer(now: Moment) {
+    package mutating func onTimer(now: Instant) {
         while let first = self.timers.min, first.at <= now {
             self.timers.removeMin()
             guard let opening = self.openings[first.opening] else { continue }
@@ -151,7 +151,7 @@ package struct HedgedOpener: Sendable {
         }
     }
 
-    private mutating func timePassed(_ id: OpeningID, _ opening: Opening, _ now: Moment) {
+    private mutating func timePassed(_ id: OpeningID, _ opening: Opening, _ now: Instant) {
         if now >= opening.deadline {
             return self.fail(id, Refusal(.timedOut, "no answer to OPEN within \(Int(Opening.limit.inSeconds)) s"))
         }
@@ -164,7 +164,7 @@ package struct HedgedOpener: Sendable {
         }
     }
 
-    private mutating func patienceEnded(_ id: OpeningID, _ attempt: Attempt, _ now: Moment) {
+    private mutating func patienceEnded(_ id: OpeningID, _ attempt: Attempt, _ now: Instant) {
         if let index = self.attempt(id, attempt.path) { self.openings[id]?.attempts[index].patienceEnds = nil }
         guard self.isHedging else { return }
         guard attempt.phase == .opening else { return self.hedgeDial(id, now) }
@@ -186,7 +186,7 @@ package struct HedgedOpener: Sendable {
     }
 
     /// Asks elsewhere for what was not accepted in time, as soon as there is an elsewhere.
-    private mutating func hedge(_ id: OpeningID, _ now: Moment) {
+    private mutating func hedge(_ id: OpeningID, _ now: Instant) {
         guard let opening = self.openings[id], opening.wantsHedge,
             let path = self.choice.next(for: opening.destination, besides: opening.tried, onlyFit: true)
         else { return }
@@ -194,7 +194,7 @@ package struct HedgedOpener: Sendable {
         self.begin(id, path, .acceptHedge, now)
     }
 
-    private mutating func hedgeDial(_ id: OpeningID, _ now: Moment) {
+    private mutating func hedgeDial(_ id: OpeningID, _ now: Instant) {
         guard let opening = self.openings[id],
             let path = self.choice.next(for: opening.destination, besides: opening.tried, onlyFit: true),
             self.choice[path]?.isSuspect == false, self.budget.take(opening.destination)
@@ -204,7 +204,7 @@ package struct HedgedOpener: Sendable {
 
     // MARK: Going on
 
-    private mutating func begin(_ id: OpeningID, _ path: PathID, _ reason: AttemptReason, _ now: Moment) {
+    private mutating func begin(_ id: OpeningID, _ path: PathID, _ reason: AttemptReason, _ now: Instant) {
         self.release(id)
         let patience = self.choice[path]?.acceptPatience ?? .milliseconds(50)
         self.openings[id]?.begin(Attempt(path: path, reason: reason, since: now, patienceEnds: now + patience))
@@ -213,7 +213,7 @@ package struct HedgedOpener: Sendable {
     }
 
     /// Sees to it that an opening is asked for somewhere, waits, or fails.
-    mutating func proceed(_ id: OpeningID, _ now: Moment) {
+    mutating func proceed(_ id: OpeningID, _ now: Instant) {
         guard let opening = self.openings[id] else { return }
         guard !opening.attempts.contains(where: { self.choice[$0.path]?.isLinked == true }) else { return self.hedge(id, now) }
         if opening.tried.isEmpty, let path = self.choice.first(for: opening.destination) {
@@ -227,7 +227,7 @@ package struct HedgedOpener: Sendable {
     }
 
     /// Nil while a link may come that can still serve the opening.
-    private func reasonNotToWait(_ opening: Opening, _ now: Moment) -> Refusal? {
+    private func reasonNotToWait(_ opening: Opening, _ now: Instant) -> Refusal? {
         let comesSoon = self.choice.hasUnlinked || self.expectsSessionUntil.map { now < $0 } == true
         if comesSoon || self.choice.paths.isEmpty { return nil }
         // Whoever is looked for was there a moment ago, and may be on its way to another server.
@@ -236,7 +236,7 @@ package struct HedgedOpener: Sendable {
         return self.choice.hasUsable ? nil : Refusal(.draining, "the servers are draining")
     }
 
-    private mutating func hold(_ id: OpeningID, _ now: Moment) {
+    private mutating func hold(_ id: OpeningID, _ now: Instant) {
         guard self.openings[id]?.heldSince == nil else { return }
         guard self.heldCount < Self.holdCount else {
             return self.fail(id, Refusal(.busy, "\(Self.holdCount) connections wait for a session already"))
@@ -281,14 +281,14 @@ package struct HedgedOpener: Sendable {
 extension HedgedOpener {
     /// A session stands, with a link. `rank` is random.
     package mutating func pathBegan(
-        _ path: PathID, rank: UInt64, preference: PathPreference = .first, now: Moment
+        _ path: PathID, rank: UInt64, preference: PathPreference = .first, now: Instant
     ) {
         self.choice.add(path, rank: rank, preference: preference)
         self.pathIsBack(path, now)
     }
 
     /// Another link carries the session.
-    package mutating func pathLinked(_ path: PathID, now: Moment) {
+    package mutating func pathLinked(_ path: PathID, now: Instant) {
         self.choice.update(path) { $0.relinked() }
         for id in self.openings.keys.sorted() {
             guard let index = self.attempt(id, path) else { continue }
@@ -302,7 +302,7 @@ extension HedgedOpener {
     }
 
     /// The link is gone; what was asked for there is asked for elsewhere too.
-    package mutating func pathLost(_ path: PathID, now: Moment) {
+    package mutating func pathLost(_ path: PathID, now: Instant) {
         self.choice.update(path) { $0.isLinked = false }
         for id in self.openings.keys.sorted() {
             guard let index = self.attempt(id, path) else { continue }
@@ -313,7 +313,7 @@ extension HedgedOpener {
     }
 
     /// The session is over. Each attempt by it is reported as refused as well, before or after this.
-    package mutating func pathEnded(_ path: PathID, now: Moment) {
+    package mutating func pathEnded(_ path: PathID, now: Instant) {
         self.choice.remove(path)
         for id in self.openings.keys.sorted() where self.attempt(id, path) != nil {
             self.refused(id, by: path, Refusal(.unreachable, "the session has ended"), isAnswer: false, now: now)
@@ -321,12 +321,12 @@ extension HedgedOpener {
     }
 
     /// What the other end serves; it replaces what it said before.
-    package mutating func path(_ path: PathID, offers: [Destination: Offer], now: Moment) {
+    package mutating func path(_ path: PathID, offers: [Destination: Offer], now: Instant) {
         self.choice.update(path) { $0.offers = offers }
     }
 
     /// The other end takes no new streams, or does so again.
-    package mutating func path(_ path: PathID, drains: Bool, now: Moment) {
+    package mutating func path(_ path: PathID, drains: Bool, now: Instant) {
         self.choice.update(path) { $0.isDraining = drains }
         if !drains { self.pathIsBack(path, now) }
     }
@@ -338,7 +338,7 @@ extension HedgedOpener {
 
     /// What the heartbeat says. `answeredPing`: when the last PING that was answered had been sent.
     package mutating func path(
-        _ path: PathID, roundTrip: Duration?, isLate: Bool, answeredPing: Moment?, now: Moment
+        _ path: PathID, roundTrip: Duration?, isLate: Bool, answeredPing: Instant?, now: Instant
     ) {
         self.choice.update(path) { state in
             state.roundTrip = roundTrip
@@ -354,7 +354,7 @@ extension HedgedOpener {
     }
 
     /// Serves those who wait for a path.
-    private mutating func pathIsBack(_ path: PathID, _ now: Moment) {
+    private mutating func pathIsBack(_ path: PathID, _ now: Instant) {
         guard self.choice[path]?.isUsable == true else { return }
         for id in self.openings.keys.sorted() {
             guard let opening = self.openings[id] else { continue }

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// One local connection on its way to becoming a stream.
@@ -32,15 +32,15 @@ struct Attempt: Sendable {
         /// Can transition to: accepted.
         case opening
         /// The other end dials. Final; OPENED or REFUSED ends the attempt.
-        case accepted(at: Moment)
+        case accepted(at: Instant)
     }
 
     let path: PathID
     let reason: AttemptReason
-    let since: Moment
+    let since: Instant
     var phase = Phase.opening
     /// When the same is to be tried elsewhere; nil when that was done or is not wanted.
-    var patienceEnds: Moment?
+    var patienceEnds: Instant?
     /// The link broke meanwhile: what it took says nothing about the path.
     var wasInterrupted = false
 }
@@ -48,14 +48,14 @@ struct Attempt: Sendable {
 /// An opening as it stands: at most one attempt for each path.
 struct Opening: Sendable {
     let destination: Destination
-    let since: Moment
+    let since: Instant
     var attempts: [Attempt] = []
     /// Where it was tried, the first one first.
     var tried: [PathID] = []
     /// What to tell if nothing comes of it.
     var refusal: Refusal?
     /// Since when there is nowhere to ask.
-    var heldSince: Moment?
+    var heldSince: Instant?
     /// A second attempt is due as soon as there is a path for it.
     var wantsHedge = false
 
@@ -63,10 +63,10 @@ struct Opening: Sendable {
     static let limit = Duration.seconds(10)
     static let holdLimit = Duration.seconds(5)
 
-    var deadline: Moment { self.since + Self.limit }
+    var deadline: Instant { self.since + Self.limit }
 
     /// When time alone changes something next.
-    var due: Moment {
+    var due: Instant {
         var due = self.deadline
         if let held = self.heldSince { due = min(due, held + Self.holdLimit) }
         for attempt in self.attempts {
@@ -84,7 +84,7 @@ struct Opening: Sendable {
     }
 
     /// The other end dials. After `patience` the same is tried elsewhere; nil: never.
-    mutating func accepted(attempt index: Int, now: Moment, patience: Duration?) {
+    mutating func accepted(attempt index: Int, now: Instant, patience: Duration?) {
         self.wantsHedge = false
         self.attempts[index].phase = .accepted(at: now)
         self.attempts[index].patienceEnds = patience.map { now + $0 }

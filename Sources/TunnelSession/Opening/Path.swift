@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// One session by which streams can be opened, named by its owner; a new session is a new path.
@@ -58,7 +58,7 @@ struct Path: Sendable {
     /// Two heartbeats went unanswered.
     var isHeartbeatLate = false
     /// Since when OPENs go unanswered, nil while they do not.
-    private(set) var unansweredSince: Moment?
+    private(set) var unansweredSince: Instant?
     private(set) var missedInARow = 0
     /// The smoothed round trip of the link, nil until known.
     var roundTrip: Duration?
@@ -103,7 +103,7 @@ struct Path: Sendable {
     }
 
     /// An OPEN was not answered in time. True when this makes the path suspect.
-    mutating func missed(now: Moment) -> Bool {
+    mutating func missed(now: Instant) -> Bool {
         self.missedInARow += 1
         guard self.missedInARow >= Self.missesForSuspicion, self.unansweredSince == nil else { return false }
         self.unansweredSince = now
@@ -111,7 +111,7 @@ struct Path: Sendable {
     }
 
     /// A PING that was sent at `moment` was answered: an older suspicion is unfounded.
-    mutating func answeredPing(sentAt moment: Moment) {
+    mutating func answeredPing(sentAt moment: Instant) {
         guard let since = self.unansweredSince, moment >= since else { return }
         self.unansweredSince = nil
         self.missedInARow = 0

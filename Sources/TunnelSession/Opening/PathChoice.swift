@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// The paths there are, and which is the best for a new stream: the service healthy there, not draining, the lowest
@@ -10,9 +10,9 @@ package struct PathChoice: Sendable {
     /// Where the last stream to a destination went.
     private var sticky: [Destination: PathID] = [:]
     /// A path that has been clearly better than the preferred one, and since when.
-    private var challenger: (path: PathID, since: Moment)?
+    private var challenger: (path: PathID, since: Instant)?
     /// Since when streams to some destinations have gone clearly farther than they need to.
-    private var astraySince: Moment?
+    private var astraySince: Instant?
 
     /// How long a path must be clearly better before new streams move to it.
     static let challengeTime = Duration.seconds(30)
@@ -124,7 +124,7 @@ package struct PathChoice: Sendable {
     }
 
     /// Moves to a path that has been clearly nearer than the preferred one for long.
-    mutating func reconsider(now: Moment) {
+    mutating func reconsider(now: Instant) {
         guard let preferred = self.preferred, let path = self.paths[preferred], let current = path.roundTrip else { return }
         let nearer = self.paths.filter { $0.key != preferred && $0.value.isWell && $0.value.preference <= path.preference }
             .filter { $0.value.roundTrip.map { Self.indifferent(to: $0) < current } ?? false }
@@ -140,7 +140,7 @@ package struct PathChoice: Sendable {
     }
 
     /// After a failover new streams stay where they were had, unless that has been clearly farther for long.
-    private mutating func recall(to id: PathID, _ path: Path, _ roundTrip: Duration, _ now: Moment) {
+    private mutating func recall(to id: PathID, _ path: Path, _ roundTrip: Duration, _ now: Instant) {
         let astray = self.sticky.filter { destination, other in
             guard other != id, let far = self.paths[other], let trip = far.roundTrip else { return false }
             return trip > Self.indifferent(to: roundTrip) && path.fitness(for: destination) <= far.fitness(for: destination)

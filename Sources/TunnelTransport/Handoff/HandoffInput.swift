@@ -97,11 +97,11 @@ extension HandoffInput {
         return connections
     }
 
-    package mutating func readLane() throws -> GossipLane.Frozen {
+    package mutating func readGossipChannel() throws -> GossipChannel.Frozen {
         var head = try self.read(5 * 8)
         var numbers: [Int] = []
         for _ in 0..<5 { numbers.append(Int(clamping: try head.readWire(UInt64.self, "a number of a lane"))) }
-        var lane = GossipLane.Frozen()
+        var lane = GossipChannel.Frozen()
         (lane.credit, lane.peerCredit, lane.untold) = (numbers[1], numbers[2], numbers[3])
         guard numbers[0] <= 1 << 20, numbers[4] <= ClusterLimits.dataMessage,
             max(lane.credit, lane.peerCredit, lane.untold) <= ClusterLimits.gossipWindow

@@ -90,7 +90,7 @@ extension HandoffOutput {
 
     /// Five numbers (u64: fragments, credit, peer's credit, untold, length of the incomplete message), then length (u32) and end
     /// (u8) of each fragment, then all those bytes; all of it as bytes.
-    package mutating func append(_ lane: GossipLane.Frozen) throws {
+    package mutating func append(_ lane: GossipChannel.Frozen) throws {
         var head = ByteBuffer()
         let numbers = [lane.fragments.count, lane.credit, lane.peerCredit, lane.untold, lane.incomplete.readableBytes]
         for number in numbers { head.writeInteger(UInt64(clamping: number)) }

@@ -1,6 +1,6 @@
 import NIOCore
 import NIOPosix
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -11,9 +11,9 @@ extension SessionDriver {
     /// Streams that were asked for here and are not open are withdrawn: whoever asked has the local connection and asks
     /// again. Those that the peer asked for and that are not answered are answered by the next process. A stream whose
     /// connection cannot be handed over is reset. Nil: the session had ended.
-    package func freeze(farewell: Close) -> FrozenDriver? {
+    package func freeze(closeFrame: Close) -> FrozenDriver? {
         guard !self.isEnded else { return nil }
-        self.leaveLink(farewell)
+        self.leaveLink(closeFrame)
         // What the link brought last may have ended it.
         guard !self.isEnded else { return nil }
         let now = self.environment.now
@@ -46,10 +46,10 @@ extension SessionDriver {
         return frozen
     }
 
-    private func leaveLink(_ farewell: Close) {
+    private func leaveLink(_ closeFrame: Close) {
         guard let link = self.link else { return }
         self.pump()
-        self.detachLink(saying: farewell, link)
+        self.detachLink(saying: closeFrame, link)
     }
 
     /// Goes on with a session that another process has frozen. It has no link yet; a session whose parts do not fit together is

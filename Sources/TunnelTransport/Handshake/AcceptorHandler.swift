@@ -102,7 +102,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let verified = self.seen.value.verified
         guard let trust = self.setup.authenticator().trust, trust != verified?.trust else { return verified }
         let reason = "the accepted certificates changed during the handshake"
-        throw HandshakeError(.busy, reason, farewell: Close(.busy, reason))
+        throw HandshakeError(.busy, reason, closeFrame: Close(.busy, reason))
     }
 
     private func welcome(_ context: ChannelHandlerContext, _ peer: AuthenticatedPeer) throws {
@@ -122,7 +122,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     private static func misplaced(_ reason: String) -> HandshakeError {
-        HandshakeError(.malformed, reason, farewell: Close(.misplaced, reason))
+        HandshakeError(.malformed, reason, closeFrame: Close(.misplaced, reason))
     }
 
     private func carry(_ decision: SessionDecision, of peer: AuthenticatedPeer, _ context: ChannelHandlerContext) throws {
@@ -130,7 +130,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         case .refuse(let close):
             var error = HandshakeError.from(close)
             error.heard = nil
-            error.farewell = close
+            error.closeFrame = close
             throw error
         case .resume(let driver, let id, let secret):
             let welcome = Welcome(session: id, secret: [], resumed: true, received: driver.received)
@@ -196,8 +196,8 @@ final class AcceptorHandler: ChannelInboundHandler {
     private func reject(_ context: ChannelHandlerContext, _ error: HandshakeError) {
         self.setup.metrics.rejected(error.failure)
         self.setup.observer.handshakeFailed(error, address: context.addressText)
-        if let farewell = error.farewell {
-            context.writeAndFlush(self.wrapOutboundOut(farewell.frame()), promise: nil)
+        if let closeFrame = error.closeFrame {
+            context.writeAndFlush(self.wrapOutboundOut(closeFrame.frame()), promise: nil)
         }
         context.close(promise: nil)
     }

@@ -105,7 +105,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
                 switch try self.handshake?.receive(frame) {
                 case .done(let result): try self.finish(context, result)
                 case .meet(let peer):
-                    if let farewell = self.setup.vet.value(peer) { throw HandshakeError.objection(farewell) }
+                    if let closeFrame = self.setup.vet.value(peer) { throw HandshakeError.objection(closeFrame) }
                     if let proof = try self.handshake?.prove() {
                         context.writeAndFlush(self.wrapOutboundOut(proof), promise: nil)
                     }
@@ -149,8 +149,8 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.isOver = true
         self.failure = error
         self.timer?.cancel()
-        if let farewell = error.farewell, self.handshake != nil {
-            context.writeAndFlush(self.wrapOutboundOut(farewell.frame()), promise: nil)
+        if let closeFrame = error.closeFrame, self.handshake != nil {
+            context.writeAndFlush(self.wrapOutboundOut(closeFrame.frame()), promise: nil)
         }
         context.close(promise: nil)
         self.completion.take()?(.failure(error))

@@ -102,7 +102,7 @@ struct DialerHandshake {
         }
         if let ticket = self.ticket, ticket.server != peer.instance {
             let reason = "another server instance answers at this address"
-            throw HandshakeError(.resume, reason, farewell: Close(.notMe, reason), heard: Close(.notMe, reason))
+            throw HandshakeError(.resume, reason, closeFrame: Close(.notMe, reason), heard: Close(.notMe, reason))
         }
         let transcript = HandshakeTranscript(
             tokenID: self.hello.tokenID, dialerHello: self.hello.payload().readableBytesView, acceptorHello: bytes,

@@ -9,7 +9,7 @@ import NIOCore
 /// The counting is a value of its own; this wraps it for use from several event loops.
 package final class HandshakeGate: Sendable {
     /// Not the standard library's Mutex, which Thread Sanitizer does not know.
-    private let book: NIOLockedValueBox<HandshakeBook>
+    private let book: NIOLockedValueBox<PendingHandshakes>
 
     /// - Parameters:
     ///   - reserve: places beside the others, for the peers' addresses alone.
@@ -18,7 +18,7 @@ package final class HandshakeGate: Sendable {
         limit: Int, perSource: Int = 64, waiting: Int = 4_096, reserve: Int = 64, patience: TimeAmount = .milliseconds(500)
     ) {
         self.book = NIOLockedValueBox(
-            HandshakeBook(limit: limit, perSource: perSource, waiting: waiting, reserve: reserve, patience: patience))
+            PendingHandshakes(limit: limit, perSource: perSource, waiting: waiting, reserve: reserve, patience: patience))
     }
 
     /// Asks for a place. `proceed` runs at once or when a place becomes free, `evict` when it is another's before `greeted`; both on
@@ -78,7 +78,7 @@ final class HandshakePass: Sendable {
 }
 
 /// The book of a gate: who is inside, who waits. One that waits does not hold up others behind it from elsewhere.
-struct HandshakeBook {
+struct PendingHandshakes {
     enum Outcome {
         case admitted(UInt64)
         case waiting(UInt64)

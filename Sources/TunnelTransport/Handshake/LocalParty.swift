@@ -1,4 +1,5 @@
 import Identity
+import Support
 import TunnelWire
 
 /// Who this process says it is in every HELLO.
@@ -75,7 +76,7 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     /// For this side's log, printable.
     package var detail: String
     /// What the other end is told, if anything.
-    package var farewell: Close?
+    package var closeFrame: Close?
     /// What the other end told us, if it ended the handshake.
     package var heard: Close?
     /// The other end ended TLS because it does not believe this end's certificate.
@@ -83,22 +84,22 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     /// Nobody listened at the address.
     package var isConnectionRefused = false
 
-    init(_ failure: HandshakeFailure, _ detail: String, farewell: Close? = nil, heard: Close? = nil) {
+    init(_ failure: HandshakeFailure, _ detail: String, closeFrame: Close? = nil, heard: Close? = nil) {
         self.failure = failure
         self.detail = PrintableText.clean(detail)
-        self.farewell = farewell
+        self.closeFrame = closeFrame
         self.heard = heard
     }
 
     package var description: String { self.detail }
 
     package static func malformed(_ error: WireError) -> HandshakeError {
-        HandshakeError(.malformed, error.description, farewell: Close(.protocolViolation, error.description))
+        HandshakeError(.malformed, error.description, closeFrame: Close(.protocolViolation, error.description))
     }
 
     /// This end does not want the server that answered, for now.
-    static func unwanted(_ farewell: Close) -> HandshakeError {
-        HandshakeError(.unwanted, farewell.reason, farewell: farewell)
+    static func unwanted(_ closeFrame: Close) -> HandshakeError {
+        HandshakeError(.unwanted, closeFrame.reason, closeFrame: closeFrame)
     }
 
     /// This end does not want the end that it met, by this CLOSE.
@@ -108,17 +109,17 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
 
     /// One error for a wrong, an unknown and a missing secret.
     static func authentication(_ detail: String) -> HandshakeError {
-        HandshakeError(.authentication, detail, farewell: Close(.authenticationFailed, "authentication failed"))
+        HandshakeError(.authentication, detail, closeFrame: Close(.authenticationFailed, "authentication failed"))
     }
 
     static func forbidden(_ reason: String) -> HandshakeError {
-        HandshakeError(.forbidden, reason, farewell: Close(.forbidden, reason))
+        HandshakeError(.forbidden, reason, closeFrame: Close(.forbidden, reason))
     }
 
     static func version(_ hello: Hello) -> HandshakeError {
         let offered = "\(hello.minimumVersion)...\(hello.maximumVersion)"
         let reason = "protocol \(offered) offered, \(Limits.protocolVersion) needed: use one version on both ends"
-        return HandshakeError(.version, reason, farewell: Close(.versionMismatch, reason))
+        return HandshakeError(.version, reason, closeFrame: Close(.versionMismatch, reason))
     }
 
     /// Whether the server said, by a CLOSE or a TLS alert, that it does not want this dialer; trying again without a change of

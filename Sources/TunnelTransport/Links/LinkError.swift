@@ -1,5 +1,6 @@
 import NIOCore
 import NIOSSL
+import Support
 import TunnelWire
 
 /// Words for the errors that a connection ends with; the libraries' own are for their makers.

@@ -1,6 +1,6 @@
 import NIOCore
 import NIOSSL
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -77,7 +77,7 @@ final class LinkHandler: ChannelInboundHandler {
     var isFast: Bool { self.unsent.isFast }
 
     /// It takes bytes again, whether there are any or not.
-    func drained(now: Moment) { self.unsent.drained(now: now) }
+    func drained(now: Instant) { self.unsent.drained(now: now) }
 
     /// How much to write, in bytes, before asking again whether the link takes more.
     var batch: Int { self.unsent.queue.upperBound }
@@ -106,7 +106,7 @@ final class LinkHandler: ChannelInboundHandler {
     }
 
     /// Pushes out what was written. `bytes` of it were frames, for the measurement of the link's rate.
-    func flush(bytes: Int = 0, now: Moment? = nil) {
+    func flush(bytes: Int = 0, now: Instant? = nil) {
         self.writeJoined()
         self.context?.flush()
         guard let now else { return }
@@ -118,7 +118,7 @@ final class LinkHandler: ChannelInboundHandler {
         if self.isPaced { self.pace(isFull: isFull, now: now) }
     }
 
-    private func pace(isFull: Bool, now: Moment) {
+    private func pace(isFull: Bool, now: Instant) {
         let before = self.pacer.limit
         self.pacer.wrote(isFull: isFull, now: now) { self.path }
         guard self.pacer.limit != before else { return }
@@ -177,11 +177,11 @@ final class LinkHandler: ChannelInboundHandler {
     }
 
     /// Closes the link, saying why where there is something to say. `linkClosed` follows, with `cause`.
-    func close(_ farewell: Close?, cause: LinkLoss = .closedHere) {
+    func close(_ closeFrame: Close?, cause: LinkLoss = .closedHere) {
         guard let context = self.context else { return }
         if self.lossCause == nil { self.lossCause = cause }
-        if let farewell {
-            self.write(farewell.frame())
+        if let closeFrame {
+            self.write(closeFrame.frame())
             self.flush()
         }
         context.close(promise: nil)

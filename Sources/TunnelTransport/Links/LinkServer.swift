@@ -27,7 +27,7 @@ package final class LinkServer: Sendable {
     let handshakeLimit: TimeAmount
     private let party: NIOLockedValueBox<LocalParty>
     private let hosts: [NIOLoopBound<any LinkHost>]
-    private let peers: PeerEntrance?
+    private let peers: PeerAcceptor?
     private let observer: any HandshakeObserver
     private let metrics: TransportMetrics
     private let credentials: NIOLockedValueBox<LinkCredentials>
@@ -38,7 +38,7 @@ package final class LinkServer: Sendable {
     package init(
         party: LocalParty, credentials: LinkCredentials, gate: HandshakeGate, loops: [any EventLoop],
         hosts: [NIOLoopBound<any LinkHost>], observer: any HandshakeObserver, metrics: TransportMetrics,
-        handshakeLimit: TimeAmount = HandshakeDeadline.standard, peers: PeerEntrance? = nil
+        handshakeLimit: TimeAmount = HandshakeDeadline.standard, peers: PeerAcceptor? = nil
     ) {
         self.party = NIOLockedValueBox(party)
         assert(peers.map { $0.hosts.count == loops.count } ?? true, "one host of peers for each event loop")
@@ -93,7 +93,7 @@ package final class LinkServer: Sendable {
         /// Sessions, by the index of the loop.
         case loop(Int)
         /// Control links.
-        case control(PeerEntrance)
+        case control(PeerAcceptor)
     }
 
     func home(of greeting: SNIResult) -> Home {

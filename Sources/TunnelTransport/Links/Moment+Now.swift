@@ -1,7 +1,7 @@
 import NIOCore
-import Timing
+import Support
 
-extension Moment {
+extension Instant {
     /// On the monotonic clock of the event loops.
-    static var now: Moment { Moment(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
+    static var now: Instant { Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
 }

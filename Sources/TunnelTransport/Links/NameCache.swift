@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 
 /// The last good answer for each name, and whether a connection should wait for a new one; sans-IO.
 struct NameCache {
@@ -17,9 +17,9 @@ struct NameCache {
 
     private struct Entry {
         var addresses: [SocketAddress]
-        var answered: Moment
+        var answered: Instant
         /// When the last lookup ended, well or not.
-        var asked: Moment
+        var asked: Instant
         /// That lookup was slow or failed, so the next is not worth waiting for.
         var isSlow: Bool
     }
@@ -35,7 +35,7 @@ struct NameCache {
 
     private var entries: [String: Entry] = [:]
 
-    func advice(for name: String, now: Moment) -> Advice {
+    func advice(for name: String, now: Instant) -> Advice {
         guard let entry = self.entries[name] else { return .lookUp }
         if now - entry.asked < Self.freshness { return .use(entry.addresses) }
         return entry.isSlow ? .useAndRefresh(entry.addresses) : .refresh(fallback: entry.addresses)
@@ -44,7 +44,7 @@ struct NameCache {
     /// The last good answer, if it still counts.
     func addresses(of name: String) -> [SocketAddress]? { self.entries[name]?.addresses }
 
-    mutating func resolved(_ name: String, to addresses: [SocketAddress], began: Moment, now: Moment) {
+    mutating func resolved(_ name: String, to addresses: [SocketAddress], began: Instant, now: Instant) {
         if self.entries.count >= Self.capacity, self.entries[name] == nil,
             let oldest = self.entries.min(by: { $0.value.asked < $1.value.asked })
         {
@@ -57,7 +57,7 @@ struct NameCache {
     mutating func lookupIsSlow(_ name: String) { self.entries[name]?.isSlow = true }
 
     /// - Parameter isGone: a name server said that there is no such name, as opposed to not answering.
-    mutating func failed(_ name: String, isGone: Bool, now: Moment) {
+    mutating func failed(_ name: String, isGone: Bool, now: Instant) {
         guard var entry = self.entries[name] else { return }
         entry.asked = now
         entry.isSlow = true

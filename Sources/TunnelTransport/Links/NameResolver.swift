@@ -1,7 +1,7 @@
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -54,7 +54,7 @@ package struct NameResolver: Sendable {
         }
 
         private func answer(_ host: String, isActive: Bool) {
-            let began = Moment.now
+            let began = Instant.now
             let result = isActive ? self.lookUp(host) : .failure(Failure(host, "the process ends"))
             self.cache.withLockedValue { cache in
                 switch result {

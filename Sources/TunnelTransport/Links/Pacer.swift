@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// Decides when a link's sending rate is limited (SO_MAX_PACING_RATE), so that bulk does not fill the queue of a router, where the
 /// bytes of all other streams would wait behind it.
@@ -8,7 +8,7 @@ import Timing
 struct Pacer {
     private enum State {
         /// No limit, and none before this moment. Can transition to: suspecting.
-        case free(until: Moment)
+        case free(until: Instant)
         /// No limit; a queue stood in the last round. Can transition to: free, pacing.
         case suspecting
         /// Can transition to: free.
@@ -18,8 +18,8 @@ struct Pacer {
     private var state = State.free(until: .distantPast)
     private var pause = Self.pauses.lowerBound
     /// The measurement that is under way: when it began, what had arrived by then, and how long it lasts at least.
-    private var round: (began: Moment, delivered: Int, length: Duration)?
-    private var lastFull: Moment?
+    private var round: (began: Instant, delivered: Int, length: Duration)?
+    private var lastFull: Instant?
 
     private static let pauses = Duration.milliseconds(250)...Duration.seconds(64)
     /// A limit that has held for so many rounds was right, whatever ends it.
@@ -37,7 +37,7 @@ struct Pacer {
 
     /// Something was written; `isFull` says that the link takes no more. `sample` is asked only of a link that is full, when a round
     /// may be over.
-    mutating func wrote(isFull: Bool, now: Moment, sample: () -> PathSample?) {
+    mutating func wrote(isFull: Bool, now: Instant, sample: () -> PathSample?) {
         if let lastFull = self.lastFull, now - lastFull > Self.idleTime { self.forget(now: now) }
         guard isFull else { return }
         self.lastFull = now
@@ -51,7 +51,7 @@ struct Pacer {
         self.round = (now, path.delivered, max(Self.shortestRound, path.roundTrip))
     }
 
-    private mutating func endRound(_ path: PathSample, rate: Double, now: Moment) {
+    private mutating func endRound(_ path: PathSample, rate: Double, now: Instant) {
         switch self.state {
         case .free(let until):
             // The rate of the round in which the queue began is not yet the bottleneck's.
@@ -71,7 +71,7 @@ struct Pacer {
     }
 
     /// What was measured says nothing of the next transfer. A pause goes on.
-    private mutating func forget(now: Moment) {
+    private mutating func forget(now: Instant) {
         (self.round, self.lastFull) = (nil, nil)
         switch self.state {
         case .free: break

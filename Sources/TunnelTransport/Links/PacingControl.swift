@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// Finds the rate at which a bottleneck stays busy and its queue short: a little less than arrives while the queueing delay is above
 /// a target, a little more while it is below. LEDBAT (RFC 6817) does the like with a window.

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// What TCP has measured of the way to the other end, at one moment.
 struct PathSample {

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelSession
 
 /// How much the kernel may hold unsent on a link (TCP_NOTSENT_LOWAT): five milliseconds at the rate that was measured
@@ -16,7 +16,7 @@ struct UnsentBound {
 
     /// Bytes a second, measured while the link was full; nil: it never was.
     private var rate: Double?
-    private var ratedAt: Moment?
+    private var ratedAt: Instant?
 
     /// Whether a whole buffer of 64 KiB passes in little more than a millisecond, as far as is known.
     var isFast: Bool { (self.rate ?? .infinity) >= 50e6 }
@@ -29,16 +29,16 @@ struct UnsentBound {
     }
 
     /// When the link took no more, until it does again.
-    private var fullSince: Moment?
+    private var fullSince: Instant?
     /// What the link has taken since it was last full, in bytes.
     private var refill = 0
     /// How long it was full since the last measurement, and how many bytes filled it again each time.
     private var fullTime = Duration.zero
     private var fullBytes = 0
-    private var measured: Moment?
+    private var measured: Instant?
 
     /// The link takes bytes again.
-    mutating func drained(now: Moment) {
+    mutating func drained(now: Instant) {
         guard let fullSince = self.fullSince else { return }
         self.fullTime += now - fullSince
         self.fullSince = nil
@@ -46,7 +46,7 @@ struct UnsentBound {
 
     /// `count` bytes were written; `isFull` says whether the link takes more. Returns the bound when it differs much from the
     /// last one, or `isFast` does.
-    mutating func wrote(_ count: Int, isFull: Bool, now: Moment) -> Int? {
+    mutating func wrote(_ count: Int, isFull: Bool, now: Instant) -> Int? {
         self.drained(now: now)
         self.refill += count
         if isFull {
@@ -87,7 +87,7 @@ struct UnsentBound {
     /// How long so many bytes take, as far as is known; a second at most.
     func time(for count: Int) -> Duration { .nanoseconds(Int64(min(Double(max(0, count)) / (self.rate ?? .infinity), 1) * 1e9)) }
 
-    private mutating func forget(now: Moment) -> Int? {
+    private mutating func forget(now: Instant) -> Int? {
         guard let ratedAt = self.ratedAt, now - ratedAt >= Self.memory else { return nil }
         (self.rate, self.ratedAt) = (nil, nil)
         self.bytes = Self.range.upperBound

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -36,7 +36,7 @@ package final class StreamOpener {
     private var pending: [OpeningID: Pending] = [:]
     private var lastPath: UInt64 = 0
     private var timer: Scheduled<Void>?
-    private var timerAt: Moment?
+    private var timerAt: Instant?
     private var isActing = false
     private var heldBefore = 0
     /// Called when a connection begins to wait because no session is up.
@@ -184,7 +184,7 @@ package final class StreamOpener {
     /// Whether it is not known to answer.
     package func isSuspect(_ path: PathID) -> Bool { self.opener.isSuspect(path) }
 
-    private func change(_ body: (inout HedgedOpener, Moment) -> Void) {
+    private func change(_ body: (inout HedgedOpener, Instant) -> Void) {
         body(&self.opener, self.environment.now)
         self.act()
     }
@@ -262,7 +262,7 @@ package final class StreamOpener {
 
     // MARK: Time
 
-    private func planTimer(_ wanted: Moment) {
+    private func planTimer(_ wanted: Instant) {
         if let timerAt = self.timerAt, timerAt <= wanted { return }
         self.timer?.cancel()
         self.timerAt = wanted

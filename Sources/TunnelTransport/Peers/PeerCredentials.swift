@@ -1,4 +1,5 @@
 import Identity
+import Support
 import TunnelWire
 
 /// How an acceptor knows its peers, the other servers of its cluster.

@@ -14,7 +14,7 @@ package protocol ControlHost: AnyObject {
 }
 
 /// Where a server takes its peers.
-package struct PeerEntrance: Sendable {
+package struct PeerAcceptor: Sendable {
     /// On the control plane's own event loop, which no traffic shares.
     package let control: NIOLoopBound<any ControlHost>
     /// One for each event loop, in the order of the server's `loops`.

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 /// How a control link ended.
@@ -138,7 +138,7 @@ package final class PeerLink {
 
     private func timerFired() {
         guard !self.isEnded else { return }
-        let now = Moment.now
+        let now = Instant.now
         switch self.liveness.tick(now: now) {
         case .silent:
             return self.end(.silent) { $0.abandon() }
@@ -172,7 +172,7 @@ extension PeerLink: LinkOwner {
         case .cluster: self.owner?.link(self, received: try ClusterFrame(reading: &payload).message)
         case .ping: self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
-            let mark = Moment(nanoseconds: Int64(bitPattern: try payload.readWire(UInt64.self, "mark")))
+            let mark = Instant(nanoseconds: Int64(bitPattern: try payload.readWire(UInt64.self, "mark")))
             self.liveness.answered(mark: mark, now: .now)
         case .close:
             let close = try Close(reading: &payload)

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// The times of a control link.
 package struct PeerPace: Sendable {
@@ -20,24 +20,24 @@ package struct PeerPace: Sendable {
 struct PeerLiveness: Sendable {
     private let pace: PeerPace
     private var unheard = Duration.zero
-    private var watchedAt: Moment
-    private var pingAt: Moment
+    private var watchedAt: Instant
+    private var pingAt: Instant
     private(set) var roundTrip: Duration?
 
-    init(_ pace: PeerPace, now: Moment) {
+    init(_ pace: PeerPace, now: Instant) {
         self.pace = pace
         self.watchedAt = now
         self.pingAt = now
     }
 
     /// Some bytes came.
-    mutating func heard(now: Moment) {
+    mutating func heard(now: Instant) {
         self.unheard = .zero
         self.watchedAt = now
     }
 
     /// A PONG came with the mark of its PING, when that was sent. Marks that cannot be are ignored.
-    mutating func answered(mark: Moment, now: Moment) {
+    mutating func answered(mark: Instant, now: Instant) {
         // The mark is any 64 bits that the peer likes.
         let (nanoseconds, isImpossible) = now.nanoseconds.subtractingReportingOverflow(mark.nanoseconds)
         let sample = Duration.nanoseconds(nanoseconds)
@@ -56,7 +56,7 @@ struct PeerLiveness: Sendable {
     }
 
     /// The timer went off.
-    mutating func tick(now: Moment) -> Verdict {
+    mutating func tick(now: Instant) -> Verdict {
         self.unheard += min(now - self.watchedAt, self.pace.interval * 2)
         self.watchedAt = now
         guard self.unheard < self.pace.silence else { return .silent }
@@ -66,5 +66,5 @@ struct PeerLiveness: Sendable {
     }
 
     /// When to call `tick` next.
-    var nextTick: Moment { min(self.pingAt, self.watchedAt + (self.pace.silence - self.unheard)) }
+    var nextTick: Instant { min(self.pingAt, self.watchedAt + (self.pace.silence - self.unheard)) }
 }

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// When to dial a peer again for a data session, and when to give a session up whose link broke. Sans-IO.
 struct PeerRedial: Sendable {
@@ -32,8 +32,8 @@ struct PeerRedial: Sendable {
     private static let short = Duration.seconds(1)
 
     private var ceiling = Self.first
-    private var refusedAt: Moment?
-    private var linkedAt: Moment?
+    private var refusedAt: Instant?
+    private var linkedAt: Instant?
 
     /// The next wait, between half and the whole of a ceiling that doubles.
     mutating func wait(using rng: inout some RandomNumberGenerator) -> Duration {
@@ -46,25 +46,25 @@ struct PeerRedial: Sendable {
     mutating func encourage() { self.ceiling = Self.first }
 
     /// A link carries the session.
-    mutating func linked(now: Moment) {
+    mutating func linked(now: Instant) {
         self.linkedAt = now
         self.refusedAt = nil
     }
 
     /// The link is gone. How long to wait before the first dial: not at all, unless it did not last.
-    mutating func lost(now: Moment, using rng: inout some RandomNumberGenerator) -> Duration {
+    mutating func lost(now: Instant, using rng: inout some RandomNumberGenerator) -> Duration {
         self.didLast(now: now) ? .zero : self.wait(using: &rng)
     }
 
     /// The session is over. How long to wait before another is dialled.
-    mutating func ended(now: Moment, using rng: inout some RandomNumberGenerator) -> Duration {
+    mutating func ended(now: Instant, using rng: inout some RandomNumberGenerator) -> Duration {
         self.refusedAt = nil
         _ = self.didLast(now: now)
         return self.wait(using: &rng)
     }
 
     /// Whether the link that is gone now has earned short waits.
-    private mutating func didLast(now: Moment) -> Bool {
+    private mutating func didLast(now: Instant) -> Bool {
         let lasted = self.linkedAt.map { now - $0 } ?? .zero
         self.linkedAt = nil
         guard lasted >= Self.short else { return false }
@@ -74,7 +74,7 @@ struct PeerRedial: Sendable {
 
     /// A dial to resume came to nothing.
     mutating func failed(
-        _ failure: Failure, isRestarting: Bool, now: Moment, using rng: inout some RandomNumberGenerator
+        _ failure: Failure, isRestarting: Bool, now: Instant, using rng: inout some RandomNumberGenerator
     ) -> Step {
         guard failure == .connectionRefused else {
             self.refusedAt = nil

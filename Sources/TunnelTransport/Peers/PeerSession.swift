@@ -1,6 +1,6 @@
 import Identity
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -80,7 +80,7 @@ package final class PeerSession {
     private var redial = PeerRedial()
     private var current: SessionDriver?
     private var ticket: ResumeTicket?
-    private var lane = GossipLane()
+    private var lane = GossipChannel()
     private var isDialing = false
     /// The next dial is for a new session, although there is one.
     private var isReplacementWanted = false
@@ -107,14 +107,14 @@ package final class PeerSession {
     package func start() { self.dial() }
 
     /// Hands the session over, nil when there is none. To be stopped for good: nothing is said of it to the owner.
-    package func freeze(farewell: Close) -> Frozen? {
+    package func freeze(closeFrame: Close) -> Frozen? {
         self.isStopped = true
         self.retry?.cancel()
         self.retry = nil
         self.owner = nil
         // The peer hears of it before the farewell.
         self.driver?.setResumeWindow(max(self.setup.resumeWindow, Self.absence))
-        guard let ticket, let driver = self.driver?.freeze(farewell: farewell) else { return nil }
+        guard let ticket, let driver = self.driver?.freeze(closeFrame: closeFrame) else { return nil }
         return Frozen(driver: driver, ticket: ticket, lane: self.lane.freeze())
     }
 
@@ -122,9 +122,9 @@ package final class PeerSession {
     package struct Frozen {
         package var driver: FrozenDriver
         package var ticket: ResumeTicket
-        package var lane: GossipLane.Frozen
+        package var lane: GossipChannel.Frozen
 
-        package init(driver: FrozenDriver, ticket: ResumeTicket, lane: GossipLane.Frozen) {
+        package init(driver: FrozenDriver, ticket: ResumeTicket, lane: GossipChannel.Frozen) {
             self.driver = driver
             self.ticket = ticket
             self.lane = lane
@@ -132,10 +132,10 @@ package final class PeerSession {
     }
 
     /// Goes on with a session of another process; `start` dials for its link.
-    package func thaw(_ driver: SessionDriver, ticket: ResumeTicket, lane: GossipLane.Frozen) {
+    package func thaw(_ driver: SessionDriver, ticket: ResumeTicket, lane: GossipChannel.Frozen) {
         self.current = driver
         self.ticket = ticket
-        self.lane = GossipLane(thawing: lane)
+        self.lane = GossipChannel(thawing: lane)
         driver.delegate = self
         self.owner?.peerSession(self, began: driver)
         self.owner?.peerSession(self, lostLink: .broken("another process had it"))
@@ -213,7 +213,7 @@ package final class PeerSession {
             side: .dialer, configuration: self.setup.configuration, environment: self.setup.environment)
         driver.delegate = self
         self.current = driver
-        self.lane = GossipLane()
+        self.lane = GossipChannel()
         self.ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
         self.isRestarting = false
         driver.setResumeWindow(self.resumeWindow)
@@ -282,7 +282,7 @@ extension PeerSession: GossipTaker {
         guard session === self.current else { return }
         guard case .gossip(let gossip) = message else { return self.owner?.peerSession(self, received: message) ?? () }
         // Out of its place meanwhile: a violation ends the session within the call, and what follows from that replaces the lane.
-        var lane = GossipLane()
+        var lane = GossipChannel()
         swap(&lane, &self.lane)
         let whole = session.take(gossip, by: &lane)
         if session === self.driver { self.lane = lane }
@@ -303,7 +303,7 @@ extension PeerSession: GossipTaker {
         // With all that it kept for a peer that is gone.
         self.current = nil
         self.ticket = nil
-        self.lane = GossipLane()
+        self.lane = GossipChannel()
         self.owner?.peerSession(self, ended: end)
         guard !self.isReplacing, !self.isStopped else { return }
         self.after(self.redial.ended(now: self.setup.environment.now, using: &self.rng))
@@ -320,8 +320,8 @@ extension Result where Success == DialedLink, Failure == HandshakeError {
     /// Nobody wants the link any more that was dialled for `session`, nil for a new one.
     fileprivate func tooLate(for session: SessionDriver?) {
         guard case .success(let dialed) = self else { return }
-        let farewell = Close(.superseded, "the dial is of no use any more")
-        if let session { session.decline(dialed, farewell) } else { dialed.discard(farewell) }
+        let closeFrame = Close(.superseded, "the dial is of no use any more")
+        if let session { session.decline(dialed, closeFrame) } else { dialed.discard(closeFrame) }
     }
 }
 

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -28,12 +28,12 @@ final class LocalStream {
     /// What was asked for.
     let open: Open
     let isOpenedHere: Bool
-    let since: Moment
+    let since: Instant
     var isOpen: Bool
     var silence = SilenceWatch()
 
     init(
-        report: ((OpenProgress) -> Void)? = nil, open: Open, isOpenedHere: Bool, since: Moment, isOpen: Bool = false
+        report: ((OpenProgress) -> Void)? = nil, open: Open, isOpenedHere: Bool, since: Instant, isOpen: Bool = false
     ) {
         self.report = report
         self.open = open

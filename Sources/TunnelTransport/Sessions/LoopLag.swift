@@ -1,12 +1,12 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 
 /// Measures how late the timers of an event loop run: what everything on the loop waits.
 package final class LoopLag {
     private static let interval = Duration.seconds(1)
     private let environment: TransportEnvironment
-    private var due: Moment
+    private var due: Instant
 
     /// Measures once a second for as long as the event loop runs.
     package static func watch(_ environment: TransportEnvironment) { LoopLag(environment).next() }

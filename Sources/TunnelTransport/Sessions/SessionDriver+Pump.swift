@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -38,7 +38,7 @@ extension SessionDriver {
         if let link = self.link {
             while link.isWritable, self.writeBatch(to: link, now: now) {}
         }
-        while let id = self.session.nextHungry() { self.locals[id]?.socket?.readMore() }
+        while let id = self.session.nextWantingRead() { self.locals[id]?.socket?.readMore() }
         self.isPumping = false
         self.settle()
     }
@@ -59,7 +59,7 @@ extension SessionDriver {
     }
 
     /// True when there may be more to write.
-    private func writeBatch(to link: LinkHandler, now: Moment) -> Bool {
+    private func writeBatch(to link: LinkHandler, now: Instant) -> Bool {
         var written = 0
         let batch = link.batch
         while written < batch, let frame = self.session.nextWrite(now: now, pool: self.environment.pool) {
@@ -99,7 +99,7 @@ extension SessionDriver {
     }
 
     /// Gives up on the streams whose OPEN was not answered in time.
-    private func expireOpenings(now: Moment) {
+    private func expireOpenings(now: Instant) {
         self.dropAnsweredOpenings()
         while let first = self.openings.first, first.deadline <= now {
             self.openings.removeFirst()
@@ -115,8 +115,8 @@ extension SessionDriver {
 
     func planTimer() { self.planTimer(self.session.upkeep().nextTimer) }
 
-    private func planTimer(_ ofSession: Moment?) {
-        guard !self.isEnded, var wanted = Moment.earlier(ofSession, self.openings.first?.deadline) else { return }
+    private func planTimer(_ ofSession: Instant?) {
+        guard !self.isEnded, var wanted = Instant.earlier(ofSession, self.openings.first?.deadline) else { return }
         let isExhausted = self.session.pressure == .exhausted
         if !isExhausted, let timerAt = self.timerAt, timerAt <= wanted { return }
         if isExhausted { wanted = min(wanted, self.environment.now + Self.pressurePoll) }

@@ -30,7 +30,7 @@ extension SessionDriver: StreamSocketOwner {
         // After a clean end the session may still have bytes of it to send, and sends them.
         if !isClean, self.session.isLive(id) {
             // A program that refuses a request often says why and resets at once. What the link takes now goes ahead of the RESET.
-            if !self.isReadingLink, self.session.hasLastWords(id) {
+            if !self.isReadingLink, self.session.hasUndeliveredData(id) {
                 self.pump()
             }
             self.environment.metrics.reset(.connectionReset)

@@ -1,6 +1,6 @@
 import DequeModule
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -27,9 +27,9 @@ package struct HeartbeatReport: Equatable, Sendable {
     /// Two heartbeats went unanswered.
     package var isLate: Bool
     /// When the last PING that was answered had been sent.
-    package var answeredPing: Moment?
+    package var answeredPing: Instant?
 
-    package init(roundTrip: Duration?, isLate: Bool, answeredPing: Moment?) {
+    package init(roundTrip: Duration?, isLate: Bool, answeredPing: Instant?) {
         self.roundTrip = roundTrip
         self.isLate = isLate
         self.answeredPing = answeredPing
@@ -61,9 +61,9 @@ package final class SessionDriver {
     var unadopted: Deque<(id: StreamID, adopt: () -> Void)> = []
     var lastHeartbeat: HeartbeatReport?
     /// Streams opened here that are not answered yet, the oldest first.
-    var openings: Deque<(id: StreamID, deadline: Moment)> = []
+    var openings: Deque<(id: StreamID, deadline: Instant)> = []
     var timer: NIOScheduledCallback?
-    var timerAt: Moment?
+    var timerAt: Instant?
     var isPumping = false
     var isPumpPlanned = false
     /// How often local connections were read since the last planned pump, and whether it was once when they were read last.
@@ -134,10 +134,10 @@ package final class SessionDriver {
     }
 
     /// The same, and the other end is told why first.
-    func detachLink(saying farewell: Close, _ link: LinkHandler) {
+    func detachLink(saying closeFrame: Close, _ link: LinkHandler) {
         self.link = nil
         self.environment.metrics.links.decrement()
-        self.close(link, saying: farewell)
+        self.close(link, saying: closeFrame)
         self.askForWanted()
         self.flushSockets()
         self.finishSockets()
@@ -177,7 +177,7 @@ package final class SessionDriver {
         let link = self.link
         self.link = nil
         if link != nil { self.environment.metrics.links.decrement() }
-        if let link, let farewell = reason.farewell { self.close(link, saying: farewell) } else { link?.abandon() }
+        if let link, let closeFrame = reason.closeFrame { self.close(link, saying: closeFrame) } else { link?.abandon() }
         self.finishSockets()
         self.resetStreams(sparing: reason.sparesStreams ? self.session.completeStreams() : [])
         self.environment.budget.adjust(by: -self.chargedBytes)

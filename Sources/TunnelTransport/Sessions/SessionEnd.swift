@@ -32,7 +32,7 @@ package enum SessionEnd: Equatable, Sendable, CustomStringConvertible {
     }
 
     /// What the other end is told on a link that is still there.
-    var farewell: Close? {
+    var closeFrame: Close? {
         switch self {
         case .closedByPeer, .resumeExpired, .peerGone: nil
         case .violation(let error): Close(.protocolViolation, error.description)

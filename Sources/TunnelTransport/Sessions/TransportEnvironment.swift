@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -29,5 +29,5 @@ package final class TransportEnvironment {
     }
 
     /// The monotonic clock of the event loops.
-    package var now: Moment { .now }
+    package var now: Instant { .now }
 }

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import Support
 import TunnelWire
 
 #if canImport(Glibc)
@@ -52,14 +53,14 @@ package struct ConnectFailure: Sendable {
 package struct ListenFailure: Sendable {
     /// Printable, short.
     package let reason: String
-    package let mend: String
+    package let hint: String
 
     package init(_ error: any Error) {
         guard let error = error as? IOError, error.errnoCode == EADDRNOTAVAIL else {
-            (self.reason, self.mend) = (ConnectFailure(error).reason, "free the port or choose another")
+            (self.reason, self.hint) = (ConnectFailure(error).reason, "free the port or choose another")
             return
         }
-        (self.reason, self.mend) = ("this machine has no such address", "correct it, or start this when its network is up")
+        (self.reason, self.hint) = ("this machine has no such address", "correct it, or start this when its network is up")
     }
 }
 

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 /// Joins two local connections, with back pressure, half-close and reset passed on in both directions. Bound to their event loop.
@@ -21,7 +21,7 @@ package final class Splice: StreamSocketOwner {
     private var isStarted = false
     private let open: Open
     private let environment: TransportEnvironment
-    private let since: Moment
+    private let since: Instant
     private var onEnd: ((Splice) -> Void)?
 
     /// - Parameter open: what the connection is for.

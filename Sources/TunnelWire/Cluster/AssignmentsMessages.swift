@@ -22,7 +22,7 @@ package enum AssignmentsMessage: Equatable, Sendable {
     package static let changeLimit = 64
 
     /// Whole states are large and can wait behind other data; the rest is small and urgent.
-    package var lane: ClusterLane {
+    package var lane: ClusterChannel {
         switch self {
         case .fetched, .install: .data
         case .fetch, .write, .written, .request, .answer, .unbound: .control

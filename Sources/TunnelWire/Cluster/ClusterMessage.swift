@@ -9,7 +9,7 @@ package enum ClusterMessage: Equatable, Sendable {
     case duty(DutyMessage)
 
     /// The way that it takes.
-    package var lane: ClusterLane {
+    package var lane: ClusterChannel {
         switch self {
         case .membership, .election, .duty: .control
         case .registry: .data

@@ -116,7 +116,7 @@ package struct VoterSet: Equatable, Sendable {
 }
 
 /// Which of the two ways between peers a message takes.
-package enum ClusterLane: Sendable, Equatable {
+package enum ClusterChannel: Sendable, Equatable {
     /// The control link: small, urgent, lost when the link cannot take it at once.
     case control
     /// The data session: in order, replayed after a broken link, lost only with the session.

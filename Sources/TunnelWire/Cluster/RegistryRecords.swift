@@ -97,7 +97,7 @@ package struct ClientRecord: Equatable, Sendable {
     package init(installation: WireID, instance: WireID, address: String, since: UInt64, exposures: [ExposureRecord]) {
         self.installation = installation
         self.instance = instance
-        self.address = PrintableText.clean(address)
+        self.address = WireText.clean(address)
         self.since = since
         self.exposures = exposures
     }
@@ -207,7 +207,7 @@ package struct ServerRecord: Equatable, Sendable {
     package init(clientAddresses: [PeerAddress], isDraining: Bool, software: String) {
         self.clientAddresses = Array(clientAddresses.prefix(Limits.peerAddresses))
         self.isDraining = isDraining
-        self.software = PrintableText.clean(software)
+        self.software = WireText.clean(software)
     }
 
     func write(into buffer: inout ByteBuffer) {

@@ -88,7 +88,7 @@ package struct HandoffReader: Sendable {
             let text = header.readBytes(length: HandoffFormat.softwareBytes),
             header.readInteger(as: UInt32.self) == checksum.value, length <= HandoffFormat.softwareBytes
         else { throw .damaged(at: self.offset) }
-        let software = PrintableText.clean(text.prefix(Int(length)))
+        let software = WireText.clean(text.prefix(Int(length)))
         guard (HandoffFormat.oldest...HandoffFormat.newest).contains(format) else {
             throw .otherFormat(format, software: software)
         }

@@ -13,7 +13,7 @@ package struct HandoffWriter: Sendable {
     /// - Parameter software: the version of this program, for the messages of another one; printable ASCII, of which the first
     ///   49 bytes are kept.
     package init(software: String) {
-        let text = Array(PrintableText.clean(software, limit: HandoffFormat.softwareBytes).utf8)
+        let text = Array(WireText.clean(software, limit: HandoffFormat.softwareBytes).utf8)
         var header = ByteBufferAllocator().buffer(capacity: HandoffFormat.headerBytes)
         header.writeInteger(HandoffFormat.magic)
         header.writeInteger(HandoffFormat.newest)

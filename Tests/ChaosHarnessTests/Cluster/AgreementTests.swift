@@ -1,4 +1,5 @@
-import Admin
+import AdminModel
+import Support
 import Testing
 
 @testable import ChaosHarness

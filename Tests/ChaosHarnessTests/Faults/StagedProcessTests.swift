@@ -34,7 +34,7 @@ struct StagedProcessTests {
     }
 
     @Test("a program has the additions to its environment, the run's mark and its limits")
-    func surroundings() async throws {
+    func configEnvironment() async throws {
         let script = "echo $EXTRA $GOTUNNEL_CHAOS_RUN $PATH; ulimit -n"
         try await withProgram(["sh", "-c", script], environment: ["EXTRA": "word"], limits: ProcessLimits(openFiles: 77)) {
             process, log in

@@ -1,6 +1,7 @@
-import Admin
+import AdminModel
 import ChaosCore
 import Foundation
+import Support
 
 @testable import ChaosHarness
 

@@ -1,4 +1,4 @@
-import Admin
+import AdminModel
 import ChaosCore
 import Testing
 

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import ClusterCore
@@ -23,7 +23,7 @@ struct AgreementExplorer {
 
     private(set) var world: AgreementWorld
     private(set) var judge: AgreementJudge
-    private var rng: MembershipRandom
+    private var rng: SeededGenerator
     private let plan: Plan
     private var nextRequest: UInt64 = 1
     private var hasLostDisk = false
@@ -31,7 +31,7 @@ struct AgreementExplorer {
 
     init(seed: UInt64, plan: Plan, mutant: ClusterMutant? = nil) {
         self.plan = plan
-        self.rng = MembershipRandom(seed: seed)
+        self.rng = SeededGenerator(seed: seed)
         self.world = AgreementWorld(seed: seed &+ 1_000_003, mutant: mutant, keepsLog: false)
         self.judge = AgreementJudge(isReusing: plan.reuses)
         if plan.reuses {
@@ -92,7 +92,7 @@ struct AgreementExplorer {
         case 935..<950: self.crash()
         case 950..<972: if let name = self.anyone(false) { self.world.start(name) }
         case 972..<980: self.cut()
-        case 980..<992: self.mend()
+        case 980..<992: self.repair()
         default: self.administer()
         }
     }
@@ -153,7 +153,7 @@ struct AgreementExplorer {
         self.world.unlink(one, other, self.chance(50) ? .broken : .silent)
     }
 
-    private mutating func mend() {
+    private mutating func repair() {
         guard let one = self.anyone() else { return }
         for other in self.world.names where other != one && self.world.isUp(other) && !self.world.isLinked(one, other) {
             self.world.link(one, other)

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import ClusterCore

@@ -1,6 +1,6 @@
 import Foundation
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore

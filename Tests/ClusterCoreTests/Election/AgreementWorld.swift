@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -22,7 +22,7 @@ struct AgreementWorld {
         var disks: UInt64 = 1
         var lives = 0
         var node: ClusterNode?
-        var clock = Moment(nanoseconds: 0)
+        var clock = Instant(nanoseconds: 0)
         var disk: StoredState?
         /// Not on disk yet, oldest first.
         var unstored: [(ticket: UInt64, state: StoredState)] = []
@@ -43,7 +43,7 @@ struct AgreementWorld {
     var log: [String] = []
     /// What was done since it was last taken, for judges; only where no log is kept.
     var seen: [(name: ServerName, action: ClusterAction)] = []
-    var rng: MembershipRandom
+    var rng: SeededGenerator
     var retention = Duration.seconds(24 * 3_600)
     var ports: [ClosedRange<UInt16>] = [20_000...20_002]
     let mutant: ClusterMutant?
@@ -53,7 +53,7 @@ struct AgreementWorld {
     private var isDelivering = false
 
     init(seed: UInt64 = 1, mutant: ClusterMutant? = nil, keepsLog: Bool = true) {
-        self.rng = MembershipRandom(seed: seed)
+        self.rng = SeededGenerator(seed: seed)
         self.mutant = mutant
         self.keepsLog = keepsLog
     }
@@ -187,7 +187,7 @@ struct AgreementWorld {
     }
 
     /// Clocks never go back.
-    private mutating func set(_ name: ServerName, clock: Moment) {
+    private mutating func set(_ name: ServerName, clock: Instant) {
         guard let before = self.places[name]?.clock, before < clock else { return }
         self.places[name]?.clock = clock
     }

@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -7,7 +7,7 @@ import TunnelWire
 /// A term that no cluster reaches is a fault of whoever says it. Followed, it would be on every disk, and leave no room for a next one.
 @Suite struct ImpossibleTermTests {
     private var rng = SystemRandomNumberGenerator()
-    private let now = Moment(nanoseconds: 1_000_000_000)
+    private let now = Instant(nanoseconds: 1_000_000_000)
     private let own = Voter(name: "a", id: WireID(high: 1, low: 1))
     private let other = Voter(name: "b", id: WireID(high: 2, low: 2))
     private var electorate: Electorate {

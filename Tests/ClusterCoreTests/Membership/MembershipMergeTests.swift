@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -28,7 +28,7 @@ struct MembershipMergeTests {
         }
     }
 
-    private func anything(_ rng: inout MembershipRandom) -> MemberUpdate {
+    private func anything(_ rng: inout SeededGenerator) -> MemberUpdate {
         let names = ["b", "c", "d"]
         let suspecters = (0..<Int.random(in: 1...3, using: &rng)).map { _ in "s\(Int.random(in: 0...6, using: &rng))" }
         let span = UInt32.random(in: 1...100_000, using: &rng)
@@ -55,7 +55,7 @@ struct MembershipMergeTests {
 
     @Test("In any order, and repeated at will, the same news give the same table", arguments: 0..<400)
     func confluence(seed: UInt64) {
-        var rng = MembershipRandom(seed: seed)
+        var rng = SeededGenerator(seed: seed)
         let updates = (0..<Int.random(in: 1...14, using: &rng)).map { _ in self.anything(&rng) }
         let expected = self.table(updates)
         for _ in 0..<6 {
@@ -66,7 +66,7 @@ struct MembershipMergeTests {
 
     @Test("Tables that were passed on instead of single news agree as well", arguments: 0..<200)
     func relayed(seed: UInt64) {
-        var rng = MembershipRandom(seed: seed)
+        var rng = SeededGenerator(seed: seed)
         let updates = (0..<12).map { _ in self.anything(&rng) }
         let half = Int.random(in: 1..<12, using: &rng)
         let relay = { (part: [MemberUpdate]) in self.table(part).values.map { $0.update(now: moment(0)) } }

@@ -1,25 +1,10 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
 
-/// SplitMix64: the same numbers for the same seed.
-struct MembershipRandom: RandomNumberGenerator {
-    var state: UInt64
-
-    init(seed: UInt64) { self.state = seed &* 0x9E37_79B9_7F4A_7C15 &+ 1 }
-
-    mutating func next() -> UInt64 {
-        self.state &+= 0x9E37_79B9_7F4A_7C15
-        var value = self.state
-        value = (value ^ (value >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        value = (value ^ (value >> 27)) &* 0x94D0_49BB_1331_11EB
-        return value ^ (value >> 31)
-    }
-}
-
-func moment(_ milliseconds: Int) -> Moment { Moment(nanoseconds: Int64(milliseconds) * 1_000_000) }
+func moment(_ milliseconds: Int) -> Instant { Instant(nanoseconds: Int64(milliseconds) * 1_000_000) }
 
 /// The number stands for the member's disk and process.
 func memberIdentity(_ name: ServerName, life: UInt64 = 1) -> PeerIdentity {
@@ -38,7 +23,7 @@ func memberNews(
 /// One membership and a script of what happens to it; times are milliseconds since its start.
 struct MembershipScript {
     var membership: Membership
-    var rng = MembershipRandom(seed: 7)
+    var rng = SeededGenerator(seed: 7)
     /// What it did since `take` was last called.
     private var done: [MembershipAction] = []
     /// When its driver last looked at the clock.

@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -16,7 +16,7 @@ final class MembershipWorld {
         var pausedUntil = moment(0)
         /// How late its timers and its reading may be, in milliseconds.
         var starvation = 0
-        var timerAt: Moment?
+        var timerAt: Instant?
     }
 
     enum Happening {
@@ -30,7 +30,7 @@ final class MembershipWorld {
     }
 
     struct Event {
-        var time: Moment
+        var time: Instant
         var order: Int
         var server: Int
         var happening: Happening
@@ -52,19 +52,19 @@ final class MembershipWorld {
     private var links: [Int: Link] = [:]
     private var queue: [Event] = []
     private var order = 0
-    var rng: MembershipRandom
+    var rng: SeededGenerator
     /// In milliseconds, one way.
     var delay = 0.1...3.0
     /// Of so many messages one is lost once, and comes with TCP's retransmission; 0: none.
     var lossOneIn = 0
     /// Who said when that somebody is dead.
-    private(set) var verdicts: [(time: Moment, by: Int, about: Int)] = []
+    private(set) var verdicts: [(time: Instant, by: Int, about: Int)] = []
     /// A number that differs when anything differs.
     private(set) var trace: UInt64 = 14_695_981_039_346_656_037
     private(set) var messages = 0
 
     init(servers count: Int, seed: UInt64) {
-        self.rng = MembershipRandom(seed: seed)
+        self.rng = SeededGenerator(seed: seed)
         for index in 0..<count { self.servers.append(self.born(index, life: UInt64(index) + 1, generation: 1)) }
         for index in 0..<count {
             self.wake(index)
@@ -97,7 +97,7 @@ final class MembershipWorld {
         self.post(self.now + .microseconds(Int(milliseconds * 1_000)), 0, .script(script))
     }
 
-    private func post(_ time: Moment, _ server: Int, _ happening: Happening) {
+    private func post(_ time: Instant, _ server: Int, _ happening: Happening) {
         self.order += 1
         let event = Event(time: time, order: self.order, server: server, happening: happening)
         var low = 0

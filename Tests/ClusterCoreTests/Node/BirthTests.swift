@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -8,7 +8,7 @@ import TunnelWire
 @Suite struct BirthTests {
     private struct Lone {
         var node: ClusterNode
-        var now = Moment(nanoseconds: 0)
+        var now = Instant(nanoseconds: 0)
         var rng = SystemRandomNumberGenerator()
         var answers: [UInt64: RequestOutcome] = [:]
         var tickets: [UInt64] = []
@@ -62,7 +62,7 @@ import TunnelWire
     /// Two servers whose messages need no time.
     private struct Two {
         var nodes: [ServerName: ClusterNode] = [:]
-        let now = Moment(nanoseconds: 0)
+        let now = Instant(nanoseconds: 0)
         var rng = SystemRandomNumberGenerator()
         var mail: [(message: ClusterMessage, from: ServerName, to: ServerName)] = []
         var tickets: [ServerName: [UInt64]] = [:]

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import ClusterCore
@@ -6,7 +6,7 @@ import TunnelWire
 /// Linked servers whose messages and disks need no time, on a clock that jumps from one deadline to the next.
 struct NodeGroup {
     private var nodes: [ServerName: ClusterNode] = [:]
-    private var now = Moment(nanoseconds: 0)
+    private var now = Instant(nanoseconds: 0)
     private var rng = SystemRandomNumberGenerator()
     private var events: [(event: ClusterEvent, to: ServerName)] = []
     /// Where clients were asked to go, and how many.

@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -66,7 +66,7 @@ import TunnelWire
         net.show("s2", generation: 2, at: "s0")
         #expect(net.visible(at: "s0") == ["s2/a=1"], "it may have kept its clients")
         net.heal("s0", "s1")
-        var rng = RegistryRandom(seed: 6)
+        var rng = SeededGenerator(seed: 6)
         for _ in 0..<4 { net.round(&rng) }
         #expect(net.told("s0").isEmpty)
         let before = net.sent.bytes
@@ -92,7 +92,7 @@ import TunnelWire
     /// It was dead here when its earlier life published last; that is forgotten, and s1, which remembers, is asked in vain.
     @Test func theForgottenComeBackInTheirNextLifeAlone() {
         let net = self.afterDeath()
-        var rng = RegistryRandom(seed: 2)
+        var rng = SeededGenerator(seed: 2)
         net.show("s2", at: "s1")
         for _ in 0..<22 { net.round(&rng) }
         #expect(net.registry("s0").heldCount == 0)
@@ -112,7 +112,7 @@ import TunnelWire
 
     @Test func theForgottenDoNotComeBackFromThoseWhoRemember() {
         let net = self.afterDeath()
-        var rng = RegistryRandom(seed: 1)
+        var rng = SeededGenerator(seed: 1)
         // s1 learns of the death much later than s0, so it forgets later.
         net.show("s2", at: "s1")
         for _ in 0..<15 { net.round(&rng) }
@@ -134,7 +134,7 @@ import TunnelWire
         net.join("s1", "s0")
         net.join("s0", "s1")
         net.settle()
-        var rng = RegistryRandom(seed: 5)
+        var rng = SeededGenerator(seed: 5)
         for _ in 0..<4 { net.round(&rng) }
         #expect(net.registry("s1").heldCount == 0)
         #expect(net.visible(at: "s1").isEmpty)
@@ -142,7 +142,7 @@ import TunnelWire
 
     @Test func theForgottenAreWelcomeWhenTheyLive() {
         let net = self.afterDeath()
-        var rng = RegistryRandom(seed: 2)
+        var rng = SeededGenerator(seed: 2)
         for _ in 0..<22 { net.round(&rng) }
         #expect(net.registry("s0").heldCount == 0)
         net.heal("s0", "s2")
@@ -155,7 +155,7 @@ import TunnelWire
 
     @Test func aLaterLifeOfTheForgottenIsKept() {
         let net = self.afterDeath()
-        var rng = RegistryRandom(seed: 3)
+        var rng = SeededGenerator(seed: 3)
         for _ in 0..<22 { net.round(&rng) }
         net.start("s2", generation: 2)
         net.set("s2", "b", 2)
@@ -173,7 +173,7 @@ import TunnelWire
             $0.forgetAfter = .seconds(5)
             $0.owners = 3
         }
-        var rng = RegistryRandom(seed: 4)
+        var rng = SeededGenerator(seed: 4)
         for name in ["s1", "s2"] {
             net.set(name, "a", 1)
             net.settle()

@@ -1,22 +1,9 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import ClusterCore
 
-/// Random numbers that a seed brings back (SplitMix64).
-struct RegistryRandom: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { self.state = seed }
-
-    mutating func next() -> UInt64 {
-        self.state &+= 0x9E37_79B9_7F4A_7C15
-        var word = self.state
-        word = (word ^ (word >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        word = (word ^ (word >> 27)) &* 0x94D0_49BB_1331_11EB
-        return word ^ (word >> 31)
-    }
-
+extension SeededGenerator {
     mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &self) < percent }
 }
 
@@ -31,7 +18,7 @@ final class RegistryNet {
     /// What readers of one server were told of: owner, then key.
     typealias View = [ServerName: [RegistryKey: RegistryRecord]]
 
-    var now = Moment(nanoseconds: 1_000_000_000)
+    var now = Instant(nanoseconds: 1_000_000_000)
     var configuration: RegistryConfiguration
     let names: [ServerName]
     var registries: [ServerName: Registry] = [:]
@@ -69,7 +56,7 @@ final class RegistryNet {
 
     // MARK: - What happens
 
-    func act(_ name: ServerName, _ body: (inout Registry, [ServerName], Moment) -> [RegistryAction]) {
+    func act(_ name: ServerName, _ body: (inout Registry, [ServerName], Instant) -> [RegistryAction]) {
         let peers = self.peers(of: name)
         guard var registry = self.registries.removeValue(forKey: name) else { return }
         let actions = body(&registry, peers, self.now)
@@ -94,7 +81,7 @@ final class RegistryNet {
         self.act(owner) { $0.set(.sample(key), value.map { .sample($0) }, peers: $1, now: $2) }
     }
 
-    func timer(_ name: ServerName, _ rng: inout RegistryRandom) {
+    func timer(_ name: ServerName, _ rng: inout SeededGenerator) {
         var local = rng
         self.act(name) { $0.onTimer(peers: $1, now: $2, rng: &local) }
         rng = local
@@ -148,7 +135,7 @@ final class RegistryNet {
     }
 
     /// One exchange by everybody, until all is said.
-    func round(_ rng: inout RegistryRandom) {
+    func round(_ rng: inout SeededGenerator) {
         self.advance(self.configuration.exchangeInterval)
         for name in self.names { self.timer(name, &rng) }
         self.settle()

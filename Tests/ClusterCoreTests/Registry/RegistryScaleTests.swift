@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -86,7 +86,7 @@ import TunnelWire
         net.join("s0", "s2")
         net.settle()
         #expect(net.registry("s0").entryCount == 0, "a peer that has just been linked is asked for its own entries")
-        var rng = RegistryRandom(seed: 1)
+        var rng = SeededGenerator(seed: 1)
         net.round(&rng)
         #expect(net.registry("s0").entryCount == 6_000)
         #expect(net.sent.bytes < 6_000 * 130)
@@ -96,7 +96,7 @@ import TunnelWire
         var costs: [Int] = []
         for count in [1, 3_000] {
             let net = RegistryNet(3)
-            var rng = RegistryRandom(seed: 1)
+            var rng = SeededGenerator(seed: 1)
             self.fill(net, "s1", count)
             for name in net.names {
                 for peer in net.names where peer != name { net.join(name, peer) }

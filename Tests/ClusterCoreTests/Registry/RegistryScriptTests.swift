@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import ClusterCore
@@ -51,7 +51,7 @@ import TunnelWire
 
     @Test func aLostPushIsRepairedByTheNextExchange() {
         let net = RegistryNet(2)
-        var rng = RegistryRandom(seed: 1)
+        var rng = SeededGenerator(seed: 1)
         net.set("s0", "a", 1)
         net.waiting = []
         net.set("s0", "b", 2)
@@ -79,7 +79,7 @@ import TunnelWire
 
     @Test func anyonePassesOnTheEntriesOfAnyone() {
         let net = RegistryNet(3)
-        var rng = RegistryRandom(seed: 2)
+        var rng = SeededGenerator(seed: 2)
         net.cut("s0", "s2")
         net.set("s0", "a", 1)
         for _ in 0..<4 { net.round(&rng) }
@@ -167,7 +167,7 @@ import TunnelWire
 
     @Test func tombstonesAreCollectedEverywhere() {
         let net = RegistryNet(2) { $0.tombstoneAge = .seconds(10) }
-        var rng = RegistryRandom(seed: 3)
+        var rng = SeededGenerator(seed: 3)
         net.set("s0", "a", 1)
         net.set("s0", "a", nil)
         net.set("s0", "b", 2)
@@ -182,7 +182,7 @@ import TunnelWire
 
     @Test func whoMissedACollectedTombstoneStartsFromNothing() {
         let net = RegistryNet(2) { $0.tombstoneAge = .seconds(10) }
-        var rng = RegistryRandom(seed: 4)
+        var rng = SeededGenerator(seed: 4)
         net.set("s0", "a", 1)
         net.set("s0", "b", 2)
         net.settle()

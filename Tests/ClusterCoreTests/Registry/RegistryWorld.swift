@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import ClusterCore
@@ -54,7 +54,7 @@ struct RegistryWorld {
     }
 
     let net: RegistryNet
-    private var rng: RegistryRandom
+    private var rng: SeededGenerator
     private var judge = RegistryJudge()
     private var generations: [ServerName: UInt64] = [:]
     private var values = 0
@@ -63,7 +63,7 @@ struct RegistryWorld {
     private(set) var violation: String?
 
     init(seed: UInt64) {
-        self.rng = RegistryRandom(seed: seed)
+        self.rng = SeededGenerator(seed: seed)
         let count = Int.random(in: 3...7, using: &self.rng)
         let limit = [220, 300, 420, 2_000].randomElement(using: &self.rng) ?? 300
         let messages = Int.random(in: 1...3, using: &self.rng)

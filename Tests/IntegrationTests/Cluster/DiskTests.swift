@@ -75,7 +75,7 @@ extension Integration.Cluster {
 
         /// The server does not start; the last line says which file, what is wrong and what to do.
         private static func expectEnd(
-            _ server: GroupServer, _ disk: SmallDisk, _ group: ServerGroup, _ file: String, _ reason: String, _ mend: String
+            _ server: GroupServer, _ disk: SmallDisk, _ group: ServerGroup, _ file: String, _ reason: String, _ hint: String
         ) async throws {
             let command = try disk.inside + [try Programs.server, "--config", group.folder["server-\(server.number).yaml"]]
             let result = try await run(command[0], Array(command.dropFirst()))
@@ -83,7 +83,7 @@ extension Integration.Cluster {
             let line = result.errorLines.last ?? ""
             let state = group.folder[server.state]
             #expect(line.hasPrefix("gotunnel-server cannot start: \(state)/\(file)") && line.contains(reason), "\(result)")
-            #expect(line.contains(mend), "\(result)")
+            #expect(line.contains(hint), "\(result)")
             #expect(result.errorLines.filter { $0.contains(reason) }.count == 1, "\(result)")
         }
     }

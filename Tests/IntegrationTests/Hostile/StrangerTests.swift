@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import NIOSSL
+import Support
 import Synchronization
 import Testing
 import TunnelTransport

@@ -1,3 +1,5 @@
+import Support
+
 /// Cuts the link of a pair at random byte counts, from a seed: resets, ends and silences in turn, some while the link that
 /// replaces the last one is still shaking hands.
 struct LinkCutter: Sendable {
@@ -37,20 +39,5 @@ struct LinkCutter: Sendable {
         return Outcome(
             all: blown.count, ofLinks: blown.count { $0.left > Self.handshakeBytes },
             byKind: blown.reduce(into: [:]) { $0["\($1.how)", default: 0] += 1 })
-    }
-}
-
-/// SplitMix64.
-struct SeededGenerator: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { self.state = seed }
-
-    mutating func next() -> UInt64 {
-        self.state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = self.state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
     }
 }

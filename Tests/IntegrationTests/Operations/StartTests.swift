@@ -64,8 +64,8 @@ extension Integration {
             }
             // RFC 5737: nobody has it.
             let foreign = "203.0.113.9:17000"
-            let mend = "correct it, or start this when its network is up"
-            let says = "cannot listen on \(foreign): this machine has no such address; \(mend)"
+            let hint = "correct it, or start this when its network is up"
+            let says = "cannot listen on \(foreign): this machine has no such address; \(hint)"
             try await Self.withConfiguration("server", address: foreign) { folder, path, _ in
                 try folder.write("token", sampleToken)
                 try await Self.expectEnd(69, "server", path, "server.addr: \(says)")

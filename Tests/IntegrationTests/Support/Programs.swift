@@ -15,21 +15,21 @@ enum Programs {
             let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
             places = ["bin", URL(filePath: own).deletingLastPathComponent().path]
         }
-        return try find(name, in: places, mend: "run make build, or set GOTUNNEL_PROGRAMS to the directory that holds it")
+        return try find(name, in: places, hint: "run make build, or set GOTUNNEL_PROGRAMS to the directory that holds it")
     }
 
     /// A program of this machine. Daemons live in sbin, which an ordinary user's PATH may not name.
     static func installed(_ name: String) throws -> String {
         let path = ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin"
         let places = path.split(separator: ":").map(String.init) + ["/usr/sbin", "/sbin"]
-        return try find(name, in: places, mend: "run scripts/setup test")
+        return try find(name, in: places, hint: "run scripts/setup test")
     }
 
-    private static func find(_ name: String, in places: [String], mend: String) throws -> String {
+    private static func find(_ name: String, in places: [String], hint: String) throws -> String {
         for place in places {
             let path = URL(filePath: "\(place)/\(name)").standardizedFileURL.path
             if FileManager.default.isExecutableFile(atPath: path) { return path }
         }
-        throw Unmet("expected the program \(name) in \(places.joined(separator: ", ")); \(mend)")
+        throw Unmet("expected the program \(name) in \(places.joined(separator: ", ")); \(hint)")
     }
 }

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
@@ -12,7 +12,7 @@ struct FrozenEnd {
     let frozen: FrozenSession
     /// Bytes of each stream that the local program has not taken, as the driver keeps them beside the session.
     let tails: [StreamID: Int]
-    let until: Moment
+    let until: Instant
 }
 
 /// A thaw that is wrong in one way.

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
@@ -48,8 +48,8 @@ final class FreezeWorld {
     let acceptor: SimulatedEnd
     let plan: SimulationPlan
     var tally = FreezeTally(schedules: 1)
-    var random: SplitMix64
-    var now = Moment(nanoseconds: 0)
+    var random: SeededGenerator
+    var now = Instant(nanoseconds: 0)
     var link: SimulatedLink?
     /// The ends that are away, and what is left of them.
     var away: [SessionSide: FrozenEnd] = [:]
@@ -57,9 +57,9 @@ final class FreezeWorld {
     /// Spoils a frozen session, once.
     var sabotage: Sabotage?
     private var cutsLeft: Int
-    private var dialAt: Moment?
+    private var dialAt: Instant?
     /// The acceptor has attached the new link, the dialer will when WELCOME arrives.
-    private var welcome: (at: Moment, acceptorReceived: UInt64)?
+    private var welcome: (at: Instant, acceptorReceived: UInt64)?
     private var hasProgress = false
     /// What the programs have got done, and the step at which they did the last of it.
     private var progress: (done: Int, step: Int) = (0, 0)
@@ -68,14 +68,14 @@ final class FreezeWorld {
     private static let mostIdleSteps = 4_000
 
     init(seed: UInt64, sabotage: Sabotage? = nil) {
-        var random = SplitMix64(seed: seed ^ 0xF0_2E)
+        var random = SeededGenerator(seed: seed ^ 0xF0_2E)
         var plan = SimulationPlan(random: &random)
         plan.cuts /= 4
         let opens = random.int(0...plan.opens)
         self.plan = plan
-        self.dialer = SimulatedEnd(side: .dialer, plan: plan, opens: opens, random: SplitMix64(seed: random.next()))
+        self.dialer = SimulatedEnd(side: .dialer, plan: plan, opens: opens, random: SeededGenerator(seed: random.next()))
         self.acceptor = SimulatedEnd(
-            side: .acceptor, plan: plan, opens: plan.opens - opens, random: SplitMix64(seed: random.next()))
+            side: .acceptor, plan: plan, opens: plan.opens - opens, random: SeededGenerator(seed: random.next()))
         self.cutsLeft = plan.cuts
         self.freezesLeft = random.int(1...8)
         self.sabotage = sabotage
@@ -240,7 +240,7 @@ final class FreezeWorld {
             writes -= 1
             self.hasProgress = true
         }
-        while let id = end.session.nextHungry() { end.streams[id]?.isReadPending = true }
+        while let id = end.session.nextWantingRead() { end.streams[id]?.isReadPending = true }
     }
 
     private func squeezeMemory(_ end: SimulatedEnd) {

@@ -1,5 +1,6 @@
 import Foundation
 import NIOCore
+import Support
 import Testing
 import TunnelWire
 
@@ -34,7 +35,7 @@ import TunnelWire
 
     /// Seeds with a few bytes changed, most of them behind checksums that are right.
     @Test func changedSeeds() throws {
-        var random = SplitMix64(seed: 1)
+        var random = SeededGenerator(seed: 1)
         let seeds = try Self.inputs("corpus").map { Array(try Data(contentsOf: $0)) }
         for round in 0..<3_000 {
             var input = random.pick(seeds)

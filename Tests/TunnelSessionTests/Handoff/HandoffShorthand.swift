@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
@@ -121,7 +121,7 @@ extension FrozenSession {
 
 extension Session {
     /// The same session in another process.
-    func movedOver(now: Moment = .start) throws -> Session {
+    func movedOver(now: Instant = .start) throws -> Session {
         try Session(thawing: self.freeze().handedOver(), configuration: self.configuration, now: now)
     }
 }

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
@@ -6,7 +6,7 @@ import TunnelWire
 /// An opener with a clock and a list of what it asked for, for tests that read like a script.
 struct OpenerBench {
     var opener = HedgedOpener()
-    var now = Moment(nanoseconds: 1_000_000_000)
+    var now = Instant(nanoseconds: 1_000_000_000)
     static let service = Destination.service("apiserver")
 
     /// What the opener wants done, in words: `open 1 by 2 (first)`, `cancel 1 by 2`, `win 1 by 2`, `fail 1 busy`, `probe 2`.
@@ -42,7 +42,7 @@ struct OpenerBench {
         return self.actions()
     }
 
-    mutating func beat(_ path: UInt64, roundTrip: Duration = .milliseconds(1), isLate: Bool = false, answered: Moment? = nil) {
+    mutating func beat(_ path: UInt64, roundTrip: Duration = .milliseconds(1), isLate: Bool = false, answered: Instant? = nil) {
         self.opener.path(PathID(path), roundTrip: roundTrip, isLate: isLate, answeredPing: answered, now: self.now)
     }
 

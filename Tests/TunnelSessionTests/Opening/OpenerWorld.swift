@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
@@ -18,8 +18,8 @@ struct OpenerWorld {
 
     /// One OPEN at one server, and what it will answer.
     private struct Asked {
-        var acceptAt: Moment
-        var endAt: Moment
+        var acceptAt: Instant
+        var endAt: Instant
         var isAccepted = false
         var isRefused: Bool
     }
@@ -31,14 +31,14 @@ struct OpenerWorld {
         static func < (left: Key, right: Key) -> Bool { (left.opening, left.path) < (right.opening, right.path) }
     }
 
-    private var rng: SplitMix64
+    private var rng: SeededGenerator
     private var opener = HedgedOpener()
-    private(set) var now = Moment(nanoseconds: 5_000_000_000)
+    private(set) var now = Instant(nanoseconds: 5_000_000_000)
     private var servers: [UInt64: Server] = [:]
     private var nextPath: UInt64 = 1
     private var asked: [Key: Asked] = [:]
     private var everAsked: Set<Key> = []
-    private var born: [UInt64: Moment] = [:]
+    private var born: [UInt64: Instant] = [:]
     private var ended: Set<UInt64> = []
     private var openCount = 0
     private var failures = 0
@@ -50,7 +50,7 @@ struct OpenerWorld {
     private let hasGoodServer: Bool
 
     init(seed: UInt64) {
-        self.rng = SplitMix64(seed: seed)
+        self.rng = SeededGenerator(seed: seed)
         self.mayHedgeDial = self.rng.chance(50)
         self.hasGoodServer = self.rng.chance(50)
         for index in 0..<self.rng.int(1...4) { self.addServer(isGood: index == 0 && self.hasGoodServer) }

@@ -1,5 +1,5 @@
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelSession
@@ -11,7 +11,7 @@ import TunnelWire
     private let service = Destination.service("apiserver")
     private var choice = PathChoice()
 
-    private func at(_ seconds: Int) -> Moment { Moment(nanoseconds: Int64(seconds) * 1_000_000_000) }
+    private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds) * 1_000_000_000) }
 
     /// The far one took over once, for a moment.
     private mutating func failOver(roundTrip: Duration) {

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -11,7 +12,7 @@ enum Pattern {
     private static let period = 65_521
 
     private static let table: ByteBuffer = {
-        var random = SplitMix64(seed: 0x5EED)
+        var random = SeededGenerator(seed: 0x5EED)
         let once = (0..<Self.period).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         var table = ByteBufferAllocator().buffer(capacity: Self.period + Self.longest)
         while table.readableBytes < Self.period + Self.longest { table.writeBytes(once) }

@@ -1,12 +1,12 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
 
-extension Moment {
-    static let start = Moment(nanoseconds: 0)
-    static func ms(_ milliseconds: Int) -> Moment { .start + .milliseconds(milliseconds) }
+extension Instant {
+    static let start = Instant(nanoseconds: 0)
+    static func ms(_ milliseconds: Int) -> Instant { .start + .milliseconds(milliseconds) }
 }
 
 extension ByteBuffer {
@@ -52,7 +52,7 @@ extension Open {
 extension Session {
     /// A session on its first link, with the first PING out of the way.
     static func attached(
-        _ side: SessionSide, now: Moment = .start, _ change: (inout SessionConfiguration) -> Void = { _ in }
+        _ side: SessionSide, now: Instant = .start, _ change: (inout SessionConfiguration) -> Void = { _ in }
     ) throws(WireError) -> Session {
         var configuration = SessionConfiguration()
         change(&configuration)
@@ -63,18 +63,18 @@ extension Session {
     }
 
     /// All frames that are ready, in their order.
-    mutating func frames(now: Moment = .start, most: Int = .max) -> [ByteBuffer] {
+    mutating func frames(now: Instant = .start, most: Int = .max) -> [ByteBuffer] {
         var frames: [ByteBuffer] = []
         while frames.count < most, let frame = self.nextWrite(now: now) { frames.append(frame) }
         return frames
     }
 
     /// The same in a few words each.
-    mutating func labels(now: Moment = .start, most: Int = .max) -> [String] { self.frames(now: now, most: most).map(label) }
+    mutating func labels(now: Instant = .start, most: Int = .max) -> [String] { self.frames(now: now, most: most).map(label) }
 
     /// Feeds frames and says what they meant.
     @discardableResult
-    mutating func take(_ frames: [ByteBuffer], now: Moment = .start) throws(WireError) -> [String] {
+    mutating func take(_ frames: [ByteBuffer], now: Instant = .start) throws(WireError) -> [String] {
         var events: [String] = []
         for frame in frames {
             self.feed(frame, now: now)
@@ -84,14 +84,14 @@ extension Session {
     }
 
     @discardableResult
-    mutating func take(_ frames: ByteBuffer..., now: Moment = .start) throws(WireError) -> [String] {
+    mutating func take(_ frames: ByteBuffer..., now: Instant = .start) throws(WireError) -> [String] {
         try self.take(frames, now: now)
     }
 
     /// Hungry streams, all of them.
     mutating func allHungry() -> [StreamID] {
         var ids: [StreamID] = []
-        while let id = self.nextHungry() { ids.append(id) }
+        while let id = self.nextWantingRead() { ids.append(id) }
         return ids
     }
 }
@@ -118,7 +118,7 @@ enum Peer {
 struct Couple {
     var dialer: Session
     var acceptor: Session
-    var now = Moment.start
+    var now = Instant.start
     /// What the sessions said since `exchange` was called last.
     private(set) var dialerEvents: [String] = []
     private(set) var acceptorEvents: [String] = []

@@ -1,11 +1,11 @@
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
 
 /// What an end's programs are told, judged by what the other end did.
 extension SimulatedEnd {
-    func handle(_ event: SessionEvent, peer: SimulatedEnd, now: Moment) throws {
+    func handle(_ event: SessionEvent, peer: SimulatedEnd, now: Instant) throws {
         switch event {
         case .open(let id, let open):
             guard self.streams[id] == nil else { throw Broken("stream \(id) was asked for twice") }

@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
@@ -20,7 +20,7 @@ final class SimulatedStream {
     let isOpenedHere: Bool
     var phase: Phase
     /// When the target here will have been dialled.
-    var answerAt: Moment
+    var answerAt: Instant
     let toSend: Int
     /// Resets the stream as soon as this many bytes went either way.
     let resetAfter: Int?
@@ -40,7 +40,7 @@ final class SimulatedStream {
     var sawFinish = false
 
     init(
-        id: StreamID, open: Open, isOpenedHere: Bool, phase: Phase, answerAt: Moment, toSend: Int, resetAfter: Int?,
+        id: StreamID, open: Open, isOpenedHere: Bool, phase: Phase, answerAt: Instant, toSend: Int, resetAfter: Int?,
         isStalled: Bool
     ) {
         self.id = id
@@ -66,26 +66,26 @@ final class SimulatedEnd {
     var live: [SimulatedStream] = []
     var opensLeft: Int
     var plan: SimulationPlan
-    var random: SplitMix64
+    var random: SeededGenerator
     var nextVersion: UInt64 = 1
     var expectedVersion: UInt64 = 1
     /// A second owner of buffers, as a socket's list of pending writes is one.
     var kept: [ByteBuffer] = []
     let pool = BufferPool()
 
-    init(side: SessionSide, plan: SimulationPlan, opens: Int, random: SplitMix64) {
+    init(side: SessionSide, plan: SimulationPlan, opens: Int, random: SeededGenerator) {
         self.side = side
         self.plan = plan
         self.opensLeft = opens
         self.random = random
-        self.session = Session(side: side, configuration: plan.configuration, now: Moment(nanoseconds: 0))
+        self.session = Session(side: side, configuration: plan.configuration, now: Instant(nanoseconds: 0))
     }
 
     var isQuiet: Bool { self.opensLeft == 0 && self.live.isEmpty }
 
     // MARK: What the programs do
 
-    func act(peer: SimulatedEnd, now: Moment) throws {
+    func act(peer: SimulatedEnd, now: Instant) throws {
         if self.opensLeft > 0, self.random.chance(5) { self.openOne(now: now) }
         if self.nextVersion < 30, self.random.chance(2) { self.sendControl() }
         if self.random.chance(20) { self.kept.removeAll() }
@@ -102,7 +102,7 @@ final class SimulatedEnd {
         self.opensLeft == 0 && self.live.allSatisfy { $0.isStalled || peer.streams[$0.id]?.isStalled == true }
     }
 
-    private func openOne(now: Moment) {
+    private func openOne(now: Instant) {
         self.opensLeft -= 1
         let open = Open(
             destination: .service("s\(self.random.int(0...9))"), isRelayed: self.random.chance(50),
@@ -111,7 +111,7 @@ final class SimulatedEnd {
         self.addStream(id, open, phase: .opening, now: now)
     }
 
-    func addStream(_ id: StreamID, _ open: Open, phase: SimulatedStream.Phase, now: Moment) {
+    func addStream(_ id: StreamID, _ open: Open, phase: SimulatedStream.Phase, now: Instant) {
         let most = self.plan.largestStream
         let stream = SimulatedStream(
             id: id, open: open, isOpenedHere: phase == .opening, phase: phase,
@@ -127,7 +127,7 @@ final class SimulatedEnd {
         self.nextVersion += 1
     }
 
-    private func act(on stream: SimulatedStream, mayTake: Bool, now: Moment) {
+    private func act(on stream: SimulatedStream, mayTake: Bool, now: Instant) {
         if stream.phase == .answering, now >= stream.answerAt { self.answer(stream) }
         guard stream.phase != .over else { return }
         if let after = stream.resetAfter, stream.received + stream.sent >= after, self.random.chance(30) {

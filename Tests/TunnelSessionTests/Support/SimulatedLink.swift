@@ -1,6 +1,6 @@
 import DequeModule
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 
 /// How a link ends.
@@ -21,11 +21,11 @@ struct SimulatedPipe {
         /// Bytes go in and never come out.
         case swallowed
         /// The receiver sees the end once everything has been delivered, not before this moment.
-        case ends(Moment)
+        case ends(Instant)
     }
 
     private var bytes = ByteBuffer()
-    private var arrivals: Deque<(at: Moment, count: Int)> = []
+    private var arrivals: Deque<(at: Instant, count: Int)> = []
     var ending = Ending.none
     /// Bytes that still pass before the link is cut in this direction.
     var untilCut: Int
@@ -40,21 +40,21 @@ struct SimulatedPipe {
 
     var inFlight: Int { self.bytes.readableBytes }
     var isWritable: Bool { self.inFlight < self.capacity }
-    var nextArrival: Moment? { self.ending == .swallowed ? nil : self.arrivals.first?.at }
+    var nextArrival: Instant? { self.ending == .swallowed ? nil : self.arrivals.first?.at }
 
     /// Whether the receiver sees the end now.
-    func isOver(now: Moment) -> Bool {
+    func isOver(now: Instant) -> Bool {
         if case .ends(let moment) = self.ending { self.inFlight == 0 && now >= moment } else { false }
     }
 
-    mutating func write(_ frame: ByteBuffer, now: Moment) {
+    mutating func write(_ frame: ByteBuffer, now: Instant) {
         if case .ends = self.ending { return }
         self.bytes.writeImmutableBuffer(frame)
         self.arrivals.append((now + self.delay, frame.readableBytes))
     }
 
     /// Up to `most` bytes that have arrived, in storage of their own, as from a socket.
-    mutating func read(most: Int, now: Moment) -> ByteBuffer? {
+    mutating func read(most: Int, now: Instant) -> ByteBuffer? {
         guard self.ending != .swallowed else { return nil }
         var count = 0
         let limit = min(most, self.untilCut)
@@ -72,7 +72,7 @@ struct SimulatedPipe {
     }
 
     /// Everything but the next `count` bytes is lost; those arrive at once.
-    mutating func truncate(to count: Int, now: Moment) {
+    mutating func truncate(to count: Int, now: Instant) {
         let kept = min(count, self.inFlight)
         self.bytes = self.bytes.getSlice(at: self.bytes.readerIndex, length: kept) ?? ByteBuffer()
         self.arrivals = kept > 0 ? [(now, kept)] : []
@@ -88,7 +88,7 @@ struct SimulatedLink {
     var down: SimulatedPipe
     let cut: Cut
     /// The link is cut now, if no pipe has come to its byte before.
-    let cutAt: Moment?
+    let cutAt: Instant?
     /// The first bytes arrive in small pieces, the others in pieces of at most so many bytes.
     let pieces: Int
     let slowBytes: Int
@@ -96,10 +96,10 @@ struct SimulatedLink {
     var delivered = 0
 
     /// - Parameter mayBreak: false for a link that is to hold.
-    init(random: inout SplitMix64, now: Moment, mayBreak: Bool) {
+    init(random: inout SeededGenerator, now: Instant, mayBreak: Bool) {
         let delay = random.microseconds(0...4_000)
         let capacity = random.pick([300, 3_000, 40_000, 200_000])
-        func untilCut(_ random: inout SplitMix64) -> Int {
+        func untilCut(_ random: inout SeededGenerator) -> Int {
             guard mayBreak else { return .max }
             return random.pick([random.int(0...40), random.int(0...600), random.int(0...20_000), random.int(0...200_000), .max])
         }
@@ -112,29 +112,29 @@ struct SimulatedLink {
     }
 
     /// The next bytes for one end, in pieces of any size.
-    mutating func read(to side: SessionSide, random: inout SplitMix64, now: Moment) -> ByteBuffer? {
+    mutating func read(to side: SessionSide, random: inout SeededGenerator, now: Instant) -> ByteBuffer? {
         let most = self.delivered < self.slowBytes ? random.int(1...9) : random.int(1...self.pieces)
         let bytes = side == .acceptor ? self.up.read(most: most, now: now) : self.down.read(most: most, now: now)
         self.delivered += bytes?.readableBytes ?? 0
         return bytes
     }
 
-    mutating func write(_ frame: ByteBuffer, by side: SessionSide, now: Moment) {
+    mutating func write(_ frame: ByteBuffer, by side: SessionSide, now: Instant) {
         if side == .dialer { self.up.write(frame, now: now) } else { self.down.write(frame, now: now) }
     }
 
     func isWritable(by side: SessionSide) -> Bool { side == .dialer ? self.up.isWritable : self.down.isWritable }
 
-    func isOver(for side: SessionSide, now: Moment) -> Bool {
+    func isOver(for side: SessionSide, now: Instant) -> Bool {
         side == .acceptor ? self.up.isOver(now: now) : self.down.isOver(now: now)
     }
 
     /// Whether it is time to cut: a pipe has come to its byte, or the clock to its moment.
-    func isCutDue(now: Moment) -> Bool {
+    func isCutDue(now: Instant) -> Bool {
         !self.isCut && (self.up.untilCut == 0 || self.down.untilCut == 0 || self.cutAt.map { now >= $0 } == true)
     }
 
-    mutating func makeCut(random: inout SplitMix64, now: Moment) {
+    mutating func makeCut(random: inout SeededGenerator, now: Instant) {
         self.isCut = true
         switch self.cut {
         case .reset:
@@ -160,7 +160,7 @@ struct SimulatedLink {
     }
 
     /// One end has closed the link: the other sees it, unless nothing reaches it any more.
-    mutating func close(by side: SessionSide, random: inout SplitMix64, now: Moment) {
+    mutating func close(by side: SessionSide, random: inout SeededGenerator, now: Instant) {
         self.isCut = true
         self.up.untilCut = .max
         self.down.untilCut = .max

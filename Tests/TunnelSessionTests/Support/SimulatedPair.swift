@@ -1,5 +1,5 @@
 import NIOCore
-import Timing
+import Support
 import TunnelWire
 
 @testable import TunnelSession
@@ -46,13 +46,13 @@ final class SimulatedPair {
     let acceptor: SimulatedEnd
     let plan: SimulationPlan
     private(set) var tally = SimulationTally(schedules: 1)
-    private var random: SplitMix64
-    private var now = Moment(nanoseconds: 0)
+    private var random: SeededGenerator
+    private var now = Instant(nanoseconds: 0)
     private var link: SimulatedLink?
     private var cutsLeft: Int
-    private var dialAt: Moment?
+    private var dialAt: Instant?
     /// The acceptor has attached the new link, the dialer will when WELCOME arrives.
-    private var welcome: (at: Moment, acceptorReceived: UInt64)?
+    private var welcome: (at: Instant, acceptorReceived: UInt64)?
     private var hasProgress = false
 
     /// Bytes received for the first time, at both ends, and the step at which the last of them came.
@@ -62,13 +62,13 @@ final class SimulatedPair {
     private static let mostIdleSteps = 10_000
 
     init(seed: UInt64) {
-        var random = SplitMix64(seed: seed)
+        var random = SeededGenerator(seed: seed)
         let plan = SimulationPlan(random: &random)
         let opens = random.int(0...plan.opens)
         self.plan = plan
-        self.dialer = SimulatedEnd(side: .dialer, plan: plan, opens: opens, random: SplitMix64(seed: random.next()))
+        self.dialer = SimulatedEnd(side: .dialer, plan: plan, opens: opens, random: SeededGenerator(seed: random.next()))
         self.acceptor = SimulatedEnd(
-            side: .acceptor, plan: plan, opens: plan.opens - opens, random: SplitMix64(seed: random.next()))
+            side: .acceptor, plan: plan, opens: plan.opens - opens, random: SeededGenerator(seed: random.next()))
         self.cutsLeft = plan.cuts
         self.random = random
         self.dialAt = self.now
@@ -203,7 +203,7 @@ final class SimulatedPair {
             writes -= 1
             self.hasProgress = true
         }
-        while let id = end.session.nextHungry() {
+        while let id = end.session.nextWantingRead() {
             guard end.session.isAttached else { throw Broken("a source is read although there is no link") }
             end.streams[id]?.isReadPending = true
         }

@@ -1,3 +1,4 @@
+import Support
 import TunnelSession
 
 /// The parameters of one schedule, drawn from its seed.
@@ -12,7 +13,7 @@ struct SimulationPlan {
     /// Memory runs short now and then.
     var isShortOfMemory: Bool
 
-    init(random: inout SplitMix64) {
+    init(random: inout SeededGenerator) {
         self.configuration.replayBuffer = random.pick([16 << 20, 16 << 20, 200_000, 40_000, 1])
         self.configuration.quantum = random.pick([16_384 - 8, 16_384 - 8, 1_000, 60, 3])
         self.configuration.maximumStreamWindow = random.pick([8 << 20, 100_000, 65_536])

@@ -2,6 +2,7 @@ import Foundation
 import Identity
 import NIOCore
 import NIOPosix
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -148,7 +149,7 @@ final class PeerEnd: Sendable {
                 certificate: certificate.fingerprint, authenticator: Authenticator(tokens: ring, peers: secrets)),
             gate: HandshakeGate(limit: 512), loops: peers.map { $0.eventLoop }, hosts: clientHosts, observer: observer,
             metrics: metrics, handshakeLimit: options.handshakeLimit,
-            peers: PeerEntrance(control: controlHost, hosts: peerHosts, pace: options.pace))
+            peers: PeerAcceptor(control: controlHost, hosts: peerHosts, pace: options.pace))
     }
 
     func stop() async throws {

@@ -208,6 +208,6 @@ extension PeerEnd {
         }
         peer.send(try handshake.prove())
         try await peer.waitClosed()
-        return try peer.farewell()
+        return try peer.closeFrame()
     }
 }

@@ -1,6 +1,6 @@
 import Identity
 import NIOCore
-import Timing
+import Support
 import TunnelSession
 import TunnelWire
 
@@ -58,7 +58,7 @@ final class TestPeerHost: PeerHost {
         let driver: SessionDriver
         let secret: SessionSecret
         let name: String
-        var lane = GossipLane()
+        var lane = GossipChannel()
         let messages: Log<ByteBuffer>
         let ends: Log<SessionEnd>
 

@@ -2,8 +2,8 @@ import Foundation
 import Identity
 import NIOCore
 import NIOPosix
+import Support
 import Testing
-import Timing
 import TunnelSession
 import TunnelWire
 
@@ -173,7 +173,7 @@ extension Transport {
 
 /// The times of a control link, without sockets.
 @Suite struct PeerLivenessTests {
-    private func at(_ milliseconds: Int) -> Moment { Moment(nanoseconds: Int64(milliseconds) * 1_000_000) }
+    private func at(_ milliseconds: Int) -> Instant { Instant(nanoseconds: Int64(milliseconds) * 1_000_000) }
 
     @Test func aPingIsDueAtOnceAndThenEachInterval() {
         var liveness = PeerLiveness(PeerPace(), now: self.at(0))
@@ -234,7 +234,7 @@ extension Transport {
         liveness.answered(mark: self.at(0), now: self.at(60_000))
         // Any 64 bits that a peer may think of.
         for bits in [Int64.min, Int64.min + 1, -1, Int64.max] {
-            liveness.answered(mark: Moment(nanoseconds: bits), now: self.at(60_000))
+            liveness.answered(mark: Instant(nanoseconds: bits), now: self.at(60_000))
         }
         #expect(liveness.roundTrip == .milliseconds(9))
     }

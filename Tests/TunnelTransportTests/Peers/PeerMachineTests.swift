@@ -1,7 +1,7 @@
 import Identity
 import NIOCore
+import Support
 import Testing
-import Timing
 import TunnelWire
 
 @testable import TunnelTransport
@@ -131,7 +131,7 @@ import TunnelWire
 /// The lane of gossip, without a session.
 @Suite struct GossipLaneTests {
     /// Passes what `from` has to say on, until neither says anything; the messages that `to` completed.
-    private func exchange(_ from: inout GossipLane, _ to: inout GossipLane) throws -> [ByteBuffer] {
+    private func exchange(_ from: inout GossipChannel, _ to: inout GossipChannel) throws -> [ByteBuffer] {
         var messages: [ByteBuffer] = []
         var isBusy = true
         while isBusy {
@@ -150,7 +150,7 @@ import TunnelWire
 
     @Test(arguments: UInt64(1)...10) func messagesComeOutAsTheyWentIn(seed: UInt64) throws {
         var rng = SeededGenerator(seed: seed)
-        var (near, far) = (GossipLane(), GossipLane())
+        var (near, far) = (GossipChannel(), GossipChannel())
         for _ in 0..<10 {
             let sizes = (0..<8).map { _ in Int.random(in: 0...200_000, using: &rng) } + [0, ClusterLimits.fragment]
             let sent = sizes.map { ByteBuffer(repeating: UInt8.random(in: 0...255, using: &rng), count: $0) }
@@ -164,7 +164,7 @@ import TunnelWire
     }
 
     @Test func withoutCreditNothingGoesOut() throws {
-        var (near, far) = (GossipLane(), GossipLane())
+        var (near, far) = (GossipChannel(), GossipChannel())
         let isTaken = near.enqueue(ByteBuffer(repeating: 1, count: ClusterLimits.dataMessage))
         #expect(isTaken)
         var inFlight = 0
@@ -183,18 +183,18 @@ import TunnelWire
     }
 
     @Test func whoSendsBeyondItsCreditIsFound() throws {
-        var lane = GossipLane()
+        var lane = GossipChannel()
         #expect(throws: WireError.self) {
             for _ in 0..<100_000 { _ = try lane.take(.fragment(ByteBuffer(), hasMore: true)) }
         }
-        var other = GossipLane()
+        var other = GossipChannel()
         #expect(throws: WireError.self) { _ = try other.take(.credit(1)) }
     }
 }
 
 /// When a peer is dialled again.
 @Suite struct PeerRedialTests {
-    private func at(_ milliseconds: Int) -> Moment { Moment(nanoseconds: Int64(milliseconds) * 1_000_000) }
+    private func at(_ milliseconds: Int) -> Instant { Instant(nanoseconds: Int64(milliseconds) * 1_000_000) }
 
     @Test func waitsGrowAndStayBounded() {
         var rng = SeededGenerator(seed: 4)
@@ -242,8 +242,8 @@ import TunnelWire
 
 /// The gate's reserve, and where peers belong.
 @Suite struct PeerGateTests {
-    private func isAdmitted(_ outcome: HandshakeBook.Outcome) -> Bool { if case .admitted = outcome { true } else { false } }
-    private func ticket(_ outcome: HandshakeBook.Outcome) -> UInt64? {
+    private func isAdmitted(_ outcome: PendingHandshakes.Outcome) -> Bool { if case .admitted = outcome { true } else { false } }
+    private func ticket(_ outcome: PendingHandshakes.Outcome) -> UInt64? {
         switch outcome {
         case .admitted(let ticket), .waiting(let ticket): ticket
         case .refused: nil
@@ -251,7 +251,7 @@ import TunnelWire
     }
 
     @Test func peersComeInWhenTheGateIsFull() throws {
-        var book = HandshakeBook(limit: 2, perSource: 2, waiting: 1, reserve: 3)
+        var book = PendingHandshakes(limit: 2, perSource: 2, waiting: 1, reserve: 3)
         _ = book.setPeerAddresses(["192.0.2.7", "2001:db8::7"])
         for _ in 0..<2 { #expect(self.isAdmitted(book.enter(source: "192.0.2.1") {})) }
         #expect(!self.isAdmitted(book.enter(source: "192.0.2.1") {}))
@@ -268,7 +268,7 @@ import TunnelWire
 
     @Test func whoWaitsBecomesAPeer() throws {
         let order = Log<String>()
-        var book = HandshakeBook(limit: 1, perSource: 64, waiting: 9, reserve: 1)
+        var book = PendingHandshakes(limit: 1, perSource: 64, waiting: 9, reserve: 1)
         let first = self.ticket(book.enter(source: "a") {})
         for source in ["b", "192.0.2.7"] { _ = book.enter(source: source) { order.add(source) } }
         for proceed in book.setPeerAddresses(["192.0.2.7"]) { proceed() }
@@ -280,7 +280,7 @@ import TunnelWire
 
     @Test(arguments: UInt64(1)...10) func anyOrderKeepsTheBounds(seed: UInt64) {
         var rng = SeededGenerator(seed: seed)
-        var book = HandshakeBook(limit: 6, perSource: 3, waiting: 8, reserve: 4)
+        var book = PendingHandshakes(limit: 6, perSource: 3, waiting: 8, reserve: 4)
         _ = book.setPeerAddresses(["source 0"])
         var tickets: [UInt64] = []
         for _ in 0..<500 {

@@ -3,6 +3,7 @@ import Identity
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import Support
 import Testing
 import TunnelSession
 import TunnelWire

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 @testable import TunnelTransport
 
@@ -30,7 +30,7 @@ struct Bottleneck {
         self.passed = Array(repeating: (0, 0), count: roundTrip)
     }
 
-    var now: Moment { Moment(nanoseconds: Int64(self.step) * 1_000_000) }
+    var now: Instant { Instant(nanoseconds: Int64(self.step) * 1_000_000) }
 
     /// Returns which share of the capacity the link had, and the longest wait in the queue in milliseconds.
     @discardableResult

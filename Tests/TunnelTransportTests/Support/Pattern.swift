@@ -1,5 +1,6 @@
 import Crypto
 import Foundation
+import Support
 
 /// A stream of bytes without a short period, the same for the same seed: what was sent, known at every offset.
 struct Pattern: Sendable {

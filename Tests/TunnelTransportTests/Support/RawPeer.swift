@@ -84,7 +84,7 @@ final class RawPeer: Sendable {
     }
 
     /// The last CLOSE.
-    func farewell() throws -> Close? {
+    func closeFrame() throws -> Close? {
         for frame in try self.frames().reversed() {
             if case .frame(let header, var payload) = frame, header.type == .close { return try Close(reading: &payload) }
         }

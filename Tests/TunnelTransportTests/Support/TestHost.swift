@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import Support
 import TunnelSession
 import TunnelWire
 

@@ -3,6 +3,7 @@ import Foundation
 import Identity
 import NIOCore
 import NIOPosix
+import Support
 import Testing
 import TunnelSession
 import TunnelWire

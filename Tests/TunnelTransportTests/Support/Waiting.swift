@@ -1,6 +1,7 @@
 import Foundation
 import NIOConcurrencyHelpers
 import NIOCore
+import Support
 
 /// A wait came to its bound. Tests never wait without one.
 struct Overdue: Error, CustomStringConvertible {
@@ -58,22 +59,9 @@ extension EventLoop {
     }
 }
 
-/// A generator whose numbers a seed determines (SplitMix64), so that a failing test fails again.
-struct SeededGenerator: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { self.state = seed }
-
+extension SeededGenerator {
     /// Another one each time. The system's own generator has no size, and Thread Sanitizer trips over its address in tasks.
     init() { self.init(seed: .random(in: 0 ... .max)) }
-
-    mutating func next() -> UInt64 {
-        self.state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = self.state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
-    }
 
     mutating func bytes(_ count: Int) -> [UInt8] { (0..<count).map { _ in UInt8.random(in: 0...255, using: &self) } }
 }

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 import TunnelWire
 
@@ -18,7 +19,7 @@ import TunnelWire
     @Test func messagesComeBackAsTheyWent() throws {
         var kinds: Set<[UInt8]> = []
         for seed in UInt64(1)...600 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             let message = random.agreementMessage()
             var buffer = self.bytes(message)
             kinds.insert(buffer.getBytes(at: 0, length: 2) ?? [])
@@ -30,7 +31,7 @@ import TunnelWire
 
     @Test func aMessageThatIsCutAnywhereIsRefused() throws {
         for seed in UInt64(1)...60 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             let whole = self.bytes(random.agreementMessage())
             for length in 0..<min(whole.readableBytes, 500) {
                 var cut = whole.getSlice(at: 0, length: length) ?? ByteBuffer()
@@ -42,7 +43,7 @@ import TunnelWire
     @Test func noiseIsReadOrRefusedAndNeverTraps() {
         var accepted = 0
         for seed in UInt64(1)...2_000 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             var whole = self.bytes(random.agreementMessage())
             for _ in 0..<3 {
                 let place = Int.random(in: 0..<whole.readableBytes, using: &random)
@@ -139,7 +140,7 @@ import TunnelWire
     /// Urgent messages never wait behind a state, which can be large.
     @Test func onlyStatesTakeTheDataLane() {
         for seed in UInt64(1)...300 {
-            var random = SeededRandom(seed: seed)
+            var random = SeededGenerator(seed: seed)
             let message = random.agreementMessage()
             switch message {
             case .assignments(.install), .assignments(.fetched): #expect(message.lane == .data)

@@ -1,7 +1,8 @@
+import Support
 import TunnelWire
 
 /// Random messages of elections, assignments and duties; each kind is as likely as any other.
-extension SeededRandom {
+extension SeededGenerator {
     mutating func agreementMessage() -> ClusterMessage {
         switch Int.random(in: 0..<15, using: &self) {
         case 0..<5: .election(self.electionMessage())
@@ -18,7 +19,7 @@ extension SeededRandom {
     private mutating func voter() -> Voter { Voter(name: self.name(), id: self.wireID()) }
     private mutating func optionalID() -> WireID? { Bool.random(using: &self) ? self.wireID() : nil }
 
-    private mutating func list<Element>(_ limit: Int, _ make: (inout SeededRandom) -> Element) -> [Element] {
+    private mutating func list<Element>(_ limit: Int, _ make: (inout SeededGenerator) -> Element) -> [Element] {
         var list: [Element] = []
         for _ in 0..<Int.random(in: 0...limit, using: &self) { list.append(make(&self)) }
         return list

@@ -1,3 +1,4 @@
+import Support
 import Testing
 
 @testable import TunnelWire
@@ -15,7 +16,7 @@ import Testing
 
     /// Eight bytes at a time, or fewer: where the bytes are cut makes no difference.
     @Test func piecesMakeNoDifference() {
-        var random = SeededRandom(seed: 1)
+        var random = SeededGenerator(seed: 1)
         let bytes = random.bytes(40)
         let whole = Self.checksum(bytes)
         for first in 0...bytes.count {

@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 
 @testable import TunnelWire
@@ -42,7 +43,7 @@ import Testing
     }
 
     @Test func randomBytesWritten() {
-        var random = SeededRandom(seed: 5)
+        var random = SeededGenerator(seed: 5)
         let file = handoff(Self.records)
         for round in 0..<2_000 {
             var changed = file
@@ -156,7 +157,7 @@ import Testing
 
     /// A caller that goes on after an error gets no record that was refused, and no trap.
     @Test func goingOnAfterAnError() {
-        var random = SeededRandom(seed: 6)
+        var random = SeededGenerator(seed: 6)
         let file = handoff(Self.records)
         for _ in 0..<500 {
             var changed = file

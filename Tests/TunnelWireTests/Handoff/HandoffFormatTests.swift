@@ -1,4 +1,5 @@
 import NIOCore
+import Support
 import Testing
 
 @testable import TunnelWire
@@ -28,7 +29,7 @@ import Testing
     }
 
     @Test func largestRecord() throws {
-        var random = SeededRandom(seed: 3)
+        var random = SeededGenerator(seed: 3)
         let start = random.bytes(1_000)
         var payload = ByteBuffer(bytes: start)
         payload.writeRepeatingByte(7, count: HandoffFormat.recordPayload - start.count)

@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 
 /// What one run of the simulator is made of.
 package struct SimulationPlan: Sendable {

@@ -1,7 +1,7 @@
-import Admin
 import ArgumentParser
 import ChaosHarness
 import Foundation
+import Support
 import UnixSignals
 
 /// `gotunnel-chaos cluster`.

@@ -1,5 +1,5 @@
-import Admin
 import ArgumentParser
+import Support
 
 /// `gotunnel-chaos`: rehearses failures.
 @main

@@ -1,9 +1,9 @@
-import Admin
 import ArgumentParser
 import ChaosCore
 import ChaosHarness
 import Foundation
 import Settings
+import Support
 import UnixSignals
 
 /// `gotunnel-chaos run`.

@@ -4,6 +4,7 @@ import Foundation
 import Identity
 import NIOCore
 import Settings
+import Support
 import UnixSignals
 
 /// `gotunnel-chaos traffic`.
@@ -188,7 +189,7 @@ enum TrafficArguments {
         return text
     }
 
-    private static func shown(_ text: String) -> String { "\"\(PrintableText.sanitize(text, limit: 100))\"" }
+    private static func shown(_ text: String) -> String { "\"\(PrintableText.clean(text, limit: 100))\"" }
 }
 
 /// What the commands print and leave behind.
@@ -213,7 +214,7 @@ enum TrafficOutput {
             try TrafficFile.write(report, to: path)
         } catch {
             throw TrafficProblem(
-                "the results cannot be written to \(PrintableText.sanitize(path)): \(error.localizedDescription); choose another --output"
+                "the results cannot be written to \(PrintableText.clean(path)): \(error.localizedDescription); choose another --output"
             )
         }
     }

@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// A server's registry with many clients, and the messages from which a newcomer learns them.
@@ -59,6 +59,6 @@ extension [RegistryAction] {
     }
 }
 
-extension Moment {
-    static let start = Moment(nanoseconds: 0)
+extension Instant {
+    static let start = Instant(nanoseconds: 0)
 }

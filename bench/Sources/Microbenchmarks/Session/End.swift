@@ -1,6 +1,6 @@
 import NIOCore
 import OrderedCollections
-import Timing
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -67,7 +67,7 @@ final class End {
             }
         }
         self.writeJoined(write)
-        while let id = self.session.nextHungry() { self.hungry.append(id) }
+        while let id = self.session.nextWantingRead() { self.hungry.append(id) }
         return frames
     }
 

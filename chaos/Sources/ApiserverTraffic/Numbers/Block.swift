@@ -65,7 +65,7 @@ package struct Block: Sendable, Equatable {
     }
 }
 
-/// The words of a block's payload: SplitMix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
+/// The words of a block's payload: SeededGenerator (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
 private struct Pattern {
     private var state: UInt64
 

@@ -1,4 +1,5 @@
 import Settings
+import Support
 
 /// Says of every promise of a scenario whether it held. Pure.
 package enum Judge {

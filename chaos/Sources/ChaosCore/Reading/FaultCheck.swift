@@ -51,7 +51,7 @@ struct FaultCheck {
         for case .named(let one) in [self.fault.who, self.fault.other].compactMap({ $0 }) where !names.contains(one) {
             self.problem(
                 "there is no \(one) on this stage",
-                PrintableText.nearest(to: one, among: names).map { "did you mean \($0)?" }
+                Spelling.nearest(to: one, among: names).map { "did you mean \($0)?" }
                     ?? "there are: \(names.joined(separator: ", "))")
         }
         let (met, possible) = (self.fault.who.roles, self.fault.action.roles)
@@ -75,7 +75,7 @@ struct FaultCheck {
         }
     }
 
-    private func problem(_ wrong: String, _ mend: String) { self.report.problem(self.fault.line, self.place, wrong, mend) }
+    private func problem(_ wrong: String, _ hint: String) { self.report.problem(self.fault.line, self.place, wrong, hint) }
 }
 
 extension StageLayout {

@@ -1,4 +1,5 @@
 import Settings
+import Support
 
 /// One entry of `faults:`.
 enum FaultReader {
@@ -28,8 +29,8 @@ enum FaultReader {
             return .failure(
                 .init(
                     wrong: "there is no fault \(PrintableText.quoted(text))",
-                    right: PrintableText.nearest(to: text, among: names),
-                    mend: PrintableText.nearest(to: text, among: names) == nil
+                    right: Spelling.nearest(to: text, among: names),
+                    hint: Spelling.nearest(to: text, among: names) == nil
                         ? "there are: \(names.sorted().joined(separator: ", "))" : nil))
         }
         guard section.has("do") else {
@@ -71,8 +72,8 @@ enum FaultReader {
     }
 
     private static func between(_ section: Section, _ action: FaultAction) -> (Target?, Target?) {
-        func problem(_ wrong: String, _ mend: String) -> (Target?, Target?) {
-            section.report.problem(section.line(of: "between"), section.keyPath("between"), wrong, mend)
+        func problem(_ wrong: String, _ hint: String) -> (Target?, Target?) {
+            section.report.problem(section.line(of: "between"), section.keyPath("between"), wrong, hint)
             return (nil, nil)
         }
         let both = section.list("between", .target, example: "[worker-1, active]") ?? []
@@ -123,6 +124,6 @@ extension Rule where Value == Target {
         return .failure(
             .init(
                 wrong: "\(PrintableText.quoted(text)) is neither a name nor one of \(words.joined(separator: ", "))",
-                right: PrintableText.nearest(to: text, among: words)))
+                right: Spelling.nearest(to: text, among: words)))
     }
 }

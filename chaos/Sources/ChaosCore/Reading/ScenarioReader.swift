@@ -27,7 +27,7 @@ package enum ScenarioReader {
         } catch {
             throw Problem(
                 file: folder, line: nil, key: nil, wrong: "there are no scenarios here",
-                mend: "name their folder with --scenarios")
+                hint: "name their folder with --scenarios")
         }
     }
 
@@ -36,7 +36,7 @@ package enum ScenarioReader {
         guard let data = FileManager.default.contents(atPath: path), data.count <= self.largest else {
             throw Problem(
                 file: path, line: nil, key: nil, wrong: "there is no such scenario (a file of at most 64 KiB)",
-                mend: "gotunnel-chaos list names them")
+                hint: "gotunnel-chaos list names them")
         }
         let file = path.split(separator: "/").last ?? ""
         let name = file.hasSuffix(".yaml") ? file.dropLast(".yaml".count) : file

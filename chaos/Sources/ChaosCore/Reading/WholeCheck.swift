@@ -98,7 +98,7 @@ struct WholeCheck {
             "promises", promise.key, "it says nothing of requests that fail", "write failed_\(kind.rawValue): 0 beside it")
     }
 
-    private func problem(_ section: String, _ key: String, _ wrong: String, _ mend: String) {
-        self.report.problem(self.line(section), "\(section).\(key)", wrong, mend)
+    private func problem(_ section: String, _ key: String, _ wrong: String, _ hint: String) {
+        self.report.problem(self.line(section), "\(section).\(key)", wrong, hint)
     }
 }

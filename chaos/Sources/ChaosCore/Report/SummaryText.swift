@@ -1,4 +1,5 @@
 import Settings
+import Support
 
 /// `summary.md`: what was rehearsed and what came of it, on a page or two.
 package enum SummaryText {

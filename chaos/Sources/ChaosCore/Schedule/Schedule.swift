@@ -1,3 +1,5 @@
+import Support
+
 /// A fault with its time.
 package struct ScheduledFault: Sendable, Equatable {
     /// Its place in the schedule, from 0.
@@ -83,6 +85,4 @@ extension Duration {
     var inMilliseconds: Int64 {
         self.components.seconds * 1_000 + self.components.attoseconds / 1_000_000_000_000_000
     }
-
-    package var inSeconds: Double { Double(self.components.seconds) + Double(self.components.attoseconds) / 1e18 }
 }

@@ -1,4 +1,3 @@
-import Admin
 import Foundation
 
 #if canImport(Glibc)

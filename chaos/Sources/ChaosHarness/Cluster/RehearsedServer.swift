@@ -17,11 +17,12 @@ final class RehearsedServer: Sendable {
 
     /// Starts a server with the configuration that the stage has written for it.
     static func start(_ configuration: String) async throws -> RehearsedServer {
-        let surroundings = Surroundings.current(environment: [:])
+        let configEnvironment = ConfigEnvironment.current(environment: [:])
         var quiet = Logger(label: "rehearsed")
         quiet.logLevel = .critical
-        let loaded = try SettingsLoader.loadServer(path: configuration, in: surroundings)
-        return RehearsedServer(try await GotunnelServer.make(loaded, surroundings: surroundings, logger: quiet, threads: 1))
+        let loaded = try SettingsLoader.loadServer(path: configuration, in: configEnvironment)
+        return RehearsedServer(
+            try await GotunnelServer.make(loaded, configEnvironment: configEnvironment, logger: quiet, threads: 1))
     }
 
     func stop() async {

@@ -1,5 +1,5 @@
-import Admin
 import Foundation
+import Support
 
 /// One line of a server's log (`log_format: json`).
 package struct LogEntry: Sendable, Equatable {

@@ -64,7 +64,7 @@ package struct FleetRun: Sendable {
         quiet.logLevel = .critical
         let began = ContinuousClock.now
         let fleet = try await LightClients.start(
-            self.clients, settings: settings, surroundings: .current(environment: [:]), logger: quiet,
+            self.clients, settings: settings, configEnvironment: .current(environment: [:]), logger: quiet,
             source: { number in try? SocketAddress(ipAddress: "127.1.\(number / 250).\(number % 250 + 1)", port: 0) })
         do {
             let outcome = try await self.strike(stage, fleet, began, say: say)

@@ -1,4 +1,4 @@
-import Admin
+import AdminClient
 import Foundation
 
 /// How much a slow backend is asked for twice: what the client counts, and what the backend sees.

@@ -1,4 +1,5 @@
 import ChaosCore
+import Support
 
 /// What the traffic of kubectl reads: config maps whose content is known. Pure.
 enum KubectlObjects {

@@ -1,6 +1,6 @@
-import Admin
 import ChaosCore
 import Foundation
+import Support
 
 /// A watch of the ticker that is begun again whenever it ends.
 struct KubectlWatch: Sendable {
@@ -43,7 +43,7 @@ struct KubectlWatch: Sendable {
             for line in lines.new() {
                 guard let tick = KubectlTick(line) else {
                     // The last line says what it came to.
-                    complaint = SafeText.line(line)
+                    complaint = PrintableText.clean(line)
                     continue
                 }
                 self.take(tick, &sequence, hasOpened ? nil : began)

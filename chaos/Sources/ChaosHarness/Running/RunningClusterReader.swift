@@ -16,12 +16,12 @@ package enum RunningClusterReader {
     package static func read(path: String) throws -> RunningCluster {
         guard let data = FileManager.default.contents(atPath: path) else {
             throw Problem(
-                file: path, line: nil, key: nil, wrong: "it cannot be read", mend: "name a file that describes the cluster")
+                file: path, line: nil, key: nil, wrong: "it cannot be read", hint: "name a file that describes the cluster")
         }
         guard data.count <= Self.mostBytes else {
             throw Problem(
                 file: path, line: nil, key: nil, wrong: "it is larger than 256 KiB",
-                mend: "name a file that describes the cluster")
+                hint: "name a file that describes the cluster")
         }
         return try self.read(String(decoding: data, as: UTF8.self), file: path)
     }
@@ -33,7 +33,7 @@ package enum RunningClusterReader {
             let section = Section(root, path: "", line: 1, report: report)
         else {
             try report.throwIfAnything()
-            throw Problem(file: file, line: nil, key: nil, wrong: "it is no cluster file", mend: "write cluster: and servers:")
+            throw Problem(file: file, line: nil, key: nil, wrong: "it is no cluster file", hint: "write cluster: and servers:")
         }
         let cluster = self.cluster(section)
         section.finish()

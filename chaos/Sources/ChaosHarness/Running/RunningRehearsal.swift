@@ -1,6 +1,6 @@
-import Admin
 import ChaosCore
 import Foundation
+import Support
 
 /// A scenario with a running cluster: nothing is started, the faults of the scenario come to what runs, one after another, and
 /// a probe notices what they do.
@@ -90,7 +90,7 @@ package struct RunningRehearsal: Sendable {
             let main = String(decoding: outcome.output, as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
             guard main == "\(pid)" else {
                 let place = "\(member.unit) on \(member.place) is not what answers at \(member.socket)"
-                throw StageError("\(place) (its process is \(SafeText.line(main)), not \(pid)); name the right unit:")
+                throw StageError("\(place) (its process is \(PrintableText.clean(main)), not \(pid)); name the right unit:")
             }
         }
     }

@@ -2,6 +2,7 @@ import Identity
 import NIOCore
 import NIOHTTP1
 import NIOSSL
+import Support
 
 #if canImport(Glibc)
 import Glibc
@@ -15,7 +16,7 @@ enum TrafficFailure {
         case let error as IOError: text(errno: error.errnoCode)
         case ChannelError.connectTimeout: "no answer to the connection attempt"
         case NIOSSLError.uncleanShutdown, HTTPParserError.invalidEOFState: "closed in the middle"
-        default: PrintableText.sanitize(String(describing: error), limit: 120)
+        default: PrintableText.clean(String(describing: error), limit: 120)
         }
     }
 

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// What has to hold in every run.
 package enum Invariant: String, Sendable, CaseIterable {

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// What goes wrong in a run.
 package enum FaultKind: String, Sendable, CaseIterable {
@@ -33,7 +33,7 @@ struct FaultPlan: Sendable {
     /// Healing has begun.
     var isOver = false
 
-    init(random: inout SimulationRandom) {
+    init(random: inout SeededGenerator) {
         let share = 0.3 + 0.7 * random.fraction()
         let chosen = FaultKind.allCases.filter { _ in random.chance(share) }
         self.kinds = chosen.isEmpty ? [.killedProcess] : chosen

@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// What goes wrong, and how it comes right again.
@@ -142,12 +142,12 @@ extension World {
         self.faults.lastCut += 1
         self.faults.cuts[self.faults.lastCut] = ways
         for way in ways { self.paths.cut(way.from, way.to) }
-        if let span { self.plan(.mend(cut: self.faults.lastCut), after: span) }
+        if let span { self.plan(.repair(cut: self.faults.lastCut), after: span) }
     }
 
-    mutating func mend(_ cut: Int) {
+    mutating func repair(_ cut: Int) {
         guard let ways = self.faults.cuts.removeValue(forKey: cut) else { return }
-        for way in ways where self.paths.mend(way.from, way.to) {
+        for way in ways where self.paths.repair(way.from, way.to) {
             for slot in self.links.indices {
                 guard let link = self.links[slot] else { continue }
                 let isThisWay =
@@ -179,7 +179,7 @@ extension World {
         self.note { _ in "HEALING" }
         self.faults.isOver = true
         self.paths.isCalm = true
-        for cut in self.faults.cuts.keys.sorted() { self.mend(cut) }
+        for cut in self.faults.cuts.keys.sorted() { self.repair(cut) }
         for place in self.places.indices {
             self.places[place].writeTime = Place.calmWrites
             self.places[place].failsNextWrite = false

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// What came of many runs, for people.
 package struct SimulationSummary {

@@ -1,4 +1,4 @@
-import Timing
+import Support
 import TunnelWire
 
 /// A client of the simulated cluster.
@@ -24,7 +24,7 @@ struct ClientPlan: Sendable {
     var rushed: [(client: String, installation: WireID)] = []
     var isOver = false
 
-    init(servers: Int, random: inout SimulationRandom) {
+    init(servers: Int, random: inout SeededGenerator) {
         let count = 4 + random.below(servers * 3)
         for index in 0..<count {
             let exposures = random.chance(0.3) ? ["kubelet", "ssh"] : ["kubelet"]

@@ -56,7 +56,7 @@ final class Link {
         }
     }
 
-    subscript(from place: Int, lane: ClusterLane) -> Lane {
+    subscript(from place: Int, lane: ClusterChannel) -> Lane {
         get {
             switch (self.isDialler(place), lane) {
             case (true, .control): self.lanes.0

@@ -1,3 +1,5 @@
+import Support
+
 /// The ways between machines: which are cut, and how long a message takes.
 struct Paths: Sendable {
     /// How a seed's network is.
@@ -19,7 +21,7 @@ struct Paths: Sendable {
     /// No spikes any more.
     var isCalm = false
 
-    init(count: Int, profile: Profile, random: inout SimulationRandom) {
+    init(count: Int, profile: Profile, random: inout SeededGenerator) {
         self.count = count
         self.profile = profile
         self.cuts = Array(repeating: 0, count: count * count)
@@ -37,13 +39,13 @@ struct Paths: Sendable {
 
     mutating func cut(_ from: Int, _ to: Int) { self.cuts[from * self.count + to] += 1 }
     /// True when nothing cuts that way any more.
-    mutating func mend(_ from: Int, _ to: Int) -> Bool {
+    mutating func repair(_ from: Int, _ to: Int) -> Bool {
         let index = from * self.count + to
         self.cuts[index] = max(0, self.cuts[index] - 1)
         return self.cuts[index] == 0
     }
 
-    func delay(_ from: Int, _ to: Int, _ random: inout SimulationRandom) -> Int64 {
+    func delay(_ from: Int, _ to: Int, _ random: inout SeededGenerator) -> Int64 {
         let base = self.base[from * self.count + to]
         let draw = random.next()
         let jitter = base / 8 &+ Int64(draw >> 44) / 2  // up to about 0.5 ms

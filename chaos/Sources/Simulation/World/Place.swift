@@ -1,6 +1,6 @@
 import ClusterCore
 import DequeModule
-import Timing
+import Support
 import TunnelWire
 
 /// What runs of a server: in one place, for it is large and is asked and told something all the time.
@@ -10,12 +10,12 @@ final class Process {
     init(_ node: ClusterNode) { self.node = node }
 
     /// When the timer is due that the node wants.
-    var deadline: Moment? { self.node.deadlineInPlace() }
+    var deadline: Instant? { self.node.deadlineInPlace() }
 }
 
 extension ClusterNode {
     /// As something that might change the node it is read where it stands, without a copy of the whole.
-    fileprivate mutating func deadlineInPlace() -> Moment? { self.deadline }
+    fileprivate mutating func deadlineInPlace() -> Instant? { self.deadline }
 }
 
 /// One machine: its clock and disk, and the server that runs on it or does not.

@@ -1,4 +1,4 @@
-import Timing
+import Support
 
 /// The monotonic clock of one machine: it starts anywhere and runs up to a tenth too fast or too slow.
 struct SimulatedClock: Sendable {
@@ -6,12 +6,12 @@ struct SimulatedClock: Sendable {
     let offset: Int64
     let rate: Double
 
-    func reading(at time: Int64) -> Moment {
-        Moment(nanoseconds: self.offset + Int64((Double(time) * self.rate).rounded(.down)))
+    func reading(at time: Int64) -> Instant {
+        Instant(nanoseconds: self.offset + Int64((Double(time) * self.rate).rounded(.down)))
     }
 
     /// The first time of the world at which it shows `moment` or later.
-    func time(of moment: Moment) -> Int64 {
+    func time(of moment: Instant) -> Int64 {
         // Far-away moments stay far away without overflowing.
         let shown = Double(moment.nanoseconds) - Double(self.offset)
         guard abs(shown) < 1e17 else { return shown < 0 ? 0 : .max / 4 }

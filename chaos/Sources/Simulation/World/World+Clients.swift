@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// What clients do.

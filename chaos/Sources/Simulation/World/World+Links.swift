@@ -95,7 +95,7 @@ extension World {
             self.dials[peer * self.count + place].backoff = DialState.shortest
         } else {
             let trip = self.delay(place, peer)
-            for lane in [ClusterLane.control, .data] {
+            for lane in [ClusterChannel.control, .data] {
                 self.links[reference.slot]?[from: place, lane].lastArrival = self.now + trip
             }
             self.plan(.linkUp(link: reference, at: peer), after: trip)

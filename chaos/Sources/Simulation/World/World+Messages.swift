@@ -17,7 +17,7 @@ extension World {
         self.queue.push(.arrival(link: reference, from: place, lane, .message(message)), at: arrival)
     }
 
-    mutating func arrive(_ reference: LinkReference, _ from: Int, _ lane: ClusterLane, _ parcel: Parcel) {
+    mutating func arrive(_ reference: LinkReference, _ from: Int, _ lane: ClusterChannel, _ parcel: Parcel) {
         guard let link = self.link(reference) else { return }
         if link.isReset(from: from), case .message = parcel {
             self.coverage.lostMessages += 1
@@ -34,7 +34,7 @@ extension World {
     /// The way is open: everything that waited arrives at once, in its order.
     mutating func flush(_ reference: LinkReference, _ from: Int) {
         guard let link = self.link(reference), self.paths.isOpen(from, link.other(from)) else { return }
-        for lane in [ClusterLane.control, .data] {
+        for lane in [ClusterChannel.control, .data] {
             while let parcel = self.link(reference).flatMap({ $0[from: from, lane].held.first }) {
                 self.links[reference.slot]?[from: from, lane].held.removeFirst()
                 self.deliver(reference, from, parcel)

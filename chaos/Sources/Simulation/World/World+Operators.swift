@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// What operators do: they change voters one at a time, and only so that enough of those who remain have their disks.

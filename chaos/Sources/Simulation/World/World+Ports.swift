@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// The listeners on mapped ports, as a server's driver keeps them.

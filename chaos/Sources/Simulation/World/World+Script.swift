@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// What scripts do with a world in which nothing happens by itself.

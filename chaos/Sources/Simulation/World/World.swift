@@ -1,5 +1,5 @@
 import ClusterCore
-import Timing
+import Support
 import TunnelWire
 
 /// A cluster in one process: machines with clocks that differ, disks that are slow, links with TCP's faults, clients,
@@ -20,10 +20,10 @@ package struct World {
     var ends: [Int]
     var dials: [DialState]
     var queue = EventQueue<WorldEvent>()
-    var nodeRandom: SimulationRandom
-    var networkRandom: SimulationRandom
-    var faultRandom: SimulationRandom
-    var clientRandom: SimulationRandom
+    var nodeRandom: SeededGenerator
+    var networkRandom: SeededGenerator
+    var faultRandom: SeededGenerator
+    var clientRandom: SeededGenerator
     var faults: FaultPlan
     var clients: ClientPlan
     var operators = OperatorPlan()
@@ -42,7 +42,7 @@ package struct World {
 
     package init(_ plan: SimulationPlan) {
         self.plan = plan
-        var random = SimulationRandom(seed: plan.seed &* 0x9e37_79b9 &+ 0x51ed)
+        var random = SeededGenerator(seed: plan.seed &* 0x9e37_79b9 &+ 0x51ed)
         self.founders = plan.nodes ?? 3 + random.below(5)
         let extra = plan.isScripted || self.founders > 20 ? 0 : random.below(3)
         let count = self.founders + extra
@@ -68,7 +68,7 @@ package struct World {
         self.begin(&random)
     }
 
-    private mutating func begin(_ random: inout SimulationRandom) {
+    private mutating func begin(_ random: inout SeededGenerator) {
         for index in self.places.indices {
             self.plan(.start(place: index, .own), after: self.plan.isScripted ? 0 : random.span(.zero ... .seconds(1)))
         }
@@ -133,7 +133,7 @@ package struct World {
         case .resume(let place): self.resume(place)
         case .start(let place, let choice): self.start(place, choice)
         case .stop(let place, let life): if self.isAlive(place, life) { self.finishLeaving(place) }
-        case .mend(let cut): self.mend(cut)
+        case .repair(let cut): self.repair(cut)
         case .calmDisk(let place): self.places[place].writeTime = Place.calmWrites
         case .tell(let place, let life, let event): if self.isAlive(place, life) { self.feed(event, to: place) }
         case .closed(let place, let life, let port, let token):
@@ -169,7 +169,7 @@ extension WorldEvent {
             place
         case .dial(let from, _, _), .refused(let from, _, _): from
         // Whose process reads is known only with the link.
-        case .arrival, .read, .flush, .watch, .written, .resume, .start, .mend, .calmDisk, .fault, .clients, .rush, .operators:
+        case .arrival, .read, .flush, .watch, .written, .resume, .start, .repair, .calmDisk, .fault, .clients, .rush, .operators:
             nil
         }
     }

@@ -6,7 +6,7 @@ enum WorldEvent: Sendable {
     /// A node's deadline, if it still is the one planned.
     case timer(place: Int, at: Int64)
     /// Something comes to the end of its way.
-    case arrival(link: LinkReference, from: Int, ClusterLane, Parcel)
+    case arrival(link: LinkReference, from: Int, ClusterChannel, Parcel)
     /// It has arrived, and the process gets to read it.
     case read(link: LinkReference, from: Int, Parcel)
     /// A way is open again: what was held arrives.
@@ -26,7 +26,7 @@ enum WorldEvent: Sendable {
     case resume(place: Int)
     case start(place: Int, DiskChoice)
     case stop(place: Int, life: Int)
-    case mend(cut: Int)
+    case repair(cut: Int)
     case calmDisk(place: Int)
     /// The process is told this.
     case tell(place: Int, life: Int, ClusterEvent)

@@ -30,7 +30,7 @@ package struct ChaosFleet: Sendable {
         // Each from an address of its own, as workers are: a server bounds the handshakes of one address. They dial in turns, as this
         // process may have but a part of a processor for all of them.
         return try await LightClients.start(
-            self.clients, settings: settings, surroundings: .current(environment: [:]), logger: quiet, dialsAtATime: 32,
+            self.clients, settings: settings, configEnvironment: .current(environment: [:]), logger: quiet, dialsAtATime: 32,
             source: { number in try? SocketAddress(ipAddress: "127.1.\(number / 250).\(number % 250 + 1)", port: 0) })
     }
 }

@@ -1,4 +1,5 @@
-import Admin
+import AdminClient
+import AdminModel
 import ChaosCore
 
 /// What the servers and clients say of themselves.

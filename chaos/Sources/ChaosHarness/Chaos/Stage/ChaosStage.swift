@@ -1,4 +1,3 @@
-import Admin
 import ChaosCore
 import Foundation
 

@@ -1,4 +1,4 @@
-import Admin
+import AdminModel
 import ChaosCore
 
 /// Whether the servers tell the same story, and which it is.

@@ -1,4 +1,3 @@
-import Admin
 import ChaosCore
 
 /// Asks every server and client again and again how it is, each by itself: one that hangs keeps no other from answering.

@@ -1,6 +1,6 @@
-import Admin
 import CSpawn
 import Foundation
+import Support
 
 #if canImport(Glibc)
 import Glibc
@@ -72,7 +72,7 @@ package struct ProgramCaller: CommandCaller {
             let start = line.prefix(5)
             return !("EWI".contains(start.first ?? " ") && start.dropFirst().allSatisfy(\.isNumber) && start.count == 5)
         }
-        return (reason ?? lines.first).map { SafeText.line($0) }
+        return (reason ?? lines.first).map { PrintableText.clean($0) }
     }
 
     /// - Returns: its id, and the error number, which is 0 if it was started.

@@ -1,4 +1,5 @@
-import Admin
+import AdminModel
+import Support
 
 /// How a running cluster is at one moment, for the decision whether it may be struck.
 struct RunningView: Sendable {
@@ -23,7 +24,9 @@ struct RunningView: Sendable {
             return ["\(server.name) does not answer (\(server.failure ?? "no reason given"))"]
         }
         var troubles: [String] = []
-        if !status.ready { troubles.append("\(server.name) is not ready: \(SafeText.line(status.reason ?? "no reason given"))") }
+        if !status.ready {
+            troubles.append("\(server.name) is not ready: \(PrintableText.clean(status.reason ?? "no reason given"))")
+        }
         if status.draining { troubles.append("\(server.name) is draining") }
         let names = Set(self.servers.map(\.name))
         for peer in status.peers where names.contains(peer.name) && peer.state != .alive {
@@ -37,7 +40,7 @@ struct RunningView: Sendable {
             return ["\(client.name) does not answer (\(client.failure ?? "no reason given"))"]
         }
         if status.ready { return [] }
-        return ["\(client.name) is not ready: \(SafeText.line(status.reason ?? "no reason given"))"]
+        return ["\(client.name) is not ready: \(PrintableText.clean(status.reason ?? "no reason given"))"]
     }
 
     /// A quorum is there when a majority of the voters follow one leader in one term.

@@ -1,9 +1,9 @@
-import Admin
 import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
 import Settings
+import Support
 
 /// One short request on a connection of its own, from the first packet to the last byte of the answer.
 struct ProbeRequest: Sendable {
@@ -57,12 +57,12 @@ struct ProbeRequest: Sendable {
     static func text(_ error: any Error) -> String {
         if let error = error as? HTTPParserError, error == .invalidEOFState { return Self.cutShort }
         if let error = error as? IOError {
-            return error.errnoCode == 111 ? "connection refused" : SafeText.line(error.description)
+            return error.errnoCode == 111 ? "connection refused" : PrintableText.clean(error.description)
         }
         if let error = error as? NIOConnectionError {
             return error.connectionErrors.first.map { self.text($0.error) } ?? "\(error.host) cannot be looked up"
         }
-        return SafeText.line("\(error)")
+        return PrintableText.clean("\(error)")
     }
 }
 

@@ -1,5 +1,6 @@
-import Admin
+import AdminModel
 import ChaosCore
+import Support
 
 /// Whether the servers of a running cluster tell the same story.
 struct RunningAgreement: Sendable {
@@ -36,7 +37,7 @@ struct RunningAgreement: Sendable {
         }
         for tale in tales.dropFirst() where tale.ports != tales[0].ports {
             let odd = tale.ports.symmetricDifference(tales[0].ports).sorted().prefix(3).joined(separator: ", ")
-            differences.append("\(tale.name) tells another registry than \(tales[0].name): \(SafeText.line(odd))")
+            differences.append("\(tale.name) tells another registry than \(tales[0].name): \(PrintableText.clean(odd))")
         }
         return differences
     }

@@ -1,5 +1,6 @@
-import Admin
+import AdminModel
 import ChaosCore
+import Support
 
 /// Asks every server and client of a running cluster again and again how it is, each by itself.
 package final class RunningWatch: Sendable {
@@ -139,7 +140,8 @@ package final class RunningWatch: Sendable {
             guard status.name == member.name else {
                 return .failure(
                     StageError(
-                        "\(member.socket) of \(member.place) belongs to \(SafeText.line(status.name)), not to \(member.name)"))
+                        "\(member.socket) of \(member.place) belongs to \(PrintableText.clean(status.name)), not to \(member.name)"
+                    ))
             }
             return .success(status)
         }

@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import Support
 
 /// How one end saw a pattern stream end.
 enum PatternEnding: Equatable {
@@ -183,12 +184,12 @@ final class PatternHandler: ChannelInboundHandler {
         let words = text.split(separator: " ", maxSplits: 1)
         let found = words.count == 2 ? String(words[1]) : ""
         let unknown = PatternEnding.reset(
-            "the other end does not speak this protocol: \(PrintableText.sanitize(text, limit: 80))")
+            "the other end does not speak this protocol: \(PrintableText.clean(text, limit: 80))")
         switch role {
         case .dialer(let stream, _):
             guard words.first == "pattern", !found.isEmpty else { return end(unknown) }
             start(stream, sending: .up, reading: .down)
-            observer?.patternOpened(by: PrintableText.sanitize(found))
+            observer?.patternOpened(by: PrintableText.clean(found))
         case .acceptor:
             let parts = found.split(separator: " ")
             guard words.first == "stream", let stream = parts.first.flatMap({ UInt64($0, radix: 16) }) else {
@@ -199,7 +200,7 @@ final class PatternHandler: ChannelInboundHandler {
                 self.pace = pace
             }
             start(stream, sending: .down, reading: .up)
-            observer?.patternOpened(by: PrintableText.sanitize(found))
+            observer?.patternOpened(by: PrintableText.clean(found))
         }
     }
 

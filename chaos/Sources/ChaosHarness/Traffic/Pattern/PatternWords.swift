@@ -26,7 +26,7 @@ struct PatternWords: Sendable {
         Self.mix(seed &+ (index &+ 1) &* 0x9E37_79B9_7F4A_7C15) | 1 << 63
     }
 
-    /// The finalizer of SplitMix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
+    /// The finalizer of SeededGenerator (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
     private static func mix(_ value: UInt64) -> UInt64 {
         var mixed = value
         mixed = (mixed ^ mixed >> 30) &* 0xBF58_476D_1CE4_E5B9

@@ -2,6 +2,7 @@ import Identity
 import NIOCore
 import NIOHTTP1
 import NIOTLS
+import Support
 
 /// One request: it notes the moments of its stages, and ends once.
 final class RequestHandler: ChannelInboundHandler {
@@ -75,7 +76,7 @@ final class RequestHandler: ChannelInboundHandler {
         switch unwrapInboundIn(data) {
         case .head(let head):
             status = head.status
-            server = head.headers.first(name: "X-Server").map { PrintableText.sanitize($0) }
+            server = head.headers.first(name: "X-Server").map { PrintableText.clean($0) }
         case .body: break
         case .end: end(status == .ok ? nil : "request: status \(status?.code ?? 0)")
         }

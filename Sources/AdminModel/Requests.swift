@@ -1,0 +1,27 @@
+/// Body of `POST /v1/drain`.
+package struct DrainRequest: Codable {
+    package var wait: Bool?
+
+    package init(wait: Bool? = nil) { self.wait = wait }
+}
+
+/// Body of `POST /v1/clients/NAME/move`.
+package struct MoveRequest: Codable {
+    package var peer: String?
+
+    package init(peer: String? = nil) { self.peer = peer }
+}
+
+/// Body of `POST /v1/cluster/…`.
+package struct ServerRequest: Codable {
+    package var server: String?
+
+    package init(server: String? = nil) { self.server = server }
+}
+
+/// Body of `POST /v1/open-test`.
+package struct OpenTestRequest: Codable {
+    package var target: String?
+
+    package init(target: String? = nil) { self.target = target }
+}

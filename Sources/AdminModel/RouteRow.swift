@@ -1,0 +1,34 @@
+/// A row of `/v1/routes`: on a server, where the egress listener sends a destination; on a client, what is intercepted.
+package struct RouteRow: Codable, Sendable, Equatable {
+    package enum Kind: String, Codable, Sendable {
+        /// A Node's name, one of its addresses, and its podCIDR.
+        case node, address, pods
+        /// From a client's `addresses` or `routes`.
+        case route
+        /// From `server.egress.direct`.
+        case direct
+        case intercept
+    }
+
+    package enum State: String, Codable, Sendable {
+        case ok, offline, refused
+    }
+
+    package var destination: String
+    package var kind: Kind
+    /// `direct`, `client NAME` or `service NAME`; `null` when there is no way.
+    @OrNull package var via: String?
+    package var state: State
+    /// Why the state is not `ok`; left out otherwise.
+    package var reason: String?
+
+    enum CodingKeys: String, CodingKey { case destination, kind, via, state, reason }
+
+    package init(destination: String, kind: Kind, via: String? = nil, state: State = .ok, reason: String? = nil) {
+        self.destination = destination
+        self.kind = kind
+        self._via = OrNull(wrappedValue: via)
+        self.state = state
+        self.reason = reason
+    }
+}
