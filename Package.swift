@@ -132,20 +132,23 @@ let package = Package(
 
         // The test harness.
         library(
-            "ApiserverTraffic", in: "chaos/Sources",
-            ["ChaosCore", "Identity", "NIOCore", "NIOHTTP1", "NIOHTTP2", "NIOPosix", "NIOSSL", "NIOTLS"]),
-        library("ChaosCore", in: "chaos/Sources", ["Settings", "Support"]),
-        library(
-            "ChaosHarness", in: "chaos/Sources",
+            "Scenarios", in: "chaos/Sources",
             [
-                "AdminClient", "AdminModel", "ApiserverTraffic", "CSpawn", "ChaosCore", "Identity", "Settings", "Support",
-                "TunnelClient", "TunnelServer", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "NIOTLS",
+                "AdminClient", "AdminModel", "Identity", "Settings", "Support", "TestKit", "TunnelClient", "TunnelServer",
+                "TunnelWire", "Workloads", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
         library("Simulation", in: "chaos/Sources", ["ClusterCore", "Support", "TunnelWire", "DequeModule"]),
+        library("TestKit", in: "chaos/Sources", ["AdminClient", "AdminModel", "Support", "DequeModule", "NIOCore", "NIOPosix"]),
+        library(
+            "Workloads", in: "chaos/Sources",
+            [
+                "Identity", "Settings", "Support", "TestKit", "TunnelClient", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTP2",
+                "NIOPosix", "NIOSSL", "NIOTLS",
+            ]),
         program(
             "gotunnel-chaos", in: "chaos/Sources",
             [
-                "ApiserverTraffic", "ChaosCore", "ChaosHarness", "ClusterCore", "Identity", "Settings", "Simulation", "Support",
+                "ClusterCore", "Identity", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads",
                 "ArgumentParser", "NIOCore", "UnixSignals",
             ]),
 
@@ -159,24 +162,22 @@ let package = Package(
 
         // Tests.
         tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
-        tests("ApiserverTrafficTests", ["ApiserverTraffic", "ChaosCore", "NIOCore", "NIOPosix"]),
-        tests("ChaosCoreTests", ["ChaosCore", "Settings"]),
-        tests(
-            "ChaosHarnessTests",
-            ["AdminModel", "ChaosCore", "ChaosHarness", "Settings", "Support", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
         tests("ClusterCoreTests", ["ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
             "IntegrationTests",
             [
-                "CSpawn", "ChaosHarness", "Identity", "Support", "TunnelTransport", "TunnelWire", "Crypto", "NIOCore", "NIOPosix",
-                "NIOSSL", "NIOTLS",
+                "Identity", "Support", "TestKit", "TunnelTransport", "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL",
+                "NIOTLS",
             ]),
         tests("InterceptTests", ["Intercept", "Settings"]),
         tests("KubernetesTests", ["Kubernetes", "Settings"]),
+        tests(
+            "ScenariosTests", ["AdminModel", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "NIOCore", "NIOPosix"]),
         tests("SettingsTests", ["Settings", "Support"]),
         tests("SimulationTests", ["ClusterCore", "Simulation", "Support", "TunnelWire"]),
         tests("SystemdTests", ["Support", "Systemd", "Logging"]),
+        tests("TestKitTests", ["AdminModel", "Support", "TestKit"]),
         tests(
             "TunnelClientTests",
             [
@@ -197,5 +198,6 @@ let package = Package(
                 "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests("TunnelWireTests", ["Support", "TunnelWire", "NIOCore"]),
+        tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
     ]
 )

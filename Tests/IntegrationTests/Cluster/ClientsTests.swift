@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -9,21 +10,21 @@ extension Integration.Cluster {
     @Suite struct ClientsTests {
         /// One address in the file, three servers to go to; and one that came later, which no file of a client names.
         @Test func clientsFollowTheMembers() async throws {
-            let setup = GroupSetup(servers: 4, isCluster: true, founders: 3, listed: [1])
+            let setup = GroupSetup(servers: 4, isCluster: true, initialVoters: 3, listed: [1])
             try await ServerGroup.with(setup, waits: false) { group in
                 let founders = Array(group.servers.prefix(3))
                 try await group.start(founders)
-                try await group.accord(of: founders, voters: founders)
+                try await group.agreement(of: founders, voters: founders)
                 try group.startClient()
                 try await group.whenReady()
                 try await Self.whenHeard(of: founders, group)
                 try await group.start([group.servers[3]])
-                try await group.accord(voters: founders)
+                try await group.agreement(voters: founders)
                 try await Self.whenHeard(of: group.servers, group)
                 // The only one in the file is killed, and one that was learned is stopped for good.
                 try await group.servers[0].kill()
                 let rest = Array(group.servers.dropFirst())
-                try await group.accord(of: rest)
+                try await group.agreement(of: rest)
                 let stopped = group.servers[1]
                 for gone in group.servers.prefix(2) {
                     try await Integration.Cluster.VoterTests.change(
@@ -46,7 +47,7 @@ extension Integration.Cluster {
                 client: "links: 1", hasProxies: true, hasExposure: true, isCluster: true, listed: [1], links: 1)
             try await ServerGroup.with(setup) { group in
                 let (old, new) = (group.servers[0], group.servers[1])
-                try await group.accord()
+                try await group.agreement()
                 try await group.whenLinked(to: [old])
                 let ghost = try await Self.holders(at: old)
                 #expect(ghost.servers == [old.name])
@@ -60,7 +61,9 @@ extension Integration.Cluster {
                 for server in group.servers {
                     try await eventually("one instance, at \(new.name), in the eyes of \(server.name)", within: .seconds(40)) {
                         let holders = try await Self.holders(at: server)
-                        guard holders.servers == [new.name], holders.instance != ghost.instance else { throw Unmet("\(holders)") }
+                        guard holders.servers == [new.name], holders.instance != ghost.instance else {
+                            throw TestError("\(holders)")
+                        }
                         return true
                     }
                 }
@@ -72,14 +75,14 @@ extension Integration.Cluster {
 
         private static func holders(at server: GroupServer) async throws -> (servers: [String], instance: String?) {
             let rows = try JSON(try await server.admin.request("/v1/clients").body).items
-            guard rows.count == 1 else { throw Unmet("\(server.name) shows \(rows)") }
+            guard rows.count == 1 else { throw TestError("\(server.name) shows \(rows)") }
             return (rows[0]["servers"].items.compactMap(\.text), rows[0]["instance"].text)
         }
 
         /// Waits until the client has written down where these servers are.
         private static func whenHeard(of servers: [GroupServer], _ group: ServerGroup) async throws {
             try await eventually("the client to have heard of \(servers.map(\.name))", within: .seconds(20)) {
-                let file = group.folder.read("cs/servers.json")
+                let file = group.folder.read("state-client/servers.json")
                 // The first one stands in its configuration.
                 return servers.dropFirst().allSatisfy { file.contains("\"\($0.address)\"") }
             }

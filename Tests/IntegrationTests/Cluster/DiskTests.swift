@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -9,33 +10,32 @@ extension Integration.Cluster {
     /// A disk that takes no more: the server says so and promises nothing, and everything else goes on.
     @Suite struct DiskTests {
         @Test(.needsMounting) func aDiskThatIsFullFromTheStart() async throws {
-            try await SmallDisk.with(of: 1) { group, disk in
+            try await Self.withSmallDisk(servers: 1) { group, disk in
                 let server = group.servers[0]
-                try await disk.start(server)
-                try await group.accord(voters: group.servers)
+                try await group.start([server])
+                try await group.agreement(voters: group.servers)
                 try await server.kill()
-                let before = try disk.bytes("cluster.state")
+                let before = try StateFileTests.bytes("\(disk.path)/cluster.state")
                 try disk.fill()
-                try await Self.expectEnd(server, disk, group, "cluster.state", "No space left on device", ": make room")
-                #expect(try disk.bytes("cluster.state") == before)
-                try disk.makeRoom()
-                try await disk.makeReadOnly(true)
+                try await Self.expectEnd(server, group, "cluster.state", "No space left on device", ": make room")
+                #expect(try StateFileTests.bytes("\(disk.path)/cluster.state") == before)
+                disk.free()
+                try disk.setReadOnly(true)
                 try await Self.expectEnd(
-                    server, disk, group, "lock cannot be opened", "Read-only file system", ": make the state directory writable")
-                #expect(try disk.bytes("cluster.state") == before)
-                try await disk.makeReadOnly(false)
-                try await disk.start(server)
-                try await server.whenReady()
-                try await group.accord(voters: group.servers)
+                    server, group, "lock cannot be opened", "Read-only file system", ": make the state directory writable")
+                #expect(try StateFileTests.bytes("\(disk.path)/cluster.state") == before)
+                try disk.setReadOnly(false)
+                try await group.start([server])
+                try await group.agreement(voters: group.servers)
             }
         }
 
         @Test(.needsMounting) func aDiskThatFillsUpCostsNobodyAStream() async throws {
-            try await SmallDisk.with(of: 3) { group, disk in
+            try await Self.withSmallDisk(servers: 3) { group, disk in
                 let (server, others) = (group.servers[2], Array(group.servers.prefix(2)))
                 try await group.start(others)
-                try await disk.start(server)
-                let first = try await group.accord(voters: group.servers)
+                try await group.start([server])
+                let first = try await group.agreement(voters: group.servers)
                 try group.startClient()
                 try await group.whenReady()
                 let port = try await group.pickedPort()
@@ -52,7 +52,7 @@ extension Integration.Cluster {
                 let refused = try await server.admin.ctl("upgrade")
                 #expect(refused.end == .exit(78) && refused.errors.contains("No space left on device"), "\(refused)")
                 // What needs a majority goes on without it.
-                let second = try await group.accord(of: others, voters: group.servers, least: first.term + 1)
+                let second = try await group.agreement(of: others, voters: group.servers, least: first.term + 1)
                 #expect(others.contains { $0 === second.leader })
                 // So does all traffic, by this server too.
                 try await group.whenMapped([group.mapped, port])
@@ -63,8 +63,8 @@ extension Integration.Cluster {
                 for part in ["cluster.state", "No space left on device", "make room"] {
                     #expect(lines.first?.contains(part) == true, "expected \(part) in \(lines)")
                 }
-                try disk.makeRoom()
-                try await group.accord(voters: group.servers, least: second.term)
+                disk.free()
+                try await group.agreement(voters: group.servers, least: second.term)
                 try await eventually("the server to say that it can write") {
                     try server.program.log.contains("cluster state is written again")
                 }
@@ -73,12 +73,21 @@ extension Integration.Cluster {
             }
         }
 
+        /// Runs `body` with a cluster that is not started yet and whose last server keeps its state on a small disk.
+        private static func withSmallDisk(servers: Int, _ body: (ServerGroup, SmallDisk) async throws -> Void) async throws {
+            let setup = GroupSetup(servers: servers, hasExposure: true, hasPicked: true, isCluster: true, links: min(2, servers))
+            try await ServerGroup.with(setup, waits: false) { group in
+                let path = group.folder[group.servers[servers - 1].state]
+                try await body(group, try SmallDisk(at: path, bytes: 128 << 10, leftovers: group.deployment.leftovers))
+            }
+        }
+
         /// The server does not start; the last line says which file, what is wrong and what to do.
         private static func expectEnd(
-            _ server: GroupServer, _ disk: SmallDisk, _ group: ServerGroup, _ file: String, _ reason: String, _ hint: String
+            _ server: GroupServer, _ group: ServerGroup, _ file: String, _ reason: String, _ hint: String
         ) async throws {
-            let command = try disk.inside + [try Programs.server, "--config", group.folder["server-\(server.number).yaml"]]
-            let result = try await run(command[0], Array(command.dropFirst()))
+            let command = [try Programs.server, "--config", group.folder["server-\(server.number).yaml"]]
+            let result = try await Command.result(of: command)
             #expect(result.end == .exit(69), "\(result)")
             let line = result.errorLines.last ?? ""
             let state = group.folder[server.state]

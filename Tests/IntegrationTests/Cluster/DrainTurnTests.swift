@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration.Cluster {
@@ -5,7 +6,7 @@ extension Integration.Cluster {
     @Suite struct DrainTurnTests {
         @Test func drainsThatWaitTakeTurns() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
-                try await group.accord(voters: group.servers)
+                try await group.agreement(voters: group.servers)
                 let drains = group.servers.map { server in
                     (server: server, task: Task { try await server.admin.ctl("drain", "--wait", within: .seconds(120)) })
                 }
@@ -15,12 +16,12 @@ extension Integration.Cluster {
                         let draining = try await group.servers.asyncFilter {
                             try await $0.admin.status()["draining"].bool == true
                         }
-                        guard draining.count <= 1 else { throw Unmet("several drain: \(draining.map(\.name))") }
+                        guard draining.count <= 1 else { throw TestError("several drain: \(draining.map(\.name))") }
                         return draining.first
                     }
                     served.append(now.name)
                     guard let drain = drains.first(where: { $0.server === now }) else {
-                        throw Unmet("expected a drain of \(now.name)")
+                        throw TestError("expected a drain of \(now.name)")
                     }
                     let result = try await drain.task.value
                     #expect(result.end == .exit(0) && result.output == "drained: no streams are left\n", "\(result)")
@@ -42,7 +43,7 @@ extension Integration.Cluster {
         /// Who gives up waiting, or calls the drain off meanwhile, gets none later.
         @Test(arguments: [true, false]) func aDrainThatIsNotWaitedForDoesNotCome(isCalledOff: Bool) async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
-                let others = group.others(than: try await group.accord(voters: group.servers).leader)
+                let others = group.others(than: try await group.agreement(voters: group.servers).leader)
                 #expect(try await others[0].admin.ctl("drain", "--wait").end == .exit(0))
                 let body = #"{"wait": true}"#
                 let asking = try await TestConnection.connect(unix: others[1].admin.socket)
@@ -67,8 +68,8 @@ extension Integration.Cluster {
         /// A server that is killed while it drains does not keep its turn.
         @Test func theTurnOfADeadServerIsOver() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
-                let accord = try await group.accord(voters: group.servers)
-                let others = group.others(than: accord.leader)
+                let agreement = try await group.agreement(voters: group.servers)
+                let others = group.others(than: agreement.leader)
                 #expect(try await others[0].admin.ctl("drain", "--wait").end == .exit(0))
                 let second = Task { try await others[1].admin.ctl("drain", "--wait", within: .seconds(60)) }
                 for _ in 0..<10 {
@@ -77,7 +78,7 @@ extension Integration.Cluster {
                 }
                 try await others[0].kill()
                 #expect(try await second.value.end == .exit(0))
-                #expect(try await group.whoAnswers() === accord.leader)
+                #expect(try await group.whoAnswers() === agreement.leader)
             }
         }
     }

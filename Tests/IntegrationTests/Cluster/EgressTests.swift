@@ -1,4 +1,5 @@
 import Glibc
+import TestKit
 import Testing
 
 extension Integration.Cluster {
@@ -12,13 +13,14 @@ extension Integration.Cluster {
             setup.server = "clients: {worker-1: {addresses: [localhost]}}\ndrain_timeout: 1s"
             try await ServerGroup.with(setup, waits: false) { group in
                 for server in group.servers {
-                    try group.write(
-                        server,
-                        more: "egress: {socket: \"\(group.folder["e\(server.number)"])\", allow_uids: [\(geteuid())]\(egress)}")
+                    try group.write(server) {
+                        $0.extraLines.append(
+                            "egress: {socket: \"\(group.folder["e\(server.number)"])\", allow_uids: [\(geteuid())]\(egress)}")
+                    }
                 }
                 try await group.start(group.servers)
                 try group.startClient()
-                try await group.accord()
+                try await group.agreement()
                 for server in group.servers {
                     try await eventually("the client's route at \(server.name)", within: .seconds(30)) {
                         try await server.admin.ctl("open-test", "localhost:\(group.exposed.port)").end == .exit(0)
@@ -82,7 +84,7 @@ extension Integration.Cluster {
 
         @Test func aRefusalSaysWhyInItsReasonPhrase() async throws {
             try await Self.with(egress: ", direct: [127.0.0.0/8]") { group in
-                let closed = try FreePorts.one()
+                let closed = try Ports.free()
                 #expect(
                     try await Self.statusLine("localhost:\(closed)", at: 1, of: group)
                         == "HTTP/1.1 502 client worker-1: localhost:\(closed): connection refused")
@@ -101,7 +103,9 @@ extension Integration.Cluster {
             try await Self.with { group in
                 let server = group.servers[2]
                 try await server.kill()
-                try group.write(server, more: "egress: {socket: \"\(group.folder["e3"])\", allow_uids: [\(geteuid() + 1)]}")
+                try group.write(server) {
+                    $0.extraLines.append("egress: {socket: \"\(group.folder["e3"])\", allow_uids: [\(geteuid() + 1)]}")
+                }
                 try await group.start([server])
                 let line = try await Self.statusLine("localhost:\(group.exposed.port)", at: 3, of: group)
                 #expect(line == "HTTP/1.1 403 uid \(geteuid()) is not in server.egress.allow_uids")
@@ -161,7 +165,7 @@ extension Integration.Cluster {
 
         @Test func streamsOfASilentServerThatTheOthersReportDeadAreReset() async throws {
             try await ServerGroup.with(Self.setup) { group in
-                try await group.accord()
+                try await group.agreement()
                 let connection = try await TestConnection.connect(port: group.forward)
                 let server = group.servers[try #require(Int(try await connection.readText(1))) - 1]
                 try server.signal(SIGSTOP)
@@ -172,9 +176,9 @@ extension Integration.Cluster {
 
         @Test func streamsOnALinkThatMerelyStallsResume() async throws {
             try await ServerGroup.with(Self.setup, waits: false) { group in
-                let proxy = try await BreakableProxy.start(to: group.servers[0].linkPort)
+                let proxy = try await FaultProxy.start(to: group.servers[0].linkPort)
                 try await group.start(group.servers)
-                try await group.accord()
+                try await group.agreement()
                 var setup = Self.setup
                 setup.client += "\nserver_addrs: [\"127.0.0.1:\(proxy.port)\"]"
                 try group.writeClient(setup)

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -11,14 +12,14 @@ extension Integration.Cluster {
             try await ServerGroup.with(GroupSetup(isCluster: true), waits: false) { group in
                 try Self.writeHooks(group)
                 try await group.start(group.servers)
-                let first = try await group.accord(voters: group.servers)
+                let first = try await group.agreement(voters: group.servers)
                 try await Self.expect(first.leader, group, ["lost follower 0", "won leader \(first.term)"])
                 for server in group.others(than: first.leader) { try await Self.expect(server, group, ["lost follower 0"]) }
 
                 let heir = group.others(than: first.leader)[0]
                 let other = group.others(than: first.leader)[1]
                 #expect(try await other.admin.ctl("cluster", "transfer", heir.name).end == .exit(0))
-                let second = try await group.accord(voters: group.servers, least: first.term + 1)
+                let second = try await group.agreement(voters: group.servers, least: first.term + 1)
                 #expect(second.leader === heir)
                 try await Self.expect(heir, group, ["lost follower 0", "won leader \(second.term)"])
                 // It steps down for the first candidate, who may need a second term on a slow disk.
@@ -27,11 +28,11 @@ extension Integration.Cluster {
 
                 // A killed server runs nothing; the next one does, and the killed one when it is back.
                 try await heir.kill()
-                let third = try await group.accord(of: group.others(than: heir), least: second.term + 1)
+                let third = try await group.agreement(of: group.others(than: heir), least: second.term + 1)
                 let earlier = third.leader === first.leader ? handedOver : ["lost follower 0"]
                 try await Self.expect(third.leader, group, earlier + ["won leader \(third.term)"])
                 try await group.start([heir])
-                try await group.accord(voters: group.servers, least: third.term)
+                try await group.agreement(voters: group.servers, least: third.term)
                 try await Self.expect(heir, group, ["lost follower 0", "won leader \(second.term)", "lost follower 0"])
                 let idle = third.leader === other ? first.leader : other
                 try await Self.expect(idle, group, idle === other ? ["lost follower 0"] : handedOver)
@@ -49,7 +50,7 @@ extension Integration.Cluster {
                         && lines[1].contains("hook=on_leader")
                         && lines[1].contains("cannot be started: No such file or directory")
                 }
-                try await group.accord(voters: group.servers)
+                try await group.agreement(voters: group.servers)
             }
         }
 
@@ -76,7 +77,7 @@ extension Integration.Cluster {
             let (folder, name) = (group.folder, "hooks-\(server.name)")
             try await eventually("\(expected.count) runs of hooks at \(server.name)", within: .seconds(20)) {
                 let lines = folder.read(name).split(separator: "\n").map(String.init)
-                if lines != wanted { throw Unmet("\(lines)") }
+                if lines != wanted { throw TestError("\(lines)") }
                 return true
             }
             try await eventually("the log of \(server.name) to count them") {

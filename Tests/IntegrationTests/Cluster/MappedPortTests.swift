@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -10,7 +11,7 @@ extension Integration.Cluster {
         @Test func portsStayWhatTheyAre() async throws {
             let setup = GroupSetup(client: "links: 1", hasExposure: true, hasPicked: true, isCluster: true, links: 1)
             try await ServerGroup.with(setup) { group in
-                let first = try await group.accord()
+                let first = try await group.agreement()
                 let port = try await group.pickedPort()
                 #expect(group.pickable.contains(port), "expected a port of exposures.ports, got \(port)")
                 try await group.whenMapped([group.mapped, port])
@@ -24,13 +25,13 @@ extension Integration.Cluster {
                 try await group.whenMapped([group.mapped, port], at: survivors)
                 // Nobody listens in the name of the dead one.
                 await #expect(throws: (any Error).self) { try await NamedBackend.ask(host: linked.bind, port: port) }
-                try await group.accord(of: survivors, voters: group.servers, least: first.term)
+                try await group.agreement(of: survivors, voters: group.servers, least: first.term)
                 try await group.start([linked])
                 try await Self.expectPorts(port, group, "the linked server was killed")
 
-                let second = try await group.accord(voters: group.servers)
+                let second = try await group.agreement(voters: group.servers)
                 try await second.leader.kill()
-                let third = try await group.accord(of: group.others(than: second.leader), least: second.term + 1)
+                let third = try await group.agreement(of: group.others(than: second.leader), least: second.term + 1)
                 #expect(third.id == first.id)
                 try await group.start([second.leader])
                 try await Self.expectPorts(port, group, "the leader was killed")
@@ -38,7 +39,7 @@ extension Integration.Cluster {
                 for server in group.servers { try server.signal(SIGKILL) }
                 for server in group.servers { _ = try await server.program.exit() }
                 try await group.start(group.servers)
-                let last = try await group.accord(voters: group.servers, least: third.term + 1)
+                let last = try await group.agreement(voters: group.servers, least: third.term + 1)
                 #expect(last.id == first.id, "expected the same cluster as before")
                 try await Self.expectPorts(port, group, "all servers were killed")
                 #expect(try await group.exposure("picked", at: last.leader)["port"].int == port)
@@ -54,7 +55,7 @@ extension Integration.Cluster {
                 for server in group.servers { try await server.kill() }
                 let only = group.servers[0]
                 try await group.start([only])
-                try await eventually("a listener on the port that was given out") { isListening(port) }
+                try await eventually("a listener on the port that was given out") { Ports.isListening(port) }
                 // Whoever connects is held until the client is back.
                 let early = try await TestConnection.connect(port: port)
                 try group.startClient()
@@ -67,11 +68,11 @@ extension Integration.Cluster {
         /// Several exposures ask at the same time: none gets the port of another, and the last is told that nothing is left.
         @Test func noPortIsGivenTwice() async throws {
             let target = try await TestServer.echo()
-            let exposures = (1...4).map { "{name: picked-\($0), target: \"127.0.0.1:\(target.port)\", remote_port: 0}" }
+            let exposures = (1...4).map { Topology.Exposure(name: "picked-\($0)", target: "127.0.0.1:\(target.port)") }
             var setup = GroupSetup(client: "links: 1", hasExposure: true, hasPicked: true, isCluster: true, links: 1)
             setup.exposures = Array(exposures.prefix(2))
             try await ServerGroup.with(setup) { group in
-                try await group.accord()
+                try await group.agreement()
                 for server in group.servers {
                     let rows = try await eventually("four ports at \(server.name)", within: .seconds(30)) {
                         let rows = try JSON(try await server.admin.request("/v1/exposures").body).items
@@ -87,9 +88,9 @@ extension Integration.Cluster {
                 #expect(try await group.clientAdmin.ctl("reload").end == .exit(0))
                 let reasons = try await eventually("one exposure without a port", within: .seconds(30)) {
                     let rows = try await group.clientAdmin.status()["exposures"].items
-                    guard rows.count == 6 else { throw Unmet("\(rows)") }
+                    guard rows.count == 6 else { throw TestError("\(rows)") }
                     let reasons = rows.compactMap { $0["reason"].text }
-                    guard reasons.count == 1, !reasons[0].contains("waiting") else { throw Unmet("\(rows)") }
+                    guard reasons.count == 1, !reasons[0].contains("waiting") else { throw TestError("\(rows)") }
                     return reasons
                 }
                 let says = "no mapped port is free in the range that \(ServerGroup.clientName) may have"
@@ -110,7 +111,7 @@ extension Integration.Cluster {
         /// Both ports lead to the client everywhere, and the picked one is still the same.
         private static func expectPorts(_ port: Int, _ group: ServerGroup, _ cause: String) async throws {
             try await group.whenReady(within: .seconds(40))
-            try await group.accord()
+            try await group.agreement()
             #expect(try await group.pickedPort() == port, "expected the same port after \(cause)")
             try await group.whenMapped([group.mapped, port])
         }

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -14,7 +15,7 @@ extension Integration.Cluster {
             let file = "server-\(server.number).yaml"
             let text = group.folder.read(file)
             let without = text.replacing(/\ \ services:\n(\ {4}.*\n)+/, with: "")
-            guard text != without else { throw Unmet("expected services in \(text)") }
+            guard text != without else { throw TestError("expected services in \(text)") }
             try await Self.reload(server, with: without, in: group)
             return text
         }
@@ -22,12 +23,12 @@ extension Integration.Cluster {
         private static func reload(_ server: GroupServer, with text: String, in group: ServerGroup) async throws {
             try group.folder.write("server-\(server.number).yaml", text)
             let result = try await server.admin.ctl("reload")
-            guard result.end == .exit(0) else { throw Unmet("expected the reload to succeed, got \(result)") }
+            guard result.end == .exit(0) else { throw TestError("expected the reload to succeed, got \(result)") }
         }
 
         @Test func aReloadEndsWhatTheServerItselfServesAndNothingElse() async throws {
             try await ServerGroup.with(RelayTests.setup) { group in
-                try await group.accord()
+                try await group.agreement()
                 let near = group.servers[1]
                 try await Self.withdrawServices(of: near, in: group)
                 try await eventually("another server to answer") { try await group.whoAnswers() !== near }
@@ -44,7 +45,7 @@ extension Integration.Cluster {
         /// The first that is asked has just stopped, and nobody knows it yet.
         @Test func aSilentServerIsNotWaitedFor() async throws {
             try await ServerGroup.with(RelayTests.setup) { group in
-                try await group.accord()
+                try await group.agreement()
                 try await Self.withdrawServices(of: group.servers[1], in: group)
                 // Only when both of the others have answered does the client's server know that there are two.
                 let first = try await Self.withdrawServices(of: group.servers[0], in: group)

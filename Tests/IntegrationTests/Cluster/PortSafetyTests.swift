@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 extension Integration.Cluster {
@@ -68,15 +69,15 @@ extension Integration.Cluster {
 
         /// - Parameter joins: the others have a cluster already.
         @Test(arguments: [false, true]) func aServerThatRanAloneGetsPeers(joins: Bool) async throws {
-            let setup = GroupSetup(client: "links: 1", hasPicked: true, isCluster: true, founders: joins ? 2 : nil, links: 1)
+            let setup = GroupSetup(client: "links: 1", hasPicked: true, isCluster: true, initialVoters: joins ? 2 : nil, links: 1)
             try await ServerGroup.with(setup, waits: false) { group in
                 let (server, port) = (group.servers[2], group.pickable[2])
                 let others = group.others(than: server)
-                let name = "server-\(server.number).yaml"
-                let alone = try #require(group.folder.read(name).components(separatedBy: "  cluster:\n").first)
-                try group.folder.write(name, alone)
-                // Not the port that a new leader would pick first.
-                try Self.edit(server, group, "\"\(group.pickable[0])\", \"\(group.pickable[1])\", ", "")
+                try group.write(server) { node in
+                    node.cluster = nil
+                    // Not the port that a new leader would pick first.
+                    node.exposurePorts.removeFirst(2)
+                }
                 try await group.start([server])
                 try group.startClient()
                 #expect(try await group.pickedPort(at: [server]) == port)
@@ -85,7 +86,7 @@ extension Integration.Cluster {
 
                 if joins {
                     try await group.start(others)
-                    try await group.accord(of: others, voters: others)
+                    try await group.agreement(of: others, voters: others)
                 }
                 try group.write(server)
                 try await group.start([server])
@@ -95,17 +96,17 @@ extension Integration.Cluster {
                 try group.startClient()
                 try await group.whenMapped([port], at: [server])
                 if !joins { try await group.start(others) }
-                try await group.accord(voters: joins ? others : group.servers)
+                try await group.agreement(voters: joins ? others : group.servers)
                 #expect(try await group.pickedPort() == port)
                 try await group.whenMapped([port])
             }
         }
 
         @Test func theOnlyVoterSaysHowItsPeersGetAVote() async throws {
-            try await ServerGroup.with(GroupSetup(servers: 2, isCluster: true, founders: 1), waits: false) { group in
+            try await ServerGroup.with(GroupSetup(servers: 2, isCluster: true, initialVoters: 1), waits: false) { group in
                 let (one, two) = (group.servers[0], group.servers[1])
                 try await group.start([one])
-                try await group.accord(of: [one])
+                try await group.agreement(of: [one])
                 #expect(try !one.program.log.contains("only voter"))
                 try Self.edit(one, group, "peers: [", "peers: [\"\(two.address)\", ")
                 #expect(try await one.admin.ctl("reload").end == .exit(0))
@@ -126,23 +127,10 @@ extension Integration.Cluster {
         private static func withRival(
             at server: GroupServer, _ group: ServerGroup, _ body: (AdminAccess) async throws -> Void
         ) async throws {
-            let folder = group.folder
-            try folder.write(
-                "rival.yaml",
-                """
-                client:
-                  name: worker-2
-                  token_file: "\(folder["token"])"
-                  server_addrs: ["\(server.address)"]
-                  links: 1
-                  state_dir: "\(folder["rs"])"
-                  admin: {socket: "\(folder["r.sock"])"}
-                  exposures: [{name: web, target: "127.0.0.1:\(server.backend.port)", remote_port: \(group.mapped)}]
-                """)
-            try await RunningProgram.with(try Programs.client, ["--config", folder["rival.yaml"]], name: "rival", in: folder) {
-                _ in
-                try await body(AdminAccess(socket: folder["r.sock"]))
-            }
+            var rival = Topology.Client(id: "worker-2", servers: [server.address])
+            rival.links = 1
+            rival.exposures = [.init(name: "web", target: "127.0.0.1:\(server.backend.port)", remotePort: group.mapped)]
+            try await group.deployment.withClient(rival) { try await body($1) }
         }
     }
 }

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -17,12 +18,12 @@ extension Integration.Cluster {
                     starts.allSatisfy {
                         $0.contains("when this server is down, everything is") && $0.contains("mend=\"add peers\"")
                     })
-                let accord = try await group.accord(voters: [server])
+                let agreement = try await group.agreement(voters: [server])
                 let port = try await group.pickedPort()
                 try await group.whenMapped([group.mapped, port])
                 try await server.kill()
                 try await group.start([server])
-                try await group.accord(voters: [server], least: accord.term + 1)
+                try await group.agreement(voters: [server], least: agreement.term + 1)
                 #expect(try await group.pickedPort() == port)
                 try await group.whenMapped([group.mapped, port])
             }
@@ -60,7 +61,7 @@ extension Integration.Cluster {
         @Test func twoServersAgreeOnNothingNewAlone() async throws {
             let setup = GroupSetup(servers: 2, hasExposure: true, hasPicked: true, isCluster: true)
             try await ServerGroup.with(setup) { group in
-                let accord = try await group.accord(voters: group.servers)
+                let agreement = try await group.agreement(voters: group.servers)
                 for server in group.servers {
                     let starts = try server.program.logLines.filter { $0.contains("cluster of two") }
                     #expect(starts.count == 1 && starts[0].contains("WARNING"), "\(starts)")
@@ -72,10 +73,10 @@ extension Integration.Cluster {
                 }
                 let port = try await group.pickedPort()
                 try await group.whenMapped([group.mapped, port])
-                let survivor = group.others(than: accord.leader)[0]
+                let survivor = group.others(than: agreement.leader)[0]
                 try await group.move(to: survivor)
                 let kept = try await CountedStream.open(2, port: group.forward)
-                try await accord.leader.kill()
+                try await agreement.leader.kill()
                 try await eventually("no leader at \(survivor.name)", within: .seconds(20)) {
                     let status = try await survivor.admin.status()
                     return status["leader"] == .null && ["follower", "candidate"].contains(status["role"].text)
@@ -84,8 +85,8 @@ extension Integration.Cluster {
                 try await Self.expectNothingNew(at: survivor, group)
                 try await Self.expectTraffic(at: survivor, port, group)
                 try await kept.goOn()
-                try await group.start([accord.leader])
-                try await group.accord(voters: group.servers, least: accord.term + 1)
+                try await group.start([agreement.leader])
+                try await group.agreement(voters: group.servers, least: agreement.term + 1)
                 try await eventually("the port that was waited for", within: .seconds(30)) {
                     let late = try await group.exposure("late", at: survivor)["port"].int
                     return late.map { group.pickable.contains($0) && $0 != port } ?? false
@@ -103,13 +104,15 @@ extension Integration.Cluster {
         /// A new exposure waits, and says for what; an operator is told as well.
         private static func expectNothingNew(at survivor: GroupServer, _ group: ServerGroup) async throws {
             var setup = group.setup
-            setup.exposures = ["{name: late, target: \"127.0.0.1:\(group.exposed.port)\", remote_port: 0}"]
+            setup.exposures = [.init(name: "late", target: "127.0.0.1:\(group.exposed.port)")]
             try group.writeClient(setup)
             #expect(try await group.clientAdmin.ctl("reload").end == .exit(0))
             let waits = "waiting for the leader of the servers to give it a port"
             try await eventually("the client to say what it waits for", within: .seconds(20)) {
                 let row = try await group.clientAdmin.status()["exposures"].items.first { $0["name"].text == "late" } ?? .null
-                guard row["reason"].text == "\(survivor.name): \(waits)", row["port"].int == nil else { throw Unmet("\(row)") }
+                guard row["reason"].text == "\(survivor.name): \(waits)", row["port"].int == nil else {
+                    throw TestError("\(row)")
+                }
                 return true
             }
             let row = try await group.exposure("late", at: survivor)

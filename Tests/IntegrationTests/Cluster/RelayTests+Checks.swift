@@ -1,19 +1,22 @@
+import TestKit
 import Testing
 
 extension Integration.Cluster.RelayTests {
     /// Only server-2 stands in the client's file, and it has enough with one link.
     static var setup: GroupSetup { GroupSetup(client: "links: 1", isCluster: true, listed: [2], links: 1) }
 
-    static func exposure(_ name: String, _ target: Int, _ port: Int) -> String {
-        "{name: \(name), target: \"127.0.0.1:\(target)\", remote_port: \(port)}"
+    static func exposure(_ name: String, _ target: Int, _ port: Int) -> Topology.Exposure {
+        .init(name: name, target: "127.0.0.1:\(target)", remotePort: port)
     }
 
     /// Waits until the client is linked to server-2 only and server-1 listens on the ports.
     static func whenRelayed(_ group: ServerGroup, ports: [Int]) async throws {
-        try await group.accord()
+        try await group.agreement()
         try await group.whenLinked(to: [group.servers[1]])
         for port in ports {
-            try await eventually("\(group.servers[0].name) to listen on \(port)", within: .seconds(20)) { isListening(port) }
+            try await eventually("\(group.servers[0].name) to listen on \(port)", within: .seconds(20)) {
+                Ports.isListening(port)
+            }
         }
     }
 

@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -12,7 +13,7 @@ extension Integration.Cluster {
             let bulk = try await onThread { try PlainSocket.listen() }
             defer { bulk.close() }
             let target = try await TestListener.start()
-            let ports = (bulk: try FreePorts.one(), raw: try FreePorts.one())
+            let ports = (bulk: try Ports.free(), raw: try Ports.free())
             var setup = Self.setup
             setup.exposures = [Self.exposure("bulk", bulk.port, ports.bulk), Self.exposure("raw", target.port, ports.raw)]
             try await ServerGroup.with(setup) { group in
@@ -34,7 +35,7 @@ extension Integration.Cluster {
         /// The relayed streams are cut with a reset at both ends, and nothing else is.
         @Test func aKilledServerResetsWhatItRelayed() async throws {
             let target = try await TestListener.start()
-            let port = try FreePorts.one()
+            let port = try Ports.free()
             var setup = Self.setup
             setup.exposures = [Self.exposure("raw", target.port, port)]
             try await ServerGroup.with(setup) { group in
@@ -60,7 +61,7 @@ extension Integration.Cluster {
         /// As far as its server can tell, it is not here: whoever connects elsewhere is held, as at a server that knows.
         @Test func aClientThatIsSilentForAMomentIsWaitedFor() async throws {
             let target = try await TestListener.start()
-            let port = try FreePorts.one()
+            let port = try Ports.free()
             var setup = Self.setup
             setup.exposures = [Self.exposure("raw", target.port, port)]
             try await ServerGroup.with(setup) { group in
@@ -82,7 +83,7 @@ extension Integration.Cluster {
         /// The relay itself is killed: only what went through it is cut.
         @Test func aKilledRelayIsNotMissedByOthers() async throws {
             let target = try await TestListener.start()
-            let port = try FreePorts.one()
+            let port = try Ports.free()
             var setup = Self.setup
             setup.exposures = [Self.exposure("raw", target.port, port)]
             setup.hasExposure = true
@@ -105,7 +106,7 @@ extension Integration.Cluster {
         /// What a server passes on for others is as dear to it as what its own clients have.
         @Test func aServerThatStopsWaitsForWhatItRelays() async throws {
             let target = try await TestListener.start()
-            let port = try FreePorts.one()
+            let port = try Ports.free()
             var setup = Self.setup
             setup.exposures = [Self.exposure("raw", target.port, port)]
             setup.server += "\ndrain_timeout: 20s"
@@ -128,14 +129,14 @@ extension Integration.Cluster {
         /// A relay takes two files, which the last ones of the process are not for.
         @Test func relaysLeaveTheLastFilesAlone() async throws {
             let target = try await TestListener.start()
-            let port = try FreePorts.one()
+            let port = try Ports.free()
             var setup = Self.setup
             setup.exposures = [Self.exposure("raw", target.port, port)]
             try await ServerGroup.with(setup) { group in
                 try await Self.whenRelayed(group, ports: [port])
                 // It is asked for many streams by another server, over one link.
                 let server = try group.servers[1].program
-                try await server.allowFiles(more: 40)
+                try await server.allowDescriptors(more: 40)
                 var streams: [TestConnection] = []
                 // What there are no files for is reset, perhaps before it is known to stand.
                 for _ in 0..<40 { if let stream = try? await TestConnection.connect(port: port) { streams.append(stream) } }
@@ -150,7 +151,7 @@ extension Integration.Cluster {
         /// Beside the server of the client there is no backend; beside others there is.
         @Test func aServiceIsReachedThroughAPeer() async throws {
             try await ServerGroup.with(Self.setup) { group in
-                try await group.accord()
+                try await group.agreement()
                 #expect(try await group.whoAnswers() === group.servers[1])
                 let old = try await CountedStream.open(port: group.forward)
                 await group.servers[1].backend.stop()

@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -40,7 +41,7 @@ extension Integration.Cluster {
             try await ServerGroup.with(GroupSetup(servers: 1, isCluster: true, links: 1)) { group in
                 let server = group.servers[0]
                 let path = group.folder["\(server.state)/cluster.state"]
-                try await group.accord()
+                try await group.agreement()
                 try await server.kill()
                 let sound = try Self.bytes(path)
                 for trial in Self.cases {
@@ -56,14 +57,14 @@ extension Integration.Cluster {
                 #expect(chmod(path, 0o600) == 0)
                 // The right one is as good as before.
                 try await group.start([server])
-                try await group.accord(voters: [server])
+                try await group.agreement(voters: [server])
             }
         }
 
         @Test func theFileOfAnotherServerIsRefused() async throws {
             try await ServerGroup.with(GroupSetup(servers: 2, isCluster: true)) { group in
                 let (one, two) = (group.servers[0], group.servers[1])
-                try await group.accord()
+                try await group.agreement()
                 try await one.kill()
                 try await two.kill()
                 let path = group.folder["\(one.state)/cluster.state"]
@@ -81,7 +82,7 @@ extension Integration.Cluster {
                 #expect(try Self.bytes(path) == own)
                 try group.folder.write("server-1.yaml", file)
                 try await group.start(group.servers)
-                try await group.accord(voters: group.servers)
+                try await group.agreement(voters: group.servers)
             }
         }
     }
@@ -103,7 +104,7 @@ extension Integration.Cluster.StateFileTests {
         _ server: GroupServer, _ group: ServerGroup, _ path: String, _ says: String, _ trial: String
     ) async throws {
         let before = try Self.names(in: group.folder[server.state])
-        let result = try await run(try Programs.server, ["--config", group.folder["server-\(server.number).yaml"]])
+        let result = try await Command.result(of: [Programs.server, "--config", group.folder["server-\(server.number).yaml"]])
         #expect(result.end == .exit(78), "\(trial): \(result)")
         let lines = result.errorLines.filter { $0.contains("cluster.state") }
         #expect(lines.count == 1 && result.errorLines.last == lines.first, "\(trial): \(result)")

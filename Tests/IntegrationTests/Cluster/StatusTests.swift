@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -10,7 +11,7 @@ extension Integration.Cluster {
     @Suite struct StatusTests {
         @Test func everyServerShowsTheSame() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true, hasPicked: true, isCluster: true)) { group in
-                let accord = try await group.accord(voters: group.servers)
+                let agreement = try await group.agreement(voters: group.servers)
                 let port = try await group.pickedPort()
                 let linked = try await group.linked().map(\.name)
                 #expect(linked.count == 2)
@@ -18,15 +19,15 @@ extension Integration.Cluster {
                     for server in group.servers {
                         let clients = try await server.admin.json("clients").items
                         guard clients.count == 1, clients[0]["servers"].items.compactMap(\.text) == linked else {
-                            throw Unmet("\(server.name) shows \(clients)")
+                            throw TestError("\(server.name) shows \(clients)")
                         }
                     }
                     return true
                 }
                 for server in group.servers {
-                    try await Self.expectStatus(of: server, accord, group)
+                    try await Self.expectStatus(of: server, agreement, group)
                     try await Self.expectExposures(of: server, linked, [group.mapped, port])
-                    try await Self.expectText(of: server, accord, group)
+                    try await Self.expectText(of: server, agreement, group)
                 }
                 // The client's links, seen by it, are those that the servers show.
                 let instances = try await group.servers.asyncMap { try await $0.admin.json("clients")[0]["instance"].text }
@@ -34,17 +35,18 @@ extension Integration.Cluster {
             }
         }
 
-        private static func expectStatus(of server: GroupServer, _ accord: ClusterAccord, _ group: ServerGroup) async throws {
+        private static func expectStatus(of server: GroupServer, _ agreement: ClusterAgreement, _ group: ServerGroup) async throws
+        {
             let names = group.servers.map(\.name)
             let others = names.filter { $0 != server.name }
             let status = try await server.admin.json("status")
             #expect(status["name"].text == server.name && status["ready"].bool == true)
-            #expect(status["role"].text == (server === accord.leader ? "leader" : "follower"))
+            #expect(status["role"].text == (server === agreement.leader ? "leader" : "follower"))
             let leader = try await server.admin.json("leader")
             for answer in [status, leader] {
-                #expect(answer["leader"].text == accord.leader.name && answer["term"].int == accord.term)
+                #expect(answer["leader"].text == agreement.leader.name && answer["term"].int == agreement.term)
                 #expect(answer["voters"].items.compactMap(\.text) == names)
-                #expect(answer["cluster"].text == accord.id && accord.id.utf8.count == 32)
+                #expect(answer["cluster"].text == agreement.id && agreement.id.utf8.count == 32)
             }
             for peers in [status["peers"].items, try await server.admin.json("peers").items] {
                 #expect(peers.compactMap { $0["name"].text } == others)
@@ -60,8 +62,8 @@ extension Integration.Cluster {
                 }
             }
             #expect(try await server.admin.metric("gotunnel_cluster_members{state=\"alive\"}") == 3)
-            #expect(try await server.admin.metric("gotunnel_cluster_term") == Double(accord.term))
-            #expect(try await server.admin.metric("gotunnel_cluster_is_leader") == (server === accord.leader ? 1 : 0))
+            #expect(try await server.admin.metric("gotunnel_cluster_term") == Double(agreement.term))
+            #expect(try await server.admin.metric("gotunnel_cluster_is_leader") == (server === agreement.leader ? 1 : 0))
         }
 
         private static func expectExposures(of server: GroupServer, _ linked: [String], _ ports: [Int]) async throws {
@@ -74,13 +76,13 @@ extension Integration.Cluster {
             }
         }
 
-        private static func expectText(of server: GroupServer, _ accord: ClusterAccord, _ group: ServerGroup) async throws {
+        private static func expectText(of server: GroupServer, _ agreement: ClusterAgreement, _ group: ServerGroup) async throws {
             let expected: [(command: String, begins: String, names: [String])] = [
-                ("status", "\(server.name): server ", group.servers.map(\.name) + ["leader \(accord.leader.name)   term"]),
+                ("status", "\(server.name): server ", group.servers.map(\.name) + ["leader \(agreement.leader.name)   term"]),
                 ("peers", "PEER ", group.others(than: server).map { "\($0.name)  \($0.address)  alive" }),
                 ("clients", "CLIENT ", [ServerGroup.clientName, "picked,web"]),
                 ("exposures", "CLIENT ", ["picked", "web", "\(group.mapped)", "yes"]),
-                ("leader", "\(accord.leader.name) (term \(accord.term); voters: server-1, server-2, server-3)\n", []),
+                ("leader", "\(agreement.leader.name) (term \(agreement.term); voters: server-1, server-2, server-3)\n", []),
             ]
             for (command, begins, names) in expected {
                 let result = try await server.admin.ctl(command)

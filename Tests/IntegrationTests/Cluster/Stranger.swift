@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -31,16 +32,12 @@ struct Stranger: Sendable {
     }
 
     private func start(peers: [GroupServer], name: String?, emptiesState: Bool) async throws {
-        if self.server.last?.isRunning == true { try await self.server.kill() }
-        if emptiesState { try? FileManager.default.removeItem(atPath: self.group.folder[self.server.state]) }
-        try self.group.write(self.server)
-        let addresses = peers.map { "\"\($0.address)\"" }.joined(separator: ", ")
-        let lines = self.group.folder.read("server-\(self.server.number).yaml").split(separator: "\n").map { line in
-            if line.hasPrefix("    peers: ") { return "    peers: [\(addresses)]" }
-            if let name, line.hasPrefix("  name: ") { return "  name: \(name)" }
-            return String(line)
+        await self.group.deployment.kill(self.server.name)
+        if emptiesState { self.group.deployment.eraseState(of: self.server.name) }
+        try self.group.write(self.server) { node in
+            node.name = name ?? node.name
+            node.cluster?.peers = peers.map(\.address)
         }
-        try self.group.folder.write("server-\(self.server.number).yaml", lines.joined(separator: "\n") + "\n")
         try await self.group.start([self.server])
     }
 
@@ -71,7 +68,7 @@ struct Stranger: Sendable {
         let status = try await server.admin.status()
         #expect(status["peers"].items.isEmpty && status["ready"].bool == true, "\(status)")
         #expect(status["role"].text != "follower" || status["leader"] == .null, "\(status)")
-        for member in group.servers where member !== server && member.last != nil {
+        for member in group.servers where member !== server && group.deployment.process(member.name) != nil {
             let known = try await member.admin.status()["peers"].items
             #expect(!known.contains { $0["addr"].text == server.address }, "\(member.name) knows it: \(known)")
         }

@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import TestKit
 import Testing
 import TunnelTransport
 import TunnelWire
@@ -9,10 +10,10 @@ extension Integration.Cluster {
     /// of failures of one kind from one address one line a minute is written.
     @Suite struct StrangerPeerTests {
         @Test func nobodyJoinsWhoDoesNotBelong() async throws {
-            try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, founders: 3), waits: false) { group in
+            try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3), waits: false) { group in
                 let founders = Array(group.servers.prefix(3))
                 try await group.start(founders)
-                let accord = try await group.accord(of: founders, voters: founders)
+                let agreement = try await group.agreement(of: founders, voters: founders)
                 let stranger = Stranger(server: group.servers[3], group: group)
 
                 let worker = group.folder.read("token")
@@ -28,25 +29,25 @@ extension Integration.Cluster {
                 // A cluster of its own, which it founded alone.
                 try await stranger.foundsItsOwn()
                 let own = try await stranger.server.admin.status()["cluster"].text ?? ""
-                #expect(own.utf8.count == 32 && own != accord.id)
+                #expect(own.utf8.count == 32 && own != agreement.id)
                 try await stranger.comes(to: founders[0], emptiesState: false)
                 try await stranger.expectRefusal(
-                    "forbidden", founders[0], "server-1 belongs to cluster \(accord.id), server-4 to \(own): correct peers")
+                    "forbidden", founders[0], "server-1 belongs to cluster \(agreement.id), server-4 to \(own): correct peers")
 
                 for server in founders {
                     let peers = try await server.admin.status()["peers"].items
                     #expect(peers.count == 2 && peers.allSatisfy { $0["state"].text == "alive" }, "\(peers)")
                 }
-                #expect(try await group.accord(of: founders) == accord, "expected nothing to have changed")
+                #expect(try await group.agreement(of: founders) == agreement, "expected nothing to have changed")
             }
         }
 
         /// The name of another server than the one that is dialled: the cluster stays as it is.
         @Test func nobodyTakesTheNameOfALivingServer() async throws {
-            try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, founders: 3), waits: false) { group in
+            try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3), waits: false) { group in
                 let founders = Array(group.servers.prefix(3))
                 try await group.start(founders)
-                let accord = try await group.accord(of: founders, voters: founders)
+                let agreement = try await group.agreement(of: founders, voters: founders)
                 let stranger = Stranger(server: group.servers[3], group: group)
                 try await stranger.comes(to: founders[2], name: "server-1")
                 try await stranger.expectRefusal(
@@ -59,7 +60,7 @@ extension Integration.Cluster {
                     let peers = try await server.admin.status()["peers"].items
                     #expect(peers.count == 2 && peers.allSatisfy { $0["state"].text == "alive" }, "\(peers)")
                 }
-                #expect(try await group.accord(of: founders) == accord, "expected nothing to have changed")
+                #expect(try await group.agreement(of: founders) == agreement, "expected nothing to have changed")
             }
         }
 
@@ -100,7 +101,7 @@ extension Integration.Cluster {
                 let server = group.servers[0]
                 try group.folder.write(server.secretFile, group.folder.read("token"))
                 let path = group.folder["server-1.yaml"]
-                let result = try await run(try Programs.server, ["--config", path])
+                let result = try await Command.result(of: [Programs.server, "--config", path])
                 #expect(result.end == .exit(78))
                 #expect(result.errorLines.count == 1 && result.errorLines[0].hasPrefix("\(path):"), "\(result)")
                 #expect(result.errors.contains("server.cluster: a cluster secret is the same as a token"), "\(result)")

@@ -1,5 +1,6 @@
 import Foundation
 import Identity
+import TestKit
 import Testing
 import TunnelTransport
 import TunnelWire
@@ -77,10 +78,10 @@ extension Integration.HostileTests {
                       name: one
                       token: tunnel-secret
                       state_dir: "\(folder["state"])"
-                      \(section == "server" ? "addr: \"127.0.0.1:\(try FreePorts.one())\"" : "server_addr: \"127.0.0.1:1\"")
+                      \(section == "server" ? "addr: \"127.0.0.1:\(try Ports.free())\"" : "server_addr: \"127.0.0.1:1\"")
                       admin: {socket: "\(folder["a.sock"])"}
                     """)
-                let result = try await run(program, ["--config", folder["\(section).yaml"]])
+                let result = try await Command.result(of: [program, "--config", folder["\(section).yaml"]])
                 #expect(result.end == .exit(78), "\(result)")
                 #expect(result.errors.contains("openssl rand -hex 32"), "\(result)")
                 #expect(!result.errors.contains("tunnel-secret"))

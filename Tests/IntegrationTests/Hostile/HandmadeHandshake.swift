@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import TestKit
 import TunnelTransport
 import TunnelWire
 
@@ -61,7 +62,7 @@ struct HandmadeClient: Sendable {
         var proofPayload = try await link.next(.proof)
         let proof = try Proof(reading: &proofPayload)
         guard let answer = HandshakeProof(proof.link), transcript.verify(answer, for: .acceptor, key: key) else {
-            throw Unmet("a valid proof from the server")
+            throw TestError("a valid proof from the server")
         }
         var payload = try await link.next(.welcome)
         return HandmadeSession(link: link, server: server, welcome: try Welcome(reading: &payload))
@@ -72,7 +73,7 @@ struct HandmadeClient: Sendable {
         var payload = try await link.next(.hello)
         let bytes = Array(payload.readableBytesView)
         let server = try Hello(reading: &payload)
-        guard let certificate = link.certificate else { throw Unmet("a certificate") }
+        guard let certificate = link.certificate else { throw TestError("a certificate") }
         let transcript = HandshakeTranscript(
             tokenID: mine.tokenID, dialerHello: mine.payload().readableBytesView, acceptorHello: bytes, certificate: certificate)
         return (server, transcript)

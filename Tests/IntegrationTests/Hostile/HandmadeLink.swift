@@ -4,6 +4,7 @@ import NIOPosix
 import NIOSSL
 import NIOTLS
 import Synchronization
+import TestKit
 import TunnelTransport
 import TunnelWire
 
@@ -62,7 +63,7 @@ final class HandmadeLink: Sendable {
 
     func waitForTLS() async throws {
         try await eventually("a TLS handshake") {
-            if let trouble = self.trouble { throw Unmet(trouble) }
+            if let trouble = self.trouble { throw TestError(trouble) }
             return self.inbox.read { $0.isSecure } ? true : nil
         }
     }

@@ -4,6 +4,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import Synchronization
+import TestKit
 import TunnelWire
 
 /// A server made by hand: every connection runs a script that may break any rule.

@@ -1,4 +1,5 @@
 import Identity
+import TestKit
 import Testing
 import TunnelWire
 
@@ -100,7 +101,7 @@ struct HostileSite: Sendable {
     func expectFailures(_ reason: String, atLeast count: Int, within limit: Duration = .seconds(20)) async throws {
         try await eventually("\(count) handshake failures for \(reason)", within: limit) {
             let now = try await self.failures(reason)
-            guard now >= count else { throw Unmet("\(now)") }
+            guard now >= count else { throw TestError("\(now)") }
             return true
         }
     }
@@ -119,7 +120,7 @@ struct HostileSite: Sendable {
     func expectIntrudersGone(within limit: Duration = .seconds(20)) async throws {
         try await eventually("only the honest client is left", within: limit) {
             let names = try await self.clients()
-            guard names == [TunnelPair.clientName] else { throw Unmet("\(names)") }
+            guard names == [TunnelPair.clientName] else { throw TestError("\(names)") }
             return true
         }
     }

@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import TestKit
 import Testing
 import TunnelTransport
 import TunnelWire
@@ -92,9 +93,9 @@ extension Integration.HostileTests {
             },
             check: { server, client, admin in
                 try await eventually("the client to have come through all of it", within: .seconds(90)) {
-                    if let end = client.ended { throw Unmet("the client has ended: \(end)") }
+                    if let end = client.end { throw TestError("the client has ended: \(end)") }
                     guard server.count > Self.mischiefs.count + 1, try await admin.isReady() else {
-                        throw Unmet("connection \(server.count)")
+                        throw TestError("connection \(server.count)")
                     }
                     return true
                 }
@@ -129,7 +130,7 @@ extension Integration.HostileTests {
                 var refused = 0
                 while refused < 100, let (header, _) = try await link.nextFrame() {
                     if header.type == .refused { refused += 1 }
-                    if header.type == .opened { throw Unmet("a stream that the client should refuse") }
+                    if header.type == .opened { throw TestError("a stream that the client should refuse") }
                 }
                 try await link.send(Services([ServiceAnnouncement(name: "refused-\(refused)", isHealthy: true)]))
                 try await link.waitForEnd(within: .seconds(60))
@@ -137,7 +138,7 @@ extension Integration.HostileTests {
             check: { _, client, admin in
                 try await eventually("all 100 streams to be refused", within: .seconds(30)) {
                     let refused = try await admin.metrics("gotunnel_stream_refusals_total{")
-                    guard refused == 100 else { throw Unmet("\(refused)") }
+                    guard refused == 100 else { throw TestError("\(refused)") }
                     return true
                 }
                 #expect(client.isRunning)
@@ -152,29 +153,16 @@ extension Integration.HostileTests {
     /// - Parameter more: a further line of the client's configuration.
     private func attackClient(
         more: String = "", script: @escaping HandmadeServer.Script,
-        check: @escaping (HandmadeServer, RunningProgram, AdminAccess) async throws -> Void
+        check: @escaping (HandmadeServer, ChildProcess, AdminAccess) async throws -> Void
     ) async throws {
-        try await TemporaryFolder.with { folder in
+        try await Deployment.with { deployment, folder in
             var rng = SystemRandomNumberGenerator()
             let token = Token.generate(using: &rng)
             try folder.write("token", token.reveal())
             try await HandmadeServer.with(token: token, in: folder, script: script) { server, port in
-                let config = try folder.write(
-                    "client.yaml",
-                    """
-                    client:
-                      name: victim
-                      token_file: "\(folder["token"])"
-                      server_addrs: ["127.0.0.1:\(port)"]
-                      state_dir: "\(folder["state"])"
-                      exposures: [{name: web, target: "127.0.0.1:1"}]
-                      admin: {socket: "\(folder["c.sock"])"}
-                      \(more)
-                    """)
-                let program = try Programs.client
-                try await RunningProgram.with(program, ["--config", config], name: "client", in: folder) { client in
-                    try await check(server, client, AdminAccess(socket: folder["c.sock"]))
-                }
+                var victim = Topology.Client(id: "victim", servers: ["127.0.0.1:\(port)"])
+                victim.extraLines = ["exposures: [{name: web, target: \"127.0.0.1:1\"}]"] + more.lines
+                try await deployment.withClient(victim) { try await check(server, $0, $1) }
             }
         }
     }

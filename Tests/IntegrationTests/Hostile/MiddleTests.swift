@@ -1,6 +1,7 @@
 import Foundation
 import Identity
 import NIOCore
+import TestKit
 import Testing
 import TunnelTransport
 import TunnelWire
@@ -30,7 +31,7 @@ extension Integration.HostileTests {
     func replayedProof() async throws {
         try await HostileSite.attack { site in
             let certificate = try ServerCertificate.loadOrCreate(
-                directory: site.pair.folder["ss"], name: TunnelPair.serverName, at: Date())
+                directory: site.pair.folder["state-server"], name: TunnelPair.serverName, at: Date())
             try await TappingRelay.with(certificate: certificate, serverPort: site.port, client: "intruder-2") { relay, port in
                 try await site.withClient("intruder-2", port: port) { _ in
                     try await eventually("the client to be in", isTrue: { try await site.clients().contains("intruder-2") })
@@ -64,21 +65,9 @@ extension Integration.HostileTests {
 
 extension HostileSite {
     /// Runs a real client that dials `port` with the intruder's token.
-    func withClient(_ name: String, port: Int, _ body: (RunningProgram) async throws -> Void) async throws {
-        try await TemporaryFolder.with { folder in
-            let config = try folder.write(
-                "client.yaml",
-                """
-                client:
-                  name: \(name)
-                  token_file: "\(self.keys["intruder"])"
-                  server_addrs: ["127.0.0.1:\(port)"]
-                  state_dir: "\(folder["state"])"
-                  admin: {socket: "\(folder["c.sock"])"}
-                """)
-            try await RunningProgram.with(try Programs.client, ["--config", config], name: "client", in: folder) {
-                try await body($0)
-            }
-        }
+    func withClient(_ name: String, port: Int, _ body: (ChildProcess) async throws -> Void) async throws {
+        var client = Topology.Client(id: name, servers: ["127.0.0.1:\(port)"])
+        client.extraLines = ["token_file: \"\(self.keys["intruder"])\""]
+        try await self.pair.deployment.withClient(client) { process, _ in try await body(process) }
     }
 }

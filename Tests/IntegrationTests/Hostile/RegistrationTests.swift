@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import TestKit
 import Testing
 import TunnelTransport
 import TunnelWire
@@ -8,7 +9,7 @@ extension Integration.HostileTests {
     /// Ports of others, ports of the system and ports outside the range are refused one by one, with reasons; the rest is served.
     @Test("registrations that ask for too much", .timeLimit(.minutes(2)))
     func greedyRegistrations() async throws {
-        let (low, high) = (try FreePorts.one(), try FreePorts.one())
+        let (low, high) = (try Ports.free(), try Ports.free())
         let rules = """
             clients:
               worker-1: {}
@@ -29,7 +30,7 @@ extension Integration.HostileTests {
             let answer = try Registered(reading: &payload)
             let refused = Set(answer.results.filter { $0.problem != nil }.map(\.name))
             #expect(refused == ["web-high", "web-foreign", "web-ssh", "kubelet"], "\(answer.results)")
-            #expect(isListening(low))
+            #expect(Ports.isListening(low))
             // The honest client's exposure still leads to the honest client.
             try await site.kept.check()
             let through = try await TestConnection.connect(port: Int(foreign))

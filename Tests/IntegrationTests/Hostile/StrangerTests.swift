@@ -3,6 +3,7 @@ import NIOCore
 import NIOSSL
 import Support
 import Synchronization
+import TestKit
 import Testing
 import TunnelTransport
 import TunnelWire
@@ -71,7 +72,7 @@ extension Integration.HostileTests {
             }
             try await eventually("every connection is counted", within: .seconds(30)) {
                 let now = try await site.allFailures()
-                guard now >= before + 500 else { throw Unmet("\(now - before) of 500") }
+                guard now >= before + 500 else { throw TestError("\(now - before) of 500") }
                 return true
             }
         }

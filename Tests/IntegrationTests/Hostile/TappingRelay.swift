@@ -3,6 +3,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import Synchronization
+import TestKit
 import TunnelTransport
 
 /// Stands between a client and a server, speaks TLS with each, and reads along.

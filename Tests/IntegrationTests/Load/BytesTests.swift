@@ -1,5 +1,6 @@
 import Foundation
 import Synchronization
+import TestKit
 import Testing
 
 /// Whether the long forms of the load tests are wanted: `GOTUNNEL_LONG=1`.
@@ -26,7 +27,7 @@ extension Integration.LoadTests {
             defer { for socket in [forward.near, forward.far, exposure.near, exposure.far] { socket.close() } }
 
             let start = ContinuousClock.now
-            guard let proxy = pair.proxy else { throw Unmet("expected a proxy") }
+            guard let proxy = pair.proxy else { throw TestError("expected a proxy") }
             let cutter = try await LinkCutter(proxy: proxy, cuts: count, volume: 2 * each, seed: 7)
             let watch = MemoryWatch(pair: pair)
             async let peaks = watch.run()

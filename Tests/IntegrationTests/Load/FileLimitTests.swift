@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 extension Integration.LoadTests {
@@ -8,7 +9,7 @@ extension Integration.LoadTests {
         try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
             let client = try pair.client
             // Eight beside those that are not for connections.
-            try await client.allowFiles(more: 40)
+            try await client.allowDescriptors(more: 40)
             let streams = try await Self.greeting(60, through: pair)
             #expect(try await streams[0].readText(1) == "a")
             // libdispatch looks at its threads every second.
@@ -30,7 +31,7 @@ extension Integration.LoadTests {
         let echo = try await TestServer.echo()
         try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
             let client = try pair.client
-            let limit = try await client.allowFiles(more: 48)
+            let limit = try await client.allowDescriptors(more: 48)
             let streams = try await Self.greeting(80, through: pair)
             for (index, stream) in streams.enumerated() {
                 #expect(try await stream.readText(1) == "a")
@@ -52,9 +53,9 @@ extension Integration.LoadTests {
             let old = try await Self.greeting(16, through: pair)
             for stream in old { #expect(try await stream.readText(1) == "a") }
             let (program, port) = try isLink ? (pair.server, pair.linkPort) : (pair.client, pair.forward("one"))
-            try await program.allowFiles(more: 8)
+            try await program.allowDescriptors(more: 8)
             #expect(try await TestConnection.fate(port: port) == .reset)
-            try await program.allowFiles(more: 100)
+            try await program.allowDescriptors(more: 100)
             for stream in old { try await stream.write("a") }
             for stream in old {
                 #expect(try await stream.readText(1) == "a")

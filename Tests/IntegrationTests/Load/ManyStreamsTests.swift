@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import TestKit
 import Testing
 
 extension Integration.LoadTests {
@@ -11,7 +12,7 @@ extension Integration.LoadTests {
         let setup = TunnelSetup(
             services: ["echo": echo.port], exposures: ["back": echo.port], client: "heartbeat_timeout: 500ms", hasProxy: true)
         try await TunnelPair.with(setup) { pair in
-            guard let proxy = pair.proxy else { throw Unmet("expected a proxy") }
+            guard let proxy = pair.proxy else { throw TestError("expected a proxy") }
             let ports = [try pair.forward("echo"), try pair.exposure("back")]
             let loops = MultiThreadedEventLoopGroup.singleton
             let start = ContinuousClock.now
@@ -34,7 +35,7 @@ extension Integration.LoadTests {
             // A local connection stands before its stream has been opened at the server.
             let open = try await eventually("\(count) streams at the server") { () -> Int? in
                 let open = try await pair.serverAdmin.status()["streams"].int
-                if open != count { throw Unmet("the server has \(open ?? 0) streams") }
+                if open != count { throw TestError("the server has \(open ?? 0) streams") }
                 return open
             }
             let cutter = try await LinkCutter(proxy: proxy, cuts: 20, volume: count * each, seed: 21)
@@ -100,7 +101,7 @@ final class PatternHandler: ChannelDuplexHandler {
         guard self.pending.readableBytes >= wanted, let piece = self.pending.readBytes(length: wanted) else { return }
         self.pending.discardReadBytes()
         guard wanted > 0, piece == self.expected.next(wanted) else {
-            self.done.fail(Unmet("the bytes from \(self.returned) on to be those that were sent"))
+            self.done.fail(TestError("the bytes from \(self.returned) on to be those that were sent"))
             return context.close(promise: nil)
         }
         self.returned += wanted
@@ -122,6 +123,6 @@ final class PatternHandler: ChannelDuplexHandler {
         // Where the output was closed before, NIO does not report the end of the input but closes the channel. A reset is an
         // error, and was reported as one.
         if self.left == 0, self.returned == self.count { return self.done.succeed(self.returned) }
-        self.done.fail(Unmet("an orderly end after \(self.count) bytes, not after \(self.returned)"))
+        self.done.fail(TestError("an orderly end after \(self.count) bytes, not after \(self.returned)"))
     }
 }

@@ -1,4 +1,5 @@
 import Synchronization
+import TestKit
 import Testing
 
 /// Samples what both daemons say of their memory while a load runs.

@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 extension Integration {
@@ -10,7 +11,7 @@ extension Integration {
                 try await Self.issue(ctl, folder, "client", "worker-1")
                 try await Self.withPair(folder, echo: echo.port, client: "worker-1") { pair in
                     try await pair.startServer()
-                    try await pair.startClient()
+                    try pair.startClient()
                     try await pair.whenReady()
                     for port in [try pair.forward("one"), try pair.exposure("web")] {
                         try await TestConnection.connect(port: port).use { connection in
@@ -35,7 +36,7 @@ extension Integration {
                 try await Self.issue(ctl, folder, "client", "worker-2")
                 try await Self.withPair(folder, echo: echo.port, client: "worker-2") { pair in
                     try await pair.startServer()
-                    try await pair.startClient()
+                    try pair.startClient()
                     #expect(try await pair.client.exit(within: .seconds(20)) == .exit(77))
                     #expect(try pair.server.logLines.filter { $0.contains("handshake failed") }.count == 1)
                 }
@@ -46,11 +47,13 @@ extension Integration {
         @Test func aCertificateOfAnotherAuthorityIsRefused() async throws {
             let echo = try await TestServer.echo()
             try await Self.withAuthority { folder, ctl in
-                try await runWell(ctl, ["pki", "init", folder["other"], "--cluster", "test"])
-                try await runWell(ctl, ["pki", "issue", "--dir", folder["other"], "--role", "client", "--name", "worker-1"])
+                try await Command.output(of: [ctl, "pki", "init", folder["other"], "--cluster", "test"])
+                try await Command.output(of: [
+                    ctl, "pki", "issue", "--dir", folder["other"], "--role", "client", "--name", "worker-1",
+                ])
                 try await Self.withPair(folder, echo: echo.port, client: "worker-1", directory: "other", trust: "pki") { pair in
                     try await pair.startServer()
-                    try await pair.startClient()
+                    try pair.startClient()
                     try await eventually("the server to refuse the certificate") {
                         try pair.server.log.contains("handshake failed") ? true : nil
                     }
@@ -66,7 +69,7 @@ extension Integration {
                 try await Self.issue(ctl, folder, "server", "worker-1")
                 try await Self.withPair(folder, echo: echo.port, client: "worker-1", role: "server") { pair in
                     try await pair.startServer()
-                    try await pair.startClient()
+                    try pair.startClient()
                     try await eventually("the server to say what is wrong with the certificate") {
                         try pair.server.log.contains("the certificate is a server's, a client's is needed") ? true : nil
                     }
@@ -83,7 +86,7 @@ extension Integration {
                 try await Self.issue(ctl, folder, "client", "worker-1", days: 20)
                 try await Self.withPair(folder, echo: echo.port, client: "worker-1") { pair in
                     try await pair.startServer()
-                    try await pair.startClient()
+                    try pair.startClient()
                     try await pair.whenReady()
                     for (program, admin) in [(try pair.server, pair.serverAdmin), (try pair.client, pair.clientAdmin)] {
                         try await eventually("a warning at start") { program.warnings == 1 ? true : nil }
@@ -107,7 +110,7 @@ extension Integration {
                 try await Self.issue(ctl, folder, "client", "worker-1")
                 try await Self.withPair(folder, echo: echo.port, client: "worker-1") { pair in
                     try await pair.startServer()
-                    try await pair.startClient()
+                    try pair.startClient()
                     try await pair.whenReady()
                     let stream = try await TestConnection.connect(port: try pair.forward("one"))
                     let isClient = way.hasPrefix("the client")
@@ -123,7 +126,7 @@ extension Integration {
 
                     let serial = try #require(try pair.server.log.firstMatch(of: /serial=([0-9a-f]+)/)).1
                     if way == "client_ca" {
-                        try await runWell(ctl, ["pki", "init", folder["other"], "--cluster", "test"])
+                        try await Command.output(of: [ctl, "pki", "init", folder["other"], "--cluster", "test"])
                         try folder.write("pki/ca.crt", folder.read("other/ca.crt"))
                     }
                     let keys =
@@ -157,12 +160,12 @@ extension Integration {
                         "-keyout", "\(file).key", "-out", "\(file).crt", "-CA", "\(pki)/ca.crt", "-CAkey", "\(pki)/ca.key",
                     ]
                     let request = ["req", "-x509", "-nodes", "-subj", "/CN=\(name)", "-newkey"] + kind
-                    try await runWell(
-                        try Programs.installed("openssl"), request + files + extensions.flatMap { ["-addext", $0] })
+                    try await Command.output(
+                        of: [Programs.installed("openssl")] + request + files + extensions.flatMap { ["-addext", $0] })
                 }
                 try await Self.withPair(folder, echo: echo.port, client: "worker-1") { pair in
                     try await pair.startServer()
-                    try await pair.startClient()
+                    try pair.startClient()
                     try await pair.whenReady()
                 }
             }
@@ -176,14 +179,12 @@ extension Integration {
         ) async throws {
             try await TemporaryFolder.with { folder in
                 let ctl = try Programs.ctl
-                try await runWell(ctl, ["pki", "init", folder["pki"], "--cluster", "test"])
-                try await runWell(
-                    ctl,
-                    [
-                        "pki", "issue", "--dir", folder["pki"], "--role", "server", "--name", "controller-1",
-                        "--host", "127.0.0.1", "--days", "\(days)",
-                    ])
-                let again = try await run(ctl, ["pki", "init", folder["pki"], "--cluster", "test"])
+                try await Command.output(of: [ctl, "pki", "init", folder["pki"], "--cluster", "test"])
+                try await Command.output(of: [
+                    ctl, "pki", "issue", "--dir", folder["pki"], "--role", "server", "--name", "controller-1",
+                    "--host", "127.0.0.1", "--days", "\(days)",
+                ])
+                let again = try await Command.result(of: [ctl, "pki", "init", folder["pki"], "--cluster", "test"])
                 #expect(again.end == .exit(78), "expected an authority not to be overwritten: \(again)")
                 try await body(folder, ctl)
             }
@@ -192,8 +193,9 @@ extension Integration {
         private static func issue(
             _ ctl: String, _ folder: TemporaryFolder, _ role: String, _ name: String, days: Int = 825
         ) async throws {
-            try await runWell(
-                ctl, ["pki", "issue", "--dir", folder["pki"], "--role", role, "--name", name, "--days", "\(days)"])
+            try await Command.output(of: [
+                ctl, "pki", "issue", "--dir", folder["pki"], "--role", role, "--name", name, "--days", "\(days)",
+            ])
         }
 
         /// A pair, not started, whose server trusts `pki` and whose client shows a certificate of `directory`.
@@ -216,7 +218,7 @@ extension Integration {
     }
 }
 
-extension RunningProgram {
+extension ChildProcess {
     /// How often it has warned that a certificate ends.
     fileprivate var warnings: Int { self.logLines.count { $0.contains("certificate ends soon") } }
 }

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -18,7 +19,7 @@ extension Integration {
 
         @Test(arguments: commands)
         func helpFitsATerminal(_ command: [String]) async throws {
-            let text = try await runWell(try Programs.ours(command[0]), command.dropFirst() + ["--help"])
+            let text = try await Command.output(of: [Programs.ours(command[0])] + command.dropFirst() + ["--help"])
             #expect(text.contains("USAGE: \(command.joined(separator: " "))"))
             let long = text.split(separator: "\n").filter { $0.count > 80 }.map(String.init)
             #expect(long == [], "expected no line of more than 80 columns in the help of \(command)")
@@ -27,7 +28,7 @@ extension Integration {
         /// A line of ours that is too long is broken once more by the terminal's width, and a word stands alone.
         @Test(arguments: commands + rehearsals)
         func helpBreaksLinesOnlyWhereTheyAreFull(_ command: [String]) async throws {
-            let text = try await runWell(try Programs.ours(command[0]), command.dropFirst() + ["--help"])
+            let text = try await Command.output(of: [Programs.ours(command[0])] + command.dropFirst() + ["--help"])
             let lines = text.split(separator: "\n", omittingEmptySubsequences: false).prefix { !$0.hasPrefix("USAGE: ") }
             let broken = zip(lines, lines.dropFirst()).filter { line, next in
                 guard let end = line.last, !next.isEmpty, !".:".contains(end) else { return false }
@@ -38,10 +39,10 @@ extension Integration {
 
         @Test(arguments: ["gotunnel-server", "gotunnel-client", "gotunnelctl"])
         func versionIsThatOfTheOthers(_ program: String) async throws {
-            let text = try await runWell(try Programs.ours(program), ["--version"])
+            let text = try await Command.output(of: [Programs.ours(program), "--version"])
             let version = text.split(whereSeparator: \.isWhitespace).last.map(String.init) ?? ""
             #expect(version.split(separator: ".").count == 3, "expected a version such as 0.1.0, got \(text)")
-            let server = try await runWell(try Programs.server, ["--version"])
+            let server = try await Command.output(of: [Programs.server, "--version"])
             #expect(server.contains(version))
         }
 
@@ -53,7 +54,7 @@ extension Integration {
             ["gotunnelctl", "pki", "issue", "--role", "king"], ["gotunnelctl", "token", "new", "--client", "not a name"],
         ])
         func wrongUsageExits64(_ command: [String]) async throws {
-            let result = try await run(try Programs.ours(command[0]), Array(command.dropFirst()))
+            let result = try await Command.result(of: [Programs.ours(command[0])] + Array(command.dropFirst()))
             #expect(result.end == .exit(64), "\(result)")
             #expect(result.output.isEmpty)
             #expect(result.errors.contains("Error: ") && result.errors.contains("--help"), "\(result)")
@@ -62,7 +63,7 @@ extension Integration {
         @Test func ctlWithoutADaemonExits69() async throws {
             try await TemporaryFolder.with { folder in
                 for command in ["status", "clients", "exposures", "streams", "drain", "undrain", "reload"] {
-                    let result = try await run(try Programs.ctl, [command, "--socket", folder["none.sock"]])
+                    let result = try await Command.result(of: [Programs.ctl, command, "--socket", folder["none.sock"]])
                     #expect(result.end == .exit(69), "\(command): \(result)")
                     #expect(result.errorLines.count == 1 && result.errors.contains(folder["none.sock"]), "\(command): \(result)")
                 }
@@ -73,18 +74,20 @@ extension Integration {
         @Test func aNewTokenIsNamedAsAConfigurationReadsIt() async throws {
             try await TemporaryFolder.with { folder in
                 let path = folder["\u{201E}töken\" x"]
-                let result = try await run(try Programs.ctl, ["token", "new", "--client", "worker-1", "--output", path])
+                let result = try await Command.result(of: [
+                    Programs.ctl, "token", "new", "--client", "worker-1", "--output", path,
+                ])
                 #expect(result.end == .exit(0), "\(result)")
                 let entry = try #require(result.errorLines.last { $0.contains("token_file") })
                 let server = try folder.write(
                     "server.yaml", "server:\n  addr: \"127.0.0.1:1\"\n  state_dir: \"\(folder["s"])\"\n  tokens:\n\(entry)\n")
-                #expect(try await runWell(try Programs.server, ["--config", server, "--check"]) == "\(server): ok\n")
+                #expect(try await Command.output(of: [Programs.server, "--config", server, "--check"]) == "\(server): ok\n")
             }
         }
 
         @Test func checkSaysOkAndStartsNothing() async throws {
             try await TemporaryFolder.with { folder in
-                let port = try FreePorts.one()
+                let port = try Ports.free()
                 try folder.write("token", sampleToken)
                 let server = try folder.write(
                     "server.yaml",
@@ -106,8 +109,8 @@ extension Integration {
                       state_dir: "\(folder["cs"])"
                       admin: {socket: "\(folder["c.sock"])"}
                     """)
-                #expect(try await runWell(try Programs.server, ["--config", server, "--check"]) == "\(server): ok\n")
-                #expect(try await runWell(try Programs.client, ["--config", client, "--check"]) == "\(client): ok\n")
+                #expect(try await Command.output(of: [Programs.server, "--config", server, "--check"]) == "\(server): ok\n")
+                #expect(try await Command.output(of: [Programs.client, "--config", client, "--check"]) == "\(client): ok\n")
                 for name in ["ss", "cs", "s.sock", "c.sock"] { #expect(!folder.has(name), "expected no \(name) after --check") }
             }
         }
@@ -115,9 +118,9 @@ extension Integration {
         @Test func theConfigurationIsFoundByTheEnvironment() async throws {
             try await TemporaryFolder.with { folder in
                 let path = try folder.write("c.yaml", "server: {token: \(sampleToken), name: a, addr: \"127.0.0.1:17000\"}\n")
-                let result = try await run(try Programs.server, ["--check"], environment: ["GOTUNNEL_CONFIG": path])
+                let result = try await Command.result(of: [Programs.server, "--check"], environment: ["GOTUNNEL_CONFIG": path])
                 #expect(result.end == .exit(0) && result.output.hasSuffix("\(path): ok\n"), "\(result)")
-                let missing = try await run(try Programs.server, ["--check", "--config", folder["none.yaml"]])
+                let missing = try await Command.result(of: [Programs.server, "--check", "--config", folder["none.yaml"]])
                 #expect(missing.end == .exit(78))
                 #expect(
                     missing.errorLines == [

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -12,7 +13,8 @@ extension Integration {
         func whatWouldNotStartIsRefused(keys: String, says: String) async throws {
             try await TemporaryFolder.with { folder in
                 let path = try folder.write("c.yaml", "server: {name: a, state_dir: \"${HERE}/state\", \(keys)}\n")
-                let result = try await run(try Programs.ctl, ["config", "check", path], environment: ["HERE": folder.path])
+                let result = try await Command.result(
+                    of: [Programs.ctl, "config", "check", path], environment: ["HERE": folder.path])
                 #expect(result.end == .exit(78) && result.output == "", "\(result)")
                 #expect(
                     result.errorLines.count == 1 && result.errors.hasPrefix(path) && result.errors.contains(says), "\(result)")
@@ -28,8 +30,9 @@ extension Integration {
                 try folder.write("gotunnel/server.yaml", "server: {\(common)}\n")
                 try folder.write("gotunnel/client.yaml", "client: {\(common), server_addr: \"a:1\"}\n")
                 let script = "mount --bind \"$1\" /etc && cd / && exec \"$2\" config check"
-                let output = try await runWell(
-                    try Programs.installed("unshare"), ["--mount", "sh", "-c", script, "sh", folder.path, try Programs.ctl])
+                let output = try await Command.output(of: [
+                    Programs.installed("unshare"), "--mount", "sh", "-c", script, "sh", folder.path, try Programs.ctl,
+                ])
                 #expect(output == "/etc/gotunnel/client.yaml: valid (client)\n/etc/gotunnel/server.yaml: valid (server)\n")
                 #expect(!folder.has("state"))
             }
@@ -42,12 +45,13 @@ extension Integration {
                 try pair.writeServer(TunnelSetup(server: "tokens_file: \"\(tokens)\""))
                 try pair.writeClient(TunnelSetup(client: "token_file: \"\(own)\""))
                 try await pair.startServer()
-                try await runWell(
-                    try Programs.ctl, ["token", "new", "--client", "worker-1", "--append", tokens, "--output", own])
+                try await Command.output(of: [
+                    Programs.ctl, "token", "new", "--client", "worker-1", "--append", tokens, "--output", own,
+                ])
                 #expect(try await pair.serverAdmin.ctl("reload").output.contains("server.tokens: changed, in force now"))
-                try await pair.startClient()
+                try pair.startClient()
                 try await pair.whenReady()
-                let list = try await runWell(try Programs.ctl, ["token", "list", "--config", pair.serverConfig])
+                let list = try await Command.output(of: [Programs.ctl, "token", "list", "--config", pair.serverConfig])
                 #expect(list.contains("worker-1") && list.contains("worker-2"))
             }
         }

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -141,7 +142,7 @@ extension Integration {
         @Test func whatAClientCannotDoIsRefusedInOneLine() async throws {
             try await TunnelPair.with { pair in
                 for arguments in [["drain"], ["undrain"], ["evict", "worker-1"], ["move", "worker-1", "controller-2"]] {
-                    let result = try await run(try Programs.ctl, arguments + ["--socket", pair.clientAdmin.socket])
+                    let result = try await Command.result(of: [Programs.ctl] + arguments + ["--socket", pair.clientAdmin.socket])
                     #expect(result.end == .exit(69) && result.errorLines.count == 1, "\(arguments): \(result)")
                 }
                 let reload = try await pair.clientAdmin.ctl("reload")
@@ -152,8 +153,8 @@ extension Integration {
         }
 
         @Test func theTCPAddressOnlyReads() async throws {
-            let port = try FreePorts.one()
-            try await TunnelPair.with(TunnelSetup(serverAdmin: ", addr: \"127.0.0.1:\(port)\"")) { pair in
+            let port = try Ports.free()
+            try await TunnelPair.with(TunnelSetup(adminAddress: "127.0.0.1:\(port)")) { pair in
                 for path in [
                     "/healthz", "/readyz", "/metrics", "/v1/status", "/v1/peers", "/v1/clients", "/v1/exposures", "/v1/streams",
                 ] {
@@ -210,7 +211,7 @@ enum MetricsText {
                 continue
             }
             guard let sample = line.wholeMatch(of: /([a-zA-Z_:][a-zA-Z0-9_:]*)(\{.*\})? (\S+)/) else {
-                throw Unmet("expected a sample, got: \(line)")
+                throw TestError("expected a sample, got: \(line)")
             }
             #expect(Double(sample.3.replacing("+Inf", with: "inf")) != nil, "expected a number: \(line)")
             #expect(series.insert(line.prefix { $0 != " " }).inserted || line.contains("{"), "expected each series once: \(line)")

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -76,7 +77,7 @@ extension Integration {
                 _ = try await pair.client.exit()
                 for _ in 0..<2 { #expect(try await pair.serverAdmin.ctl("upgrade").end == .exit(0)) }
                 let early = try await TestConnection.connect(port: try pair.exposure("web"))
-                try await pair.startClient()
+                try pair.startClient()
                 try await early.write("early")
                 #expect(try await early.readText(5) == "early")
             }
@@ -153,12 +154,12 @@ extension Integration {
                 let status = try await pair.serverAdmin.json("status")
                 #expect(status["draining"].bool == true && status["ready"].bool == false)
                 let mapped = try pair.exposure("web")
-                try await eventually("a closed mapped port") { isListening(mapped) ? nil : true }
+                try await eventually("a closed mapped port") { Ports.isListening(mapped) ? nil : true }
                 // A reload applies every registration anew; that does not open the port again.
                 #expect(try await pair.serverAdmin.ctl("reload").end == .exit(0))
                 // Behind this answer the server's loops have done what the reload asked of them.
                 #expect(try await pair.serverAdmin.ctl("exposures").end == .exit(0))
-                #expect(!isListening(mapped))
+                #expect(!Ports.isListening(mapped))
                 // The stream that stands goes on.
                 try await stream.write("b")
                 #expect(try await stream.readText(1) == "b")
@@ -189,7 +190,7 @@ extension Integration {
                 let begin = try await transfer.read(100_000)
                 try pair.client.signal(signal)
                 let port = try pair.forward("data")
-                try await eventually("a closed forward") { isListening(port) ? nil : true }
+                try await eventually("a closed forward") { Ports.isListening(port) ? nil : true }
                 let rest = try await transfer.readToEnd(within: .seconds(20))
                 #expect((begin + rest).count == count)
                 try await transfer.close()
@@ -237,7 +238,7 @@ extension Integration {
                 #expect(try await stream.readText(1) == "a")
                 try pair.client.signal(SIGKILL)
                 #expect(try await pair.client.exit() == .signal(SIGKILL))
-                try await pair.startClient()
+                try pair.startClient()
                 // The new instance of the same installation evicts the old one, whose streams cannot go on.
                 #expect(try await stream.ending(within: .seconds(15)) == .reset)
                 try await pair.whenReady()

@@ -1,4 +1,5 @@
 import NIOCore
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -11,7 +12,7 @@ extension Integration {
         @Test(arguments: ["tcp", "http", "https"])
         func aServiceGoesDownAndComesBack(kind: String) async throws {
             try await TemporaryFolder.with { folder in
-                let port = try FreePorts.one()
+                let port = try Ports.free()
                 let path = kind == "tcp" ? "" : ", path: /readyz" + (kind == "https" ? ", insecure: true" : "")
                 let health = "health: {type: \(kind)\(path), interval: 100ms, timeout: 1s, unhealthy_after: 2}"
                 let setup = TunnelSetup(services: ["one": port], serviceLines: ["one": health])
@@ -36,7 +37,7 @@ extension Integration {
 
         @Test func anAnswerThatIsNotFineIsUnhealthyAndNamesItsStatus() async throws {
             try await TemporaryFolder.with { folder in
-                let port = try FreePorts.one()
+                let port = try Ports.free()
                 let backend = try await HealthBackend.start(kind: "http", port: port, in: folder)
                 let health = "health: {type: http, path: /absent, interval: 100ms, unhealthy_after: 1}"
                 try await TunnelPair.with(TunnelSetup(services: ["one": port], serviceLines: ["one": health]), waits: false) {
@@ -83,7 +84,7 @@ extension Integration {
             try await TunnelPair.with(setup) { pair in
                 let mapped = try pair.exposure("web")
                 await first.stop()
-                try await eventually("no listener on the mapped port") { isListening(mapped) ? nil : true }
+                try await eventually("no listener on the mapped port") { Ports.isListening(mapped) ? nil : true }
                 for admin in [pair.serverAdmin, pair.clientAdmin] {
                     let isServer = admin.socket == pair.serverAdmin.socket
                     try await eventually("an unhealthy exposure with a reason") {
@@ -93,7 +94,7 @@ extension Integration {
                 }
                 #expect(try pair.client.log.contains("exposure target is down; the exposure is withdrawn"))
                 let again = try await TestServer.echo(port: first.port)
-                try await eventually("the listener again") { isListening(mapped) ? true : nil }
+                try await eventually("the listener again") { Ports.isListening(mapped) ? true : nil }
                 try await TestConnection.connect(port: mapped).use { connection in
                     try await connection.write("back")
                     #expect(try await connection.readText(4) == "back")
@@ -108,14 +109,14 @@ extension Integration {
         private static let checksLate = "health: {type: tcp, interval: 1h, unhealthy_after: 100}"
 
         @Test func aServiceTargetThatRefuses() async throws {
-            let setup = TunnelSetup(services: ["one": try FreePorts.one()], serviceLines: ["one": Self.checksLate])
+            let setup = TunnelSetup(services: ["one": try Ports.free()], serviceLines: ["one": Self.checksLate])
             try await TunnelPair.with(setup) { pair in
                 try await Self.expectRefusal(pair, code: "connection_refused", reason: "connection refused")
             }
         }
 
         @Test func aServiceTargetThatDoesNotAnswer() async throws {
-            let target = try SilentTarget(port: try FreePorts.one())
+            let target = try SilentTarget(port: try Ports.free())
             let setup = TunnelSetup(
                 services: ["one": target.port], server: "dial_timeout: 700ms", serviceLines: ["one": Self.checksLate])
             try await TunnelPair.with(setup) { pair in
@@ -184,7 +185,7 @@ extension Integration {
 /// What a health check asks: a TCP listener, or nginx with `/readyz` over HTTP or HTTPS.
 enum HealthBackend {
     case tcp(TestServer)
-    case nginx(RunningProgram)
+    case nginx(ChildProcess)
 
     static func start(kind: String, port: Int, in folder: TemporaryFolder) async throws -> HealthBackend {
         guard kind != "tcp" else { return .tcp(try await TestServer.echo(port: port)) }

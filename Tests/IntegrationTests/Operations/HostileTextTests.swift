@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import TestKit
 import Testing
 import TunnelWire
 
@@ -36,7 +37,7 @@ extension Integration {
                 let frame = Self.replacing("00000000", with: "a\nb\u{1b}[1m\r", in: hello.frame())
                 try await link.send(frame)
                 guard case .frame(let header, _) = try await link.frame(), header.type == .hello else {
-                    throw Unmet("expected the server's HELLO")
+                    throw TestError("expected the server's HELLO")
                 }
                 try await link.send(Proof(link: Array(repeating: 7, count: 32)).frame())
                 #expect(try await link.isClosed())

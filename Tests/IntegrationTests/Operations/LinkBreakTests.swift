@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -5,8 +6,8 @@ extension Integration {
     @Suite struct LinkBreakTests {
         private static let setup = TunnelSetup(client: "heartbeat_interval: 150ms\nheartbeat_timeout: 600ms", hasProxy: true)
 
-        @Test(arguments: BreakableProxy.Break.allCases)
-        func aStreamOutlivesItsLink(how: BreakableProxy.Break) async throws {
+        @Test(arguments: FaultProxy.Break.allCases)
+        func aStreamOutlivesItsLink(how: FaultProxy.Break) async throws {
             let echo = try await TestServer.echo()
             var setup = Self.setup
             (setup.services, setup.exposures) = (["one": echo.port], ["web": echo.port])
@@ -31,8 +32,8 @@ extension Integration {
             await echo.stop()
         }
 
-        @Test(arguments: BreakableProxy.Direction.allCases, BreakableProxy.Break.allCases)
-        func aTransferOutlivesACutAtAnyByte(direction: BreakableProxy.Direction, how: BreakableProxy.Break) async throws {
+        @Test(arguments: FaultProxy.Direction.allCases, FaultProxy.Break.allCases)
+        func aTransferOutlivesACutAtAnyByte(direction: FaultProxy.Direction, how: FaultProxy.Break) async throws {
             let count = 2 << 20
             let source = try await TestServer.source(count: count, seed: 3)
             let sink = try await TestServer.sink()

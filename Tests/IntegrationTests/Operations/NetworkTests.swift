@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 extension Integration {
@@ -16,7 +17,7 @@ extension Integration {
                     #expect(try await admin.status()["process"]["congestion_control"].text == expected)
                 }
                 let filter = "( sport = :\(pair.linkPort) or dport = :\(pair.linkPort) )"
-                let sockets = try await runWell(try Programs.installed("ss"), ["-Htin", "state", "established", filter])
+                let sockets = try await Command.output(of: [Programs.installed("ss"), "-Htin", "state", "established", filter])
                 #expect(sockets.split(whereSeparator: \.isWhitespace).count { $0 == expected } == 2, "\(sockets)")
                 #expect(try pair.client.log.contains("modprobe tcp_\(wanted)") == !isOffered)
             }
@@ -25,8 +26,8 @@ extension Integration {
         @Test func theSocketMayBeNamedBeforeTheCommand() async throws {
             try await TunnelPair.with { pair in
                 let socket = pair.clientAdmin.socket
-                let text = try await runWell(try Programs.ctl, ["--socket", socket, "status"])
-                let json = try JSON(try await runWell(try Programs.ctl, ["--json", "--socket=\(socket)", "status"]))
+                let text = try await Command.output(of: [Programs.ctl, "--socket", socket, "status"])
+                let json = try JSON(try await Command.output(of: [Programs.ctl, "--json", "--socket=\(socket)", "status"]))
                 #expect(text.hasPrefix("worker-1: client") && json["kind"].text == "client")
             }
         }
@@ -40,14 +41,14 @@ extension Integration {
                     try pair.folder.write(file, pair.folder.read(file).replacing("127.0.0.1:\(port)", with: "0.0.0.0:\(port)"))
                 }
                 try await pair.startServer()
-                try await pair.startClient()
+                try pair.startClient()
                 try await pair.whenReady()
                 let stream = try await TestConnection.connect(port: forward)
                 try await stream.write("a")
                 #expect(try await stream.readText(1) == "a")
                 let fixed = min(256 << 10, Int(try Self.sysctl("core/rmem_max").joined()) ?? 0) * 2
                 for (state, filter) in [("established", "dport = :\(echo.port)"), ("listening", "sport = :\(forward)")] {
-                    let socket = try await runWell(try Programs.installed("ss"), ["-Htmn", "state", state, filter])
+                    let socket = try await Command.output(of: [Programs.installed("ss"), "-Htmn", "state", state, filter])
                     #expect(socket.contains(",rb") && !socket.contains(",rb\(fixed),"), "\(socket)")
                 }
                 try await stream.write("b")
@@ -62,14 +63,14 @@ extension Integration {
             let setup = TunnelSetup(services: ["one": echo.port], client: "resume_window: [10m, 10m]", hasProxy: true)
             try await TunnelPair.with(setup, waits: false) { pair in
                 let old = try #require(pair.proxy)
-                let new = try await BreakableProxy.start(to: pair.linkPort, at: ("127.0.0.2", old.port))
+                let new = try await FaultProxy.start(to: pair.linkPort, at: ("127.0.0.2", old.port))
                 let hosts = try pair.folder.write("hosts", "127.0.0.1 tunnel.test\n")
                 let text = pair.folder.read("client.yaml")
                 try pair.folder.write("client.yaml", text.replacing("127.0.0.1:\(old.port)", with: "tunnel.test:\(old.port)"))
                 try await pair.startServer()
                 let script = "mount --bind \"$1\" /etc/hosts && exec \"$2\" --config \"$3\""
                 let arguments = ["--mount", "sh", "-c", script, "sh", hosts, try Programs.client, pair.clientConfig]
-                try await RunningProgram.with(try Programs.installed("unshare"), arguments, name: "client", in: pair.folder) {
+                try await ChildProcess.start([Programs.installed("unshare")] + arguments, name: "client", in: pair.folder).use {
                     _ in
                     let admin = pair.clientAdmin
                     try await eventually("a link", within: .seconds(30)) { try await admin.isReady() }

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 /// A configuration of the original gotunnel's Kubernetes guide, word for word; of its shell texts what the shell makes of them.
@@ -120,7 +121,7 @@ extension Integration {
         private static func check(_ original: OriginalConfiguration, _ program: String) async throws {
             try await TemporaryFolder.with { folder in
                 let path = try folder.write("config.yaml", original.text + "\n")
-                let result = try await run(program, ["--config", path, "--check"])
+                let result = try await Command.result(of: [program, "--config", path, "--check"])
                 // The placeholder tokens of the original's documentation would not start.
                 let isWeak = original.notices.contains { $0.contains("this token is weak") }
                 #expect(result.end == .exit(isWeak ? 78 : 0), "\(result)")
@@ -136,7 +137,7 @@ extension Integration {
                 let text =
                     "# Worker side: Only map kube-apiserver port\nclient:\n  local_ports: [6443]  # Map Controller's 6443 port\n"
                 let path = try folder.write("config.yaml", text)
-                let result = try await run(try Programs.client, ["--config", path, "--check"])
+                let result = try await Command.result(of: [Programs.client, "--config", path, "--check"])
                 #expect(result.end == .exit(78))
                 #expect(
                     result.errorLines == [
@@ -151,7 +152,7 @@ extension Integration {
         @Test func aFileWithASecretThatOthersMayReadIsSaid() async throws {
             try await TemporaryFolder.with { folder in
                 let path = try folder.write("config.yaml", "server:\n  token: \(sampleToken)\n", mode: 0o644)
-                let result = try await run(try Programs.server, ["--config", path, "--check"])
+                let result = try await Command.result(of: [Programs.server, "--config", path, "--check"])
                 #expect(result.end == .exit(0))
                 let says =
                     "the file holds a secret and is readable by others than its owner; run chmod 600 \(path), or use token_file"
@@ -161,7 +162,7 @@ extension Integration {
 
         @Test func theGuidesWeakTokenIsRefusedAtStart() async throws {
             try await TemporaryFolder.with { folder in
-                let port = try FreePorts.one()
+                let port = try Ports.free()
                 let path = try folder.write(
                     "config.yaml",
                     """
@@ -172,11 +173,11 @@ extension Integration {
                       state_dir: "\(folder["state"])"
                       admin: {socket: "\(folder["a.sock"])"}
                     """)
-                let result = try await run(try Programs.server, ["--config", path])
+                let result = try await Command.result(of: [Programs.server, "--config", path])
                 #expect(result.end == .exit(78))
                 let last = result.errorLines.last ?? ""
                 #expect(last.contains("the token is too weak") && last.contains("openssl rand -hex 32"), "\(result)")
-                #expect(!folder.has("a.sock") && !isListening(port), "expected that nothing was started")
+                #expect(!folder.has("a.sock") && !Ports.isListening(port), "expected that nothing was started")
             }
         }
 
@@ -184,7 +185,7 @@ extension Integration {
         @Test func anOldPairWorks() async throws {
             try await TemporaryFolder.with { folder in
                 let echo = try await TestServer.echo()
-                let (port, mapped) = (try FreePorts.one(), try FreePorts.one())
+                let (port, mapped) = (try Ports.free(), try Ports.free())
                 let server = try folder.write(
                     "server.yaml",
                     """
@@ -210,9 +211,10 @@ extension Integration {
                       state_dir: "\(folder["cs"])"
                       admin: {socket: "\(folder["c.sock"])"}
                     """)
-                try await RunningProgram.with(try Programs.server, ["--config", server], name: "server", in: folder) { _ in
-                    try await RunningProgram.with(try Programs.client, ["--config", client], name: "client", in: folder) { _ in
-                        try await eventually("a listener on \(mapped)", within: .seconds(20), isTrue: { isListening(mapped) })
+                try await ChildProcess.start([Programs.server, "--config", server], name: "server", in: folder).use { _ in
+                    try await ChildProcess.start([Programs.client, "--config", client], name: "client", in: folder).use { _ in
+                        try await eventually(
+                            "a listener on \(mapped)", within: .seconds(20), isTrue: { Ports.isListening(mapped) })
                         try await TestConnection.connect(port: mapped).use { connection in
                             try await connection.write("over the old configuration")
                             #expect(try await connection.readText(26) == "over the old configuration")

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -9,7 +10,7 @@ extension Integration {
                 services: ["one": echo.port, "two": echo.port], server: "clients: {\"worker-*\": {services: [one]}}")
             try await TunnelPair.with(setup, waits: false) { pair in
                 try await pair.startServer()
-                try await pair.startClient()
+                try pair.startClient()
                 let admin = pair.clientAdmin
                 try await eventually("a client whose second forward is not offered") {
                     let rows = try await admin.status()["forwards"].items
@@ -39,7 +40,7 @@ extension Integration {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(exposures: ["web": echo.port], server: policy), waits: false) { pair in
                 try await pair.startServer()
-                try await pair.startClient()
+                try pair.startClient()
                 let admin = pair.clientAdmin
                 let reason = try await eventually("an exposure with a reason") {
                     let row = try await admin.status()["exposures"][0]
@@ -55,7 +56,7 @@ extension Integration {
                 }
                 let row = try await pair.serverAdmin.json("exposures")[0]
                 #expect(row["healthy"].bool == false && row["reason"].text == told)
-                #expect(!isListening(try pair.exposure("web")))
+                #expect(!Ports.isListening(try pair.exposure("web")))
             }
             await echo.stop()
         }
@@ -63,12 +64,12 @@ extension Integration {
         /// The port stays the exposure's, but nobody listens on it, and its streams end.
         @Test func aPickedPortIsClosedWithItsPermission() async throws {
             let echo = try await TestServer.echo()
-            let port = try FreePorts.one()
+            let port = try Ports.free()
             let setup = TunnelSetup(
                 server: "exposures: {ports: [\(port)]}",
                 client: "exposures: [{name: web, target: \"127.0.0.1:\(echo.port)\", remote_port: 0}]")
             try await TunnelPair.with(setup) { pair in
-                try await eventually("a listener on the picked port") { isListening(port) }
+                try await eventually("a listener on the picked port") { Ports.isListening(port) }
                 let stream = try await TestConnection.connect(port: port)
                 try await stream.write("a")
                 #expect(try await stream.readText(1) == "a")
@@ -77,10 +78,10 @@ extension Integration {
                 try pair.writeServer(forbidding)
                 #expect(try await pair.serverAdmin.ctl("reload").end == .exit(0))
                 #expect(try await stream.ending() == .reset)
-                try await eventually("no listener on the picked port") { !isListening(port) }
+                try await eventually("no listener on the picked port") { !Ports.isListening(port) }
                 try pair.writeServer(setup)
                 #expect(try await pair.serverAdmin.ctl("reload").end == .exit(0))
-                try await eventually("a listener on the same port again") { isListening(port) }
+                try await eventually("a listener on the same port again") { Ports.isListening(port) }
             }
             await echo.stop()
         }
@@ -88,7 +89,7 @@ extension Integration {
         @Test func aNameThatNoPatternMatchesIsTurnedAway() async throws {
             try await TunnelPair.with(TunnelSetup(server: "clients: {\"k8s-*\": {}}"), waits: false) { pair in
                 try await pair.startServer()
-                try await pair.startClient()
+                try pair.startClient()
                 #expect(try await pair.client.exit(within: .seconds(20)) == .exit(77))
                 #expect(try pair.client.log.contains("no pattern under server.clients matches the client name worker-1"))
             }
@@ -99,20 +100,10 @@ extension Integration {
             try await TunnelPair.with(TunnelSetup(exposures: ["web": first.port])) { pair in
                 let port = try pair.exposure("web")
                 try await Self.allow("worker-2", pair)
-                try pair.folder.write(
-                    "other.yaml",
-                    """
-                    client:
-                      name: worker-2
-                      token_file: "\(pair.folder["token-2"])"
-                      server_addrs: ["127.0.0.1:\(pair.linkPort)"]
-                      state_dir: "\(pair.folder["os"])"
-                      admin: {socket: "\(pair.folder["o.sock"])"}
-                      exposures: [{name: web, target: "127.0.0.1:\(second.port)", remote_port: \(port)}]
-                    """)
-                let arguments = ["--config", pair.folder["other.yaml"]]
-                try await RunningProgram.with(try Programs.client, arguments, name: "other", in: pair.folder) { other in
-                    let admin = AdminAccess(socket: pair.folder["o.sock"])
+                var rival = Topology.Client(id: "worker-2", servers: ["127.0.0.1:\(pair.linkPort)"])
+                rival.token = "token-2"
+                rival.exposures = [.init(name: "web", target: "127.0.0.1:\(second.port)", remotePort: port)]
+                try await pair.deployment.withClient(rival) { other, admin in
                     let wanted = "port \(port) belongs to exposure web of client worker-1"
                     try await eventually("the reason in the status of the second client") {
                         try await admin.status()["exposures"][0]["reason"].text == "\(TunnelPair.serverName): \(wanted)"

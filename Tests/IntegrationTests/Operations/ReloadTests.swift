@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -37,7 +38,7 @@ extension Integration {
 
         /// A stream whose connection to the target was still being made when the service was removed.
         @Test func aServiceThatIsRemovedDuringADialServesNobody() async throws {
-            let target = try SilentTarget(port: try FreePorts.one())
+            let target = try SilentTarget(port: try Ports.free())
             let setup = TunnelSetup(
                 services: ["one": target.port], server: "dial_timeout: 60s",
                 serviceLines: ["one": "health: {type: tcp, interval: 1h, unhealthy_after: 100}"])
@@ -61,7 +62,7 @@ extension Integration {
             let echo = try await TestServer.echo()
             let setup = TunnelSetup(services: ["one": echo.port], exposures: ["web": echo.port])
             try await TunnelPair.with(setup) { pair in
-                let (newForward, newMapped) = (try FreePorts.one(), try FreePorts.one())
+                let (newForward, newMapped) = (try Ports.free(), try Ports.free())
                 let kept = try await TestConnection.connect(port: try pair.forward("one"))
                 try await kept.write("a")
                 #expect(try await kept.readText(1) == "a")
@@ -74,7 +75,8 @@ extension Integration {
                 try pair.client.signal(SIGHUP)
                 let (oldForward, oldMapped) = (try pair.forward("one"), try pair.exposure("web"))
                 try await eventually("the new listeners in place of the old ones") {
-                    isListening(newForward) && isListening(newMapped) && !isListening(oldForward) && !isListening(oldMapped)
+                    Ports.isListening(newForward) && Ports.isListening(newMapped) && !Ports.isListening(oldForward)
+                        && !Ports.isListening(oldMapped)
                         ? true : nil
                 }
                 try await Self.echo(through: newForward)
@@ -84,7 +86,8 @@ extension Integration {
                 try pair.writeClient(setup)
                 try pair.client.signal(SIGHUP)
                 try await eventually("the old listeners again") {
-                    isListening(oldForward) && isListening(oldMapped) && !isListening(newForward) && !isListening(newMapped)
+                    Ports.isListening(oldForward) && Ports.isListening(oldMapped) && !Ports.isListening(newForward)
+                        && !Ports.isListening(newMapped)
                         ? true : nil
                 }
                 try await Self.echo(through: oldMapped)
@@ -189,7 +192,7 @@ extension Integration {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
                 let pki = pair.folder["pki"]
-                try await runWell(try Programs.ctl, ["pki", "init", pki, "--cluster", "test"])
+                try await Command.output(of: [Programs.ctl, "pki", "init", pki, "--cluster", "test"])
                 let stream = try await TestConnection.connect(port: try pair.forward("one"))
                 let tls = "tls: {client_ca: \"\(pki)/ca.crt\"}"
                 try pair.folder.write("server.yaml", pair.folder.read("server.yaml").replacing(/tokens: .*/, with: tls))
@@ -209,9 +212,10 @@ extension Integration {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
                 let pki = pair.folder["pki"]
-                try await runWell(try Programs.ctl, ["pki", "init", pki, "--cluster", "test"])
-                try await runWell(
-                    try Programs.ctl, ["pki", "issue", "--dir", pki, "--role", "client", "--name", TunnelPair.clientName])
+                try await Command.output(of: [Programs.ctl, "pki", "init", pki, "--cluster", "test"])
+                try await Command.output(of: [
+                    Programs.ctl, "pki", "issue", "--dir", pki, "--role", "client", "--name", TunnelPair.clientName,
+                ])
                 let own = "\(pki)/client-\(TunnelPair.clientName)"
                 let tls = "tls: {certificate: \"\(own).crt\", key: \"\(own).key\", ca: \"\(pki)/ca.crt\"}"
                 try pair.folder.write("client.yaml", pair.folder.read("client.yaml").replacing(/token_file: .*/, with: tls))

@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -42,8 +43,8 @@ extension Integration {
         func aSecondProcessOnTheSameStateExits75(role: String) async throws {
             try await TunnelPair.with { pair in
                 let path = role == "server" ? pair.serverConfig : pair.clientConfig
-                let state = pair.folder[role == "server" ? "ss" : "cs"]
-                let result = try await run(try Programs.ours("gotunnel-\(role)"), ["--config", path])
+                let state = pair.deployment.topology.stateDirectory(role)
+                let result = try await Command.result(of: [Programs.ours("gotunnel-\(role)"), "--config", path])
                 #expect(result.end == .exit(75), "\(result)")
                 #expect(
                     result.errorLines.last
@@ -137,7 +138,7 @@ extension Integration {
             _ body: (TemporaryFolder, String, Int) async throws -> Void
         ) async throws {
             try await TemporaryFolder.with { folder in
-                let place = try address ?? "127.0.0.1:\(FreePorts.one())"
+                let place = try address ?? "127.0.0.1:\(Ports.free())"
                 let addressLine = role == "server" ? "addr: \"\(place)\"" : "server_addrs: [\"\(place)\"]"
                 let lines = [
                     "name: one", addressLine, "token_file: \"\(folder["token"])\"", "state_dir: \"\(state ?? folder["state"])\"",
@@ -150,7 +151,7 @@ extension Integration {
 
         private static func expectRefusal(_ role: String, _ path: String, _ line: String) async throws {
             for arguments in [["--config", path, "--check"], ["--config", path]] {
-                let result = try await run(try Programs.ours("gotunnel-\(role)"), arguments)
+                let result = try await Command.result(of: [Programs.ours("gotunnel-\(role)")] + arguments)
                 #expect(result.end == .exit(78), "\(result)")
                 #expect(result.errorLines == [line])
             }
@@ -160,7 +161,7 @@ extension Integration {
         private static func expectEnd(
             _ code: Int32, _ role: String, _ path: String, _ line: String?, _ judge: (String) -> Bool = { _ in true }
         ) async throws {
-            let result = try await run(try Programs.ours("gotunnel-\(role)"), ["--config", path])
+            let result = try await Command.result(of: [Programs.ours("gotunnel-\(role)"), "--config", path])
             #expect(result.end == .exit(code), "\(result)")
             let last = result.errorLines.last ?? ""
             if let line { #expect(last == line) }
@@ -171,11 +172,12 @@ extension Integration {
         private static func withMount(_ options: String, _ body: (TemporaryFolder, String) async throws -> Void) async throws {
             try await TemporaryFolder.with { folder in
                 try folder.makeFolder("disk")
-                try await runWell(
-                    try Programs.installed("mount"), ["-t", "tmpfs", "-o", "\(options),mode=700", "tmpfs", folder["disk"]])
+                try await Command.output(of: [
+                    Programs.installed("mount"), "-t", "tmpfs", "-o", "\(options),mode=700", "tmpfs", folder["disk"],
+                ])
                 var failure: (any Error)?
                 do { try await body(folder, folder["disk"]) } catch { failure = error }
-                try await runWell(try Programs.installed("umount"), [folder["disk"]])
+                try await Command.output(of: [Programs.installed("umount"), folder["disk"]])
                 if let failure { throw failure }
             }
         }

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -7,7 +8,7 @@ extension Integration {
             try await TunnelPair.with(waits: false) { pair in
                 try await pair.startServer()
                 try pair.folder.write("token", otherToken)
-                try await pair.startClient()
+                try pair.startClient()
                 #expect(try await pair.client.exit(within: .seconds(20)) == .exit(77))
                 let last = try pair.client.logLines.last ?? ""
                 #expect(last.contains("authentication failed: wrong token"))
@@ -24,7 +25,7 @@ extension Integration {
                 setup.server = "tokens: [{id: one, token_file: \"\(pair.folder["token"])\", clients: [\"worker-2\"]}]"
                 try pair.writeServer(setup)
                 try await pair.startServer()
-                try await pair.startClient()
+                try pair.startClient()
                 #expect(try await pair.client.exit(within: .seconds(20)) == .exit(77))
             }
         }

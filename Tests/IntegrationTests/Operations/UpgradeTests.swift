@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 #if canImport(Glibc)
@@ -32,7 +33,7 @@ extension Integration {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
                 let stream = try await TestConnection.connect(port: try pair.forward("one"))
-                let state = pair.folder["ss"]
+                let state = pair.folder["state-server"]
                 if what == "no id" {
                     #expect(unlink("\(state)/installation-id") == 0)
                 } else {
@@ -83,7 +84,7 @@ extension Integration {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
                 let stream = try await TestConnection.connect(port: try pair.forward("one"))
-                let socket = "\"\(pair.folder["s.sock"])\""
+                let socket = "\"\(pair.folder["server.sock"])\""
                 let other = "\"\(try pair.folder.write("file", ""))\""
                 try pair.folder.write("server.yaml", pair.folder.read("server.yaml").replacing(socket, with: other))
                 // gotunnelctl would wait for the next program to answer, which it cannot.
@@ -108,7 +109,7 @@ extension Integration {
                 // The next program is looked for where this one says that it is.
                 let next = group.folder["next"]
                 for server in group.servers {
-                    try server.begin(in: group.folder, by: ["/bin/bash", "-c", "exec -a \"$0\" \"$@\"", next])
+                    try group.deployment.start(server.name, wrapper: ["/bin/bash", "-c", "exec -a \"$0\" \"$@\"", next])
                 }
                 for server in group.servers { try await server.whenReady() }
                 try group.startClient()

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 /// One wrong line of a section, and what the program must say about it after the file's name.
@@ -173,16 +174,18 @@ extension Integration {
             _ wrong: WrongSetting, _ program: String, _ section: String, _ key: String, _ value: (String) -> String
         ) async throws {
             try await TemporaryFolder.with { folder in
-                let port = try FreePorts.one()
+                let port = try Ports.free()
                 let address = wrong.line.hasPrefix("\(key):") ? "" : "  \(key): \(value("127.0.0.1:\(port)"))\n"
                 let rest = "  state_dir: \"\(folder["state"])\"\n  admin: {socket: \"\(folder["a.sock"])\"}\n"
                 let text = "\(section):\n  token: \(sampleToken)\n  \(wrong.line)\n\(address)\(rest)"
                 let path = try folder.write("config.yaml", text)
-                let result = try await run(program, ["--config", path], within: .seconds(10))
+                let result = try await Command.result(of: [program, "--config", path], within: .seconds(10))
                 #expect(result.end == .exit(78), "\(result)")
                 #expect(result.errorLines.first == "\(path):\(wrong.says)")
                 #expect(result.output == "")
-                #expect(!folder.has("state") && !folder.has("a.sock") && !isListening(port), "expected that nothing was started")
+                #expect(
+                    !folder.has("state") && !folder.has("a.sock") && !Ports.isListening(port), "expected that nothing was started"
+                )
                 #expect(!result.errors.contains(sampleToken), "expected the token to stay out of the message")
             }
         }

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -7,10 +8,10 @@ extension Integration {
         func iperfThroughTheForward(direction: [String]) async throws {
             let iperf = try Programs.installed("iperf3")
             try await TemporaryFolder.with { folder in
-                let port = try FreePorts.one()
+                let port = try Ports.free()
                 let arguments = ["--server", "--bind", "127.0.0.1", "--port", "\(port)", "--forceflush"]
-                try await RunningProgram.with(iperf, arguments, name: "iperf3", in: folder) { server in
-                    try await eventually("iperf3 to listen") { isListening(port) ? true : nil }
+                try await ChildProcess.start([iperf] + arguments, name: "iperf3", in: folder).use { server in
+                    try await eventually("iperf3 to listen") { Ports.isListening(port) ? true : nil }
                     // iperf3 serves one test at a time, and a health check's connection would be one.
                     let health = "health: {type: tcp, interval: 1h, unhealthy_after: 100}"
                     try await TunnelPair.with(TunnelSetup(services: ["iperf": port], serviceLines: ["iperf": health])) { pair in
@@ -37,12 +38,12 @@ extension Integration {
         private static func measure(_ iperf: String, _ port: Int, _ direction: [String]) async throws -> JSON {
             let arguments = ["--client", "127.0.0.1", "--port", "\(port)", "--time", "3", "--json"] + direction
             for _ in 0..<10 {
-                let result = try await run(iperf, arguments, within: .seconds(30))
+                let result = try await Command.result(of: [iperf] + arguments, within: .seconds(30))
                 let report = try JSON(result.output)
                 guard report["error"].text?.contains("busy") == true else { return report }
                 try await Task.sleep(for: .milliseconds(200))
             }
-            throw Unmet("expected iperf3 to have time for a test")
+            throw TestError("expected iperf3 to have time for a test")
         }
     }
 }

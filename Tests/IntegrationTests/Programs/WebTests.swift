@@ -1,5 +1,6 @@
 import Crypto
 import Foundation
+import TestKit
 import Testing
 
 extension Integration {
@@ -9,7 +10,7 @@ extension Integration {
         func curlThroughBothDirections(version: String) async throws {
             let curl = try Programs.installed("curl")
             try await TemporaryFolder.with { folder in
-                let port = try FreePorts.one()
+                let port = try Ports.free()
                 let nginx = try await Nginx.start(port: port, isTLS: true, in: folder)
                 try await nginx.use { _ in
                     let health = "health: {type: https, path: /readyz, interval: 200ms, insecure: true}"
@@ -21,11 +22,11 @@ extension Integration {
                             ]
                             let place = "https://127.0.0.1:\(port)"
                             let format = "%{http_version} %{response_code}"
-                            let small = try await runWell(curl, trust + ["--write-out", format, "\(place)/"])
+                            let small = try await Command.output(of: [curl] + trust + ["--write-out", format, "\(place)/"])
                             #expect(small == Nginx.greeting + (version == "--http2" ? "2 200" : "1.1 200"))
                             // Several requests on one connection, at once where HTTP/2 allows it.
                             let many = Array(repeating: ["--output", folder["copy"], "\(place)/large"], count: 3).flatMap { $0 }
-                            try await runWell(curl, trust + ["--parallel"] + many, within: .seconds(90))
+                            try await Command.output(of: [curl] + trust + ["--parallel"] + many, within: .seconds(90))
                             let copy = try Data(contentsOf: URL(filePath: folder["copy"]))
                             var bytes = TestBytes(seed: 42)
                             #expect(copy == Data(bytes.next(Nginx.largeCount)), "expected the file as it was sent")
@@ -48,7 +49,7 @@ extension Integration {
                 // The health check's own connection.
                 try await backend.accept().close()
                 let arguments = ["-N", "--silent", "--show-error", "http://127.0.0.1:\(try pair.forward("events"))/events"]
-                try await RunningProgram.with(curl, arguments, name: "curl", in: pair.folder) { curl in
+                try await ChildProcess.start([curl] + arguments, name: "curl", in: pair.folder).use { curl in
                     let connection = try await backend.accept()
                     let request = try await connection.readText(11)
                     #expect(request == "GET /events")

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -9,14 +10,10 @@ extension Integration {
             let setup = TunnelSetup(services: ["one": echo.port], hasProxy: true)
             try await TunnelPair.with(setup, waits: false) { pair in
                 let first = try #require(pair.proxy)
-                let second = try await BreakableProxy.start(to: pair.linkPort)
-                let text = pair.folder.read("client.yaml")
-                try pair.folder.write(
-                    "client.yaml",
-                    text.replacing(
-                        "\"127.0.0.1:\(first.port)\"", with: "\"127.0.0.1:\(first.port)\", \"127.0.0.1:\(second.port)\""))
+                let second = try await FaultProxy.start(to: pair.linkPort)
+                try pair.deployment.update { $0.clients[0].servers.append(second.address) }
                 try await pair.startServer()
-                try await pair.startClient()
+                try pair.startClient()
                 try await pair.whenReady()
                 // Both are known to lead to the same server once both were dialled.
                 try await eventually("both addresses to have been dialled") {

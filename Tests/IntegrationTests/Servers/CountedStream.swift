@@ -1,5 +1,6 @@
 import Foundation
 import Synchronization
+import TestKit
 
 #if canImport(Glibc)
 import Glibc
@@ -38,7 +39,7 @@ final class CountedStream: Sendable {
             return (socket, try socket.read(exactly: 1))
         }
         guard let digit = greeting.first.map({ Character(UnicodeScalar($0)) }), let number = digit.wholeNumberValue else {
-            throw Unmet("expected the backend to say its number, got \(greeting)")
+            throw TestError("expected the backend to say its number, got \(greeting)")
         }
         return CountedStream(number: number, socket: socket)
     }
@@ -58,7 +59,7 @@ final class CountedStream: Sendable {
             traffic.isOver.load(ordering: .relaxed) || traffic.received.load(ordering: .relaxed) >= wanted
         }
         let received = traffic.received.load(ordering: .relaxed)
-        guard received >= wanted else { throw Unmet("expected the stream to go on, but it was over after \(received) bytes") }
+        guard received >= wanted else { throw TestError("expected the stream to go on, but it was over after \(received) bytes") }
     }
 
     /// Waits until the stream was cut; throws if it carried something wrong before that.
@@ -76,7 +77,7 @@ final class CountedStream: Sendable {
         let sent = fate == .whole ? try await self.sender.value : (try? await self.sender.value) ?? 0
         self.socket.close()
         let received = self.traffic.received.load(ordering: .relaxed)
-        if fate == .whole, sent != received { throw Unmet("expected \(sent) bytes back, got \(received)") }
+        if fate == .whole, sent != received { throw TestError("expected \(sent) bytes back, got \(received)") }
         return fate
     }
 }
@@ -144,7 +145,7 @@ private final class CountedTraffic: Sendable {
                 let begin = count - count % 8
                 let expected = Self.pattern(at: begin, count: count - begin + more).dropFirst(count - begin).prefix(more)
                 guard buffer[..<more].elementsEqual(expected) else {
-                    throw Unmet("expected byte \(count) and the \(more - 1) after it as they were sent")
+                    throw TestError("expected byte \(count) and the \(more - 1) after it as they were sent")
                 }
                 count += more
                 self.received.store(count, ordering: .relaxed)
@@ -152,7 +153,7 @@ private final class CountedTraffic: Sendable {
                 if self.hasFinished.load(ordering: .sequentiallyConsistent) { return .whole }
                 // The kernel tells of a reset once, and the sender may have been the one.
                 guard socket.isDead else {
-                    throw Unmet("expected no end before everything was sent, got one after \(count) bytes")
+                    throw TestError("expected no end before everything was sent, got one after \(count) bytes")
                 }
                 return .reset
             case .reset: return .reset

@@ -1,4 +1,5 @@
 import NIOCore
+import TestKit
 import Testing
 
 extension Integration {
@@ -21,7 +22,7 @@ extension Integration {
                 try await stream.whenReset()
                 #expect(try await stream.finish() == .reset)
             default:
-                await #expect(throws: Unmet.self) {
+                await #expect(throws: TestError.self) {
                     try await stream.goesOn()
                     try await stream.goesOn()
                     _ = try await stream.finish()

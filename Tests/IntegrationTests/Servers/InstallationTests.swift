@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -30,17 +31,14 @@ extension Integration {
         /// With three servers the client has no link to one of them.
         @Test(arguments: [2, 3]) func anotherInstallationDoesNotGetTheName(servers: Int) async throws {
             try await ServerGroup.with(GroupSetup(servers: servers, hasExposure: true, isCluster: servers == 3)) { group in
-                if group.setup.isCluster { try await group.accord() }
+                if group.setup.isCluster { try await group.agreement() }
                 let stream = try await CountedStream.open(port: group.forward)
                 let before = try await Self.clients(of: group.servers[0])[0]["instance"].text
-                // A copy of the configuration, with a state directory, a socket and no ports of its own.
-                let copy = group.folder.read("client.yaml").split(separator: "\n")
-                    .filter { !$0.contains("forwards:") && !$0.contains("state_dir:") && !$0.contains("admin:") }
-                let own = "  state_dir: \"\(group.folder["cs2"])\"\n  admin: {socket: \"\(group.folder["c2.sock"])\"}\n"
-                try group.folder.write("copy.yaml", copy.joined(separator: "\n") + "\n" + own)
-                let arguments = ["--config", group.folder["copy.yaml"]]
-                try await RunningProgram.with(try Programs.client, arguments, name: "copy", in: group.folder) { other in
-                    let admin = AdminAccess(socket: group.folder["c2.sock"])
+                // The same name and exposures, but its own state directory.
+                let original = group.deployment.topology.clients[0]
+                var copy = Topology.Client(id: "copy", name: original.name, servers: original.servers)
+                copy.exposures = original.exposures
+                try await group.deployment.withClient(copy) { other, admin in
                     try await eventually("all servers to have refused the other installation", within: .seconds(20)) {
                         let links = try await admin.status()["links"].items
                         return links.count == servers

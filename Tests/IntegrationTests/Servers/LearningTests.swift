@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -7,9 +8,9 @@ extension Integration {
             try await ServerGroup.with(GroupSetup(isCluster: true, listed: [1])) { group in
                 let first = group.servers[0]
                 #expect(try await group.linked().contains { $0 === first })
-                let path = group.folder["cs/servers.json"]
+                let path = group.folder["state-client/servers.json"]
                 try await eventually("the servers to be remembered") {
-                    let file = group.folder.read("cs/servers.json")
+                    let file = group.folder.read("state-client/servers.json")
                     return group.servers.dropFirst().allSatisfy { file.contains("\"\($0.address)\"") }
                 }
                 #expect(try TemporaryFolder.mode(of: path) == 0o600)
@@ -25,8 +26,8 @@ extension Integration {
         @Test(arguments: ["{\"format\": 1, \"announcers\": [", "", "{\"format\": 99, \"announcers\": []}"])
         func aDamagedFileIsOneWarning(content: String) async throws {
             try await ServerGroup.with(GroupSetup(servers: 2, isCluster: true, listed: [1]), waits: false) { group in
-                try group.folder.makeFolder("cs")
-                try group.folder.write("cs/servers.json", content)
+                try group.folder.makeFolder("state-client")
+                try group.folder.write("state-client/servers.json", content)
                 try await group.start(group.servers)
                 try group.startClient()
                 try await group.whenReady()
@@ -34,7 +35,7 @@ extension Integration {
                 #expect(warnings.count == 1, "\(warnings)")
                 #expect(warnings.allSatisfy { $0.contains("WARNING") && $0.contains("/cs/servers.json") }, "\(warnings)")
                 try await eventually("a sound file in its place") {
-                    let file = try JSON(group.folder.read("cs/servers.json"))
+                    let file = try JSON(group.folder.read("state-client/servers.json"))
                     return file["format"].int == 1 && !file["announcers"].items.isEmpty
                 }
                 try await group.restartClient()
@@ -54,7 +55,7 @@ extension Integration {
                 setup.client = "server_addrs: [\"servers.test:\(group.servers[0].linkPort)\"]"
                 try group.writeClient(setup)
                 try await group.start(group.servers)
-                try group.startClient(by: command)
+                try group.deployment.start("client", wrapper: command)
                 try await group.whenLinked(to: Array(group.servers.prefix(2)))
                 let link = try await group.link(to: group.servers[1])
                 #expect(link["addr"].text == "servers.test:\(group.servers[0].linkPort) (\(group.servers[1].address))")

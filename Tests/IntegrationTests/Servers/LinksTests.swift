@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -36,9 +37,7 @@ extension Integration {
             try await ServerGroup.with(setup, waits: false) { group in
                 let server = group.servers[0]
                 let (port, others) = (server.linkPort, ["127.0.0.2", "localhost", "127.0.0.3"])
-                try group.write(server)
-                try group.folder.write(
-                    "server-1.yaml", group.folder.read("server-1.yaml").replacing("127.0.0.1:\(port)", with: "0.0.0.0:\(port)"))
+                try group.write(server) { $0.host = TestHost(address: "0.0.0.0") }
                 let addresses = (["127.0.0.1"] + others).map { "\"\($0):\(port)\"" }.joined(separator: ", ")
                 setup.client = "server_addrs: [\(addresses)]"
                 try group.writeClient(setup)

@@ -1,3 +1,4 @@
+import TestKit
 import Testing
 
 extension Integration {
@@ -31,7 +32,7 @@ extension Integration {
             try await ServerGroup.with(GroupSetup(advertises: true)) { group in
                 try await group.move(to: group.third())
                 let file = try await eventually("a file that names all three") {
-                    let file = try JSON(group.folder.read("cs/servers.json"))
+                    let file = try JSON(group.folder.read("state-client/servers.json"))
                     return file["announcers"].items.count == 3 ? file : nil
                 }
                 for (announcer, server) in zip(file["announcers"].items, group.servers) {
@@ -77,7 +78,7 @@ extension Integration {
         /// A server of a cluster knows who has the client, and which servers there are.
         @Test func inAClusterWrongPlacesAndNamesAreSaid() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
-                try await group.accord()
+                try await group.agreement()
                 let (third, linked) = (try await group.third(), try await group.linked())
                 let names = linked.map(\.name)
                 try await eventually("\(third.name) to know who has the client") {

@@ -1,4 +1,5 @@
 import Synchronization
+import TestKit
 import Testing
 
 /// Begins a connection every 20 ms. Each is told by the backend that it reaches which one that is, and has a byte returned.

@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import Synchronization
+import TestKit
 import Testing
 
 /// Answers health checks, on kept connections too, and echoes everything else.
@@ -74,8 +75,9 @@ extension Integration {
             let target = try await apiserver.start()
             try await ServerGroup.with(GroupSetup(servers: 2)) { group in
                 let server = group.servers[0]
-                let file = group.folder.read("server-1.yaml").replacing(":\(server.backend.port)\"", with: ":\(target.port)\"")
-                try group.folder.write("server-1.yaml", file.replacing(group.setup.service, with: Self.check))
+                try group.write(server) {
+                    $0.services = [.init(name: "who", target: "127.0.0.1:\(target.port)", extraLines: Self.check.lines)]
+                }
                 #expect(try await server.admin.ctl("reload").end == .exit(0))
                 let connection = try await eventually("a connection to the first server's target", within: .seconds(30)) {
                     try await group.move(to: server)

@@ -1,3 +1,5 @@
+import TestKit
+
 /// The admin API of a daemon: HTTP on its Unix socket, and `gotunnelctl` as a user calls it.
 struct AdminAccess: Sendable {
     let socket: String
@@ -27,7 +29,7 @@ struct AdminAccess: Sendable {
             let text = String(decoding: try await connection.readToEnd(), as: UTF8.self)
             let words = text.prefix { $0 != "\r\n" }.split(separator: " ")
             guard words.count > 1, let status = Int(words[1]), let gap = text.range(of: "\r\n\r\n") else {
-                throw Unmet("expected an HTTP answer to \(method) \(path), got: \(text.prefix(300))")
+                throw TestError("expected an HTTP answer to \(method) \(path), got: \(text.prefix(300))")
             }
             return Answer(status: status, body: String(text[gap.upperBound...]))
         }
@@ -37,12 +39,12 @@ struct AdminAccess: Sendable {
 
     /// `gotunnelctl ARGUMENTS --json`.
     func json(_ arguments: String...) async throws -> JSON {
-        try JSON(try await runWell(try Programs.ctl, arguments + ["--json", "--socket", self.socket]))
+        try JSON(try await Command.output(of: [Programs.ctl] + arguments + ["--json", "--socket", self.socket]))
     }
 
     /// `gotunnelctl ARGUMENTS`.
     func ctl(_ arguments: String..., within limit: Duration = .seconds(40)) async throws -> CommandResult {
-        try await run(try Programs.ctl, arguments + ["--socket", self.socket], within: limit)
+        try await Command.result(of: [Programs.ctl] + arguments + ["--socket", self.socket], within: limit)
     }
 
     /// `/v1/status`, without starting a program.

@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 
 /// A JSON value, looked into by keys.
 enum JSON: Decodable, Sendable, Equatable, CustomStringConvertible {
@@ -30,7 +31,7 @@ enum JSON: Decodable, Sendable, Equatable, CustomStringConvertible {
         do {
             self = try JSONDecoder().decode(JSON.self, from: Data(text.utf8))
         } catch {
-            throw Unmet("expected JSON, got: \(text.prefix(500))")
+            throw TestError("expected JSON, got: \(text.prefix(500))")
         }
     }
 

@@ -1,17 +1,9 @@
-import Foundation
+import TestKit
 import Testing
 
 /// Whether this process may mount file systems, in a namespace of its own.
 enum Mounting {
-    static let isPermitted: Bool = {
-        let trial = Process()
-        trial.executableURL = URL(filePath: "/usr/bin/env")
-        trial.arguments = ["unshare", "--mount", "mount", "-t", "tmpfs", "tmpfs", "/mnt"]
-        trial.standardError = FileHandle.nullDevice
-        guard (try? trial.run()) != nil else { return false }
-        trial.waitUntilExit()
-        return trial.terminationStatus == 0
-    }()
+    static let isPermitted = (try? Command.run(["unshare", "--mount", "mount", "-t", "tmpfs", "tmpfs", "/mnt"])) != nil
 }
 
 extension Trait where Self == ConditionTrait {

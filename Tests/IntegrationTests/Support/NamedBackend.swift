@@ -1,6 +1,7 @@
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestKit
 
 /// A TCP server of 127.0.0.1 that says its number, one digit, to everybody who connects, and then answers every byte with
 /// itself and FIN with FIN.
@@ -56,7 +57,7 @@ final class NamedBackend: Sendable {
             return answer
         }
         guard answer.count == 2, answer.hasSuffix("?"), let number = answer.first?.wholeNumberValue else {
-            throw Unmet("expected a number and ? from \(host):\(port), got \"\(answer)\"")
+            throw TestError("expected a number and ? from \(host):\(port), got \"\(answer)\"")
         }
         return number
     }

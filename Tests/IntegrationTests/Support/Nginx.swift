@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 
 /// nginx with a configuration and a prefix of its own in a temporary folder.
 enum Nginx {
@@ -8,7 +9,7 @@ enum Nginx {
     static let largeCount = 20 << 20
 
     /// Starts it on a port of 127.0.0.1 and waits until it listens. Over TLS it speaks HTTP/2 too.
-    static func start(port: Int, isTLS: Bool, in folder: TemporaryFolder) async throws -> RunningProgram {
+    static func start(port: Int, isTLS: Bool, in folder: TemporaryFolder) async throws -> ChildProcess {
         let nginx = try Programs.installed("nginx")
         if !folder.has("web") { try await prepare(folder) }
         let tls = """
@@ -37,12 +38,12 @@ enum Nginx {
               }
             }
             """)
-        let program = try RunningProgram.start(
-            nginx, ["-p", folder["web"], "-c", folder["web/nginx.conf"], "-e", "stderr"], name: "nginx", in: folder)
+        let program = try ChildProcess.start(
+            [nginx, "-p", folder["web"], "-c", folder["web/nginx.conf"], "-e", "stderr"], name: "nginx", in: folder)
         do {
             try await eventually("nginx to listen on \(port)") {
-                if let end = program.ended { throw Unmet("nginx has ended: \(end)\n\(program.tail)") }
-                return isListening(port) ? true : nil
+                if let end = program.end { throw TestError("nginx has ended: \(end)\n\(program.tail)") }
+                return Ports.isListening(port) ? true : nil
             }
         } catch {
             await program.stop()
@@ -55,13 +56,12 @@ enum Nginx {
         for name in ["web", "web/root"] { try folder.makeFolder(name, mode: 0o755) }
         var bytes = TestBytes(seed: 42)
         try Data(bytes.next(largeCount)).write(to: URL(filePath: folder["web/root/large"]))
-        try await runWell(
-            try Programs.installed("openssl"),
-            [
-                "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj",
-                "/CN=localhost",
-                "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1", "-keyout", folder["web/tls.key"], "-out",
-                folder["web/tls.crt"],
-            ])
+        try await Command.output(of: [
+            Programs.installed("openssl"), "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+            "-days", "2", "-subj",
+            "/CN=localhost",
+            "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1", "-keyout", folder["web/tls.key"], "-out",
+            folder["web/tls.crt"],
+        ])
     }
 }

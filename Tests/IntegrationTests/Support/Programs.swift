@@ -1,4 +1,5 @@
 import Foundation
+import TestKit
 
 /// The programs under test, as they are built; and the programs of this machine that tests use.
 enum Programs {
@@ -30,6 +31,6 @@ enum Programs {
             let path = URL(filePath: "\(place)/\(name)").standardizedFileURL.path
             if FileManager.default.isExecutableFile(atPath: path) { return path }
         }
-        throw Unmet("expected the program \(name) in \(places.joined(separator: ", ")); \(hint)")
+        throw TestError("expected the program \(name) in \(places.joined(separator: ", ")); \(hint)")
     }
 }

@@ -3,6 +3,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import Synchronization
+import TestKit
 import TunnelWire
 
 /// One TLS connection to a server's link port that says what a test wants, not what a client would.
@@ -72,7 +73,7 @@ final class RawLink: Sendable {
     func introduce(_ hello: Hello, key: AuthenticationKey) async throws -> Hello {
         try await self.send(hello.frame())
         guard case .frame(let header, var payload) = try await self.frame(), header.type == .hello else {
-            throw Unmet("expected the server's HELLO")
+            throw TestError("expected the server's HELLO")
         }
         let bytes = Array(payload.readableBytesView)
         let server = try Hello(reading: &payload)

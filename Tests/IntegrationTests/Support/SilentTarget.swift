@@ -1,3 +1,5 @@
+import TestKit
+
 #if canImport(Glibc)
 import Glibc
 #endif
@@ -22,7 +24,7 @@ final class SilentTarget: Sendable {
         let isListening = withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { bind(listener, $0, length) == 0 && listen(listener, 0) == 0 }
         }
-        guard isListening else { throw Unmet("expected to listen on \(port): \(String(cString: strerror(errno)))") }
+        guard isListening else { throw TestError("expected to listen on \(port): \(String(cString: strerror(errno)))") }
         // Linux lets backlog + 1 connections wait; the ones beyond stay in the middle of their handshake.
         for _ in 0..<3 {
             let filler = try Self.makeSocket()
@@ -49,7 +51,7 @@ final class SilentTarget: Sendable {
     private static func makeSocket() throws -> Int32 {
         let kind = Int32(SOCK_STREAM.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
         let descriptor = socket(AF_INET, kind, 0)
-        guard descriptor >= 0 else { throw Unmet("expected a socket: \(String(cString: strerror(errno)))") }
+        guard descriptor >= 0 else { throw TestError("expected a socket: \(String(cString: strerror(errno)))") }
         return descriptor
     }
 }

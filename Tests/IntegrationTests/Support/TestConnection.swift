@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import TestKit
 
 #if canImport(Glibc)
 import Glibc
@@ -107,7 +108,7 @@ final class TestConnection: Sendable {
     func read(_ count: Int, within limit: TimeAmount = .seconds(10)) async throws -> [UInt8] {
         let bytes = try await self.ask(.bytes(count), limit)
         guard bytes.count == count else {
-            throw Unmet("expected \(count) bytes, got \(bytes.count) and then \(try await self.ending(within: limit))")
+            throw TestError("expected \(count) bytes, got \(bytes.count) and then \(try await self.ending(within: limit))")
         }
         return bytes
     }
@@ -120,7 +121,7 @@ final class TestConnection: Sendable {
     func readToEnd(within limit: TimeAmount = .seconds(10)) async throws -> [UInt8] {
         let bytes = try await self.ask(.end, limit)
         let ending = try await self.ending(within: limit)
-        guard ending == .finished else { throw Unmet("expected an orderly end after \(bytes.count) bytes, got a reset") }
+        guard ending == .finished else { throw TestError("expected an orderly end after \(bytes.count) bytes, got a reset") }
         return bytes
     }
 
@@ -129,7 +130,7 @@ final class TestConnection: Sendable {
         _ = try await self.ask(.end, limit)
         let handler = self.handler
         guard let ending = try await self.channel.eventLoop.submit({ handler.value.ending }).get() else {
-            throw Unmet("expected the end of the connection")
+            throw TestError("expected the end of the connection")
         }
         return ending
     }
@@ -171,7 +172,7 @@ private final class ReadingHandler: ChannelDuplexHandler {
         let timer = promise.futureResult.eventLoop.assumeIsolated().scheduleTask(in: limit) {
             let held = self.held.readableBytes
             self.waiting = nil
-            promise.fail(Unmet("expected \(wish) within \(limit.nanoseconds / 1_000_000) ms; \(held) bytes had come"))
+            promise.fail(TestError("expected \(wish) within \(limit.nanoseconds / 1_000_000) ms; \(held) bytes had come"))
         }
         self.waiting = (wish, promise, timer)
         self.answer()
@@ -246,7 +247,7 @@ final class TestListener: Sendable {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { TestConnection.wrap($0).map { _ = stream.continuation.yield($0) } }
         if let receiveBuffer { bootstrap = bootstrap.serverChannelOption(.socketOption(.so_rcvbuf), value: receiveBuffer) }
-        let port = try port ?? FreePorts.one()
+        let port = try port ?? Ports.free()
         let listener = try await bootstrap.bind(host: "127.0.0.1", port: port).get()
         return TestListener(port: port, listener: listener, stream)
     }
@@ -262,19 +263,11 @@ final class TestListener: Sendable {
             }
             defer { group.cancelAll() }
             guard let connection = try await group.next() ?? nil else {
-                throw Unmet("expected a connection to port \(self.port) within \(limit)")
+                throw TestError("expected a connection to port \(self.port) within \(limit)")
             }
             return connection
         }
     }
 
     func stop() async { try? await self.listener.close() }
-}
-
-extension Channel {
-    /// Makes the close that follows a reset. To be called on the channel's event loop.
-    func resetOnClose() {
-        guard let provider = self as? any SocketOptionProvider else { return }
-        _ = provider.unsafeSetSocketOption(level: .socket, name: .so_linger, value: linger(l_onoff: 1, l_linger: 0))
-    }
 }

@@ -1,10 +1,11 @@
+import TestKit
 import Testing
 
 extension Integration {
     @Suite struct TestConnectionTests {
         /// The reset may come before the connection stands, or before whoever has dialled hears that it does.
         @Test func aResetAtOnceIsSeenAsAReset() async throws {
-            let refuser = try await BreakableProxy.start(to: 1)
+            let refuser = try await FaultProxy.start(to: 1)
             try await refuser.refuse(true)
             try await withThrowingDiscardingTaskGroup { group in
                 for _ in 0..<8 {

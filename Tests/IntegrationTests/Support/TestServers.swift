@@ -2,6 +2,7 @@ import Crypto
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestKit
 
 /// A TCP server of 127.0.0.1 that treats every connection alike; back pressure from end to end.
 final class TestServer: Sendable {
@@ -28,7 +29,7 @@ final class TestServer: Sendable {
     static func start(
         port: Int? = nil, _ handler: @escaping @Sendable () -> any ChannelHandler
     ) async throws -> TestServer {
-        let port = try port ?? FreePorts.one()
+        let port = try port ?? Ports.free()
         let listener = try await ServerBootstrap(group: testLoops)
             .serverChannelOption(.backlog, value: 1_024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -1,10 +1,8 @@
-import ApiserverTraffic
 import ArgumentParser
-import ChaosCore
-import ChaosHarness
 import Foundation
 import NIOCore
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos apiserver`.
 struct ApiserverCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
 import ArgumentParser
-import ChaosHarness
 import Foundation
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos backend`.
 struct BackendCommand: AsyncParsableCommand {

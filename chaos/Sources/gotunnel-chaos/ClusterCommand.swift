@@ -1,8 +1,10 @@
 import ArgumentParser
-import ChaosHarness
 import Foundation
+import Scenarios
 import Support
+import TestKit
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos cluster`.
 struct ClusterCommand: AsyncParsableCommand {
@@ -79,7 +81,7 @@ struct ClusterCommand: AsyncParsableCommand {
         var result = ClusterReport(date: Timestamp.now().description, machine: Machine.description, version: Version.current)
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         let isRoot = geteuid() == 0
-        if isRoot { try? NamespaceLab.removeLeftovers() }
+        if isRoot { LeftoverSweep().sweep() }
         var size = short ? TrialSize.short : TrialSize()
         size.kills = kills ?? size.kills
         size.registrations = registrations ?? size.registrations
@@ -108,7 +110,7 @@ struct ClusterCommand: AsyncParsableCommand {
             Self.say("\(name): \(outcome.held ? "held" : "BROKEN"), after \(Int(outcome.seconds)) s")
         } catch {
             if Task.isCancelled { throw CancellationError() }
-            if let error = error as? StageError, error.isOfMachine {
+            if let error = error as? TestError, error.isUnsupported {
                 result.skipped[name] = error.description
             } else {
                 result.failed[name] = "\(error)"

@@ -1,8 +1,10 @@
 import ArgumentParser
-import ChaosHarness
 import Foundation
+import Scenarios
 import Support
+import TestKit
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos continuity`.
 struct ContinuityCommand: AsyncParsableCommand {
@@ -99,7 +101,7 @@ struct ContinuityCommand: AsyncParsableCommand {
     private func runScenarios(_ programs: String, _ folder: String, _ result: inout ContinuityReport) async throws {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         let isRoot = geteuid() == 0
-        if isRoot { try? NamespaceLab.removeLeftovers() }
+        if isRoot { LeftoverSweep().sweep() }
         var continuity = ContinuityRun(programs: programs, folder: folder)
         continuity.streams = streams
         for scenario in ContinuityScenario.all where only.isEmpty || only.contains(scenario.name) {
@@ -120,7 +122,7 @@ struct ContinuityCommand: AsyncParsableCommand {
     /// What this machine lacks is skipped, anything else is a failure; an order to stop is passed on.
     private static func note(_ error: any Error, of name: String, in result: inout ContinuityReport) throws {
         if Task.isCancelled { throw CancellationError() }
-        if let error = error as? StageError, error.isOfMachine {
+        if let error = error as? TestError, error.isUnsupported {
             result.skipped[name] = error.description
         } else {
             result.failed[name] = "\(error)"

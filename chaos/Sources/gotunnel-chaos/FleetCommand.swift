@@ -1,6 +1,6 @@
 import ArgumentParser
-import ChaosHarness
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos fleet`.
 struct FleetCommand: AsyncParsableCommand {

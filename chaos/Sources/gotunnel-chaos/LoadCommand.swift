@@ -1,9 +1,8 @@
-import ApiserverTraffic
 import ArgumentParser
-import ChaosHarness
 import Foundation
 import Synchronization
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos load`.
 struct LoadCommand: AsyncParsableCommand {

@@ -1,10 +1,11 @@
 import ArgumentParser
-import ChaosCore
-import ChaosHarness
 import Foundation
+import Scenarios
 import Settings
 import Support
+import TestKit
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos run`.
 struct RunCommand: AsyncParsableCommand {
@@ -138,7 +139,7 @@ struct RunCommand: AsyncParsableCommand {
             FileHandle.standardError.write(Data("\(line)\n".utf8))
             throw ExitCode(77)
         }
-        do { try ReportFolder.prepare(folder) } catch let error as StageError { throw Refusal.of(error.description) }
+        do { try ReportFolder.prepare(folder) } catch let error as TestError { throw Refusal.of(error.description) }
         let evidence = try await Self.untilStopped { try await rehearsal.run(say: screen.say, progress: screen.progress) }
         return evidence.map { evidence in
             ChaosOutcome(
@@ -187,10 +188,10 @@ struct RunCommand: AsyncParsableCommand {
         defer { watch.cancel() }
         do {
             return try await work.value
-        } catch let error as StageError {
+        } catch let error as TestError {
             if work.isCancelled { return nil }
             FileHandle.standardError.write(Data("chaos: \(error)\n".utf8))
-            throw ExitCode(error.isOfMachine ? 75 : 1)
+            throw ExitCode(error.isUnsupported ? 75 : 1)
         } catch {
             if work.isCancelled { return nil }
             throw error

@@ -1,6 +1,6 @@
 import ArgumentParser
-import ChaosCore
 import Foundation
+import Scenarios
 import Synchronization
 
 /// An order that cannot be carried out.

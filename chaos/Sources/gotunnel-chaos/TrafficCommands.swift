@@ -1,11 +1,11 @@
 import ArgumentParser
-import ChaosHarness
 import Foundation
 import Identity
 import NIOCore
 import Settings
 import Support
 import UnixSignals
+import Workloads
 
 /// `gotunnel-chaos traffic`.
 struct TrafficCommand: ParsableCommand {

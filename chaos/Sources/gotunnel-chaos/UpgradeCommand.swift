@@ -1,7 +1,8 @@
 import ArgumentParser
-import ChaosHarness
 import Foundation
+import Scenarios
 import UnixSignals
+import Workloads
 
 extension UpgradeCarrier: ExpressibleByArgument {}
 extension UpgradedProgram: ExpressibleByArgument {}
