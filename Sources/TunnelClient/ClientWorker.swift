@@ -52,7 +52,7 @@ final class ClientWorker: ServerLinksDelegate {
     }
 
     /// Whether streams would be cut short if the sessions ended now.
-    var isBusy: Bool { self.streamCount > 0 || self.links.connections.contains { $0.session?.isOwing ?? false } }
+    var isBusy: Bool { self.streamCount > 0 || self.links.connections.contains { $0.session?.hasUnconfirmedData ?? false } }
 
     /// Tells every server what is exposed and which targets are well.
     func register() {

@@ -38,7 +38,7 @@ package final class LightClients: Sendable {
     /// Makes the clients and lets them dial.
     /// - Parameters:
     ///   - settings: for each; the name is a prefix for `-1`, `-2` ….
-    ///   - dialsAtATime: how many are under way on each event loop, as ``DialTurns`` has it; nil: all that want to.
+    ///   - dialsAtATime: how many are under way on each event loop, as ``DialLimiter`` has it; nil: all that want to.
     ///   - source: where the connections of the client with this number, from 1 on, come from; nil: the kernel chooses.
     package static func start(
         _ count: Int, settings: ClientSettings, configEnvironment: ConfigEnvironment, logger: Logger, threads: Int = 1,
@@ -54,7 +54,7 @@ package final class LightClients: Sendable {
             let share = try await loop.submit {
                 let environment = TransportEnvironment(eventLoop: loop, budget: budget, metrics: metrics)
                 let share = LoopShare()
-                let turns = dialsAtATime.map(DialTurns.init)
+                let turns = dialsAtATime.map(DialLimiter.init)
                 share.clients = try Self.make(mine, settings, configEnvironment, environment, turns, logger, source)
                 for client in share.clients { client.links.start(learned: []) }
                 return NIOLoopBound(share, eventLoop: loop)
@@ -66,7 +66,7 @@ package final class LightClients: Sendable {
 
     private static func make(
         _ numbers: [Int], _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment, _ environment: TransportEnvironment,
-        _ turns: DialTurns?, _ logger: Logger, _ source: (Int) -> SocketAddress?
+        _ turns: DialLimiter?, _ logger: Logger, _ source: (Int) -> SocketAddress?
     ) throws -> [ClientWorker] {
         // Keys and certificates are the same for all: one TLS context serves them.
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
@@ -78,7 +78,7 @@ package final class LightClients: Sendable {
                 role: .client, name: own.name, installation: .random(using: &rng), instance: .random(using: &rng),
                 software: "gotunnel light client")
             var dialer = proof.dialer(own, party: party, eventLoop: environment.eventLoop, localAddress: source(number))
-            dialer.turns = turns
+            dialer.limiter = turns
             return ClientWorker(
                 settings: own, dialer: dialer, servers: nil, exposures: ExposureRegistry(logger: logger),
                 environment: environment,

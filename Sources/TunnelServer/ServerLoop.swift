@@ -211,7 +211,7 @@ final class ServerLoop: LinkHost {
     /// Whether streams would be cut short if the sessions ended now.
     func isBusy(includingEgress: Bool) -> Bool {
         self.streamCount(includingEgress: includingEgress) > 0 || includingEgress && self.egress.connectionCount > 0
-            || self.drivers.contains(where: \.isOwing)
+            || self.drivers.contains(where: \.hasUnconfirmedData)
     }
 
     /// Ends the session that keeps memory from all others, if it is one of this loop. To be called once a second.

@@ -5,7 +5,7 @@ import TunnelWire
 extension Session {
     /// Whether the other end still lacks bytes, or an end, of streams that the local side may have forgotten: a program that has sent all it
     /// had is gone before the last of it has arrived. False without a link, when nobody can say how long that will take.
-    package var isOwing: Bool {
+    package var hasUnconfirmedData: Bool {
         guard self.isAttached else { return false }
         return self.queuedFootprint > 0 || !self.unconfirmed.isEmpty
     }

@@ -65,7 +65,7 @@ extension SystemdTests {
                 case .late(let names): "late \(names)"
                 case .recovered: "recovered"
                 case .triggered(let names): "triggered \(names)"
-                case .notTold: "not told"
+                case .notifyFailed: "not told"
                 }
             }
         }

@@ -11,16 +11,16 @@ import TunnelWire
         var couple = try Couple()
         let id = try couple.openStream()
         try couple.pass(100)
-        #expect(!couple.dialer.isOwing)
+        #expect(!couple.dialer.hasUnconfirmedData)
         couple.dialer.send(id, .zeros(Limits.initialCredit + 1_000))
         couple.dialer.finish(id)
         try couple.pass(100)
-        #expect(couple.dialer.isOwing, "1000 bytes wait for credit")
+        #expect(couple.dialer.hasUnconfirmedData, "1000 bytes wait for credit")
         couple.acceptor.consumed(id, Limits.initialCredit)
         try couple.exchange()
-        #expect(couple.dialer.isOwing, "everything is sent, and nobody has said that it is there")
+        #expect(couple.dialer.hasUnconfirmedData, "everything is sent, and nobody has said that it is there")
         try couple.pass(100)
-        #expect(!couple.dialer.isOwing)
+        #expect(!couple.dialer.hasUnconfirmedData)
     }
 
     /// Nobody can say when the other end will come back.
@@ -29,7 +29,7 @@ import TunnelWire
         let id = try couple.openStream()
         couple.dialer.send(id, .zeros(10))
         couple.dialer.detach(now: couple.now)
-        #expect(!couple.dialer.isOwing)
+        #expect(!couple.dialer.hasUnconfirmedData)
     }
 
     @Test func aStreamIsCompleteOnceEachEndHasEverything() throws {

@@ -89,7 +89,7 @@ package final class Supervisor: Sendable {
             logger.critical(
                 "parts of this process are stuck: the service manager is asked to end it",
                 metadata: .event(.watchdogTriggered).with("parts", names.joined(separator: ", ")))
-        case .notTold(let error):
+        case .notifyFailed(let error):
             logger.error("the watchdog cannot be told of life", metadata: ["reason": "\(error)"])
         }
     }

@@ -37,7 +37,7 @@ extension Watchdog {
         /// These did not answer for a whole interval; systemd has been asked to kill the process.
         case triggered([String])
         /// systemd could not be told. Said once, until it works again.
-        case notTold(any Error)
+        case notifyFailed(any Error)
     }
 }
 

@@ -136,7 +136,7 @@ package final class Watchdog: Sendable {
                 defer { state.isFailing = true }
                 return !state.isFailing
             }
-            if isNew { self.report(.notTold(error)) }
+            if isNew { self.report(.notifyFailed(error)) }
         }
     }
 

@@ -127,7 +127,7 @@ final class ServerConnection {
         self.downReason = "another process had the link"
         driver.delegate = self
         self.owner?.connection(self, thawed: driver, frozen.services)
-        driver.goOn()
+        driver.resumeAfterThaw()
         self.dialResume()
     }
 
@@ -221,7 +221,7 @@ final class ServerConnection {
         let place = places[turn]
         self.dialer().dial(
             host: place.dialAddress.host, port: place.dialAddress.port, ticket: ticket, received: driver.received,
-            patience: .nanoseconds(patience.wholeNanoseconds)
+            timeout: .nanoseconds(patience.wholeNanoseconds)
         ) { result in
             self.isDialing = false
             guard !self.isOver, !driver.isEnded else {
@@ -256,7 +256,7 @@ final class ServerConnection {
         guard let driver, let ticket, isWanted(), self.environment.now < deadline else { return }
         self.dialer().dial(
             host: self.place.dialAddress.host, port: self.place.dialAddress.port, ticket: ticket, received: driver.received,
-            patience: .nanoseconds(ResumePlan.patience(roundTrip: nil).wholeNanoseconds)
+            timeout: .nanoseconds(ResumePlan.patience(roundTrip: nil).wholeNanoseconds)
         ) { result in
             switch result {
             case .success(let dialed): driver.decline(dialed, Close(.superseded, "the client has given the session up"))

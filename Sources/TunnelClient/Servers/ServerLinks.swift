@@ -188,7 +188,7 @@ final class ServerLinks {
     private func retire(_ endpoint: Endpoint) {
         guard let connection = self.table[endpoint] else { return }
         let isInUse = connection.path.map { self.opener.isActive($0) } ?? false
-        let isBusy = connection.session.map { $0.streamCount > 0 || $0.isOwing } ?? false
+        let isBusy = connection.session.map { $0.streamCount > 0 || $0.hasUnconfirmedData } ?? false
         guard !isInUse, !isBusy else { return self.plan.keep(endpoint) }
         self.logger.info("a link that is not needed is given up", metadata: ["server": "\(connection.peer?.name ?? "")"])
         connection.stop(.shutdown, "the client has other links")

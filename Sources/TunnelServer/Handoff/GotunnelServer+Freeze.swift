@@ -25,7 +25,7 @@ extension GotunnelServer {
         await self.hooksToEnd()
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.freezeEgress()
-        await self.pauseCluster(within: PeerSession.absence)
+        await self.pauseCluster(within: PeerSession.restartWindow)
         if let link = await self.freezeListener() { listeners.append(link) }
         listeners += await self.eachLoop { $0.freezePorts() }.flatMap { $0 }
         // Those of clients that have not come back since the last time.

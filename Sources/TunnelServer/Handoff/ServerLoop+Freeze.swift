@@ -31,7 +31,7 @@ extension ServerLoop {
             let about = FrozenPeer(
                 server: name, instance: session.ticket.server, session: session.ticket.session,
                 secret: session.ticket.secret.reveal(), loop: self.index)
-            frozen.lanes.append((about, session.driver, session.lane))
+            frozen.lanes.append((about, session.driver, session.gossipChannel))
         }
         return frozen
     }

@@ -154,7 +154,7 @@ extension ServerLoop {
         self.add(session)
         // A drain was the other process's: this one takes new streams, and says so.
         driver.undrain()
-        driver.goOn()
+        driver.resumeAfterThaw()
     }
 
     func thawInbound(
@@ -168,7 +168,7 @@ extension ServerLoop {
         let driver = try self.driver(frozen, self.context.currentRules.peerSession, sockets, pairs, done: done)
         self.inbound[about.session] = PeerInbound(
             thawing: about, secret: secret, driver: driver, lane: GossipChannel(thawing: lane), loop: self)
-        driver.goOn()
+        driver.resumeAfterThaw()
     }
 
     func thawGossipChannel(

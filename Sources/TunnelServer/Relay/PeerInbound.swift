@@ -5,7 +5,7 @@ import TunnelTransport
 import TunnelWire
 
 /// A data session that another server has dialled: it relays streams to this one. Bound to its loop.
-final class PeerInbound: GossipTaker {
+final class PeerInbound: GossipReceiver {
     let id: WireID
     let server: ServerName
     let instance: WireID

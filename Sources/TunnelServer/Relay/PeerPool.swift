@@ -49,7 +49,7 @@ final class PeerPool {
     func note(_ name: ServerName, isDead: Bool, isRestarting: Bool) {
         guard let session = self.lanes[name]?.session else { return }
         session.isRestarting = isRestarting
-        if isDead { session.peerIsDead() } else { session.hurry() }
+        if isDead { session.peerIsDead() } else { session.peerIsAlive() }
     }
 
     /// The session with a server, with or without a link; nil while there is none.
@@ -82,7 +82,7 @@ final class PeerPool {
         self.lanes[name] = lane
         self.unconfirmed.insert(name)
         lane.session = self.make(name, lane)
-        lane.session?.thaw(driver, ticket: ticket, lane: frozen)
+        lane.session?.thaw(driver, ticket: ticket, gossipChannel: frozen)
         lane.session?.start()
     }
 }

@@ -101,10 +101,10 @@ extension HandoffInput {
         var head = try self.read(5 * 8)
         var numbers: [Int] = []
         for _ in 0..<5 { numbers.append(Int(clamping: try head.readWire(UInt64.self, "a number of a lane"))) }
-        var lane = GossipChannel.Frozen()
-        (lane.credit, lane.peerCredit, lane.untold) = (numbers[1], numbers[2], numbers[3])
+        var gossipChannel = GossipChannel.Frozen()
+        (gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.untold) = (numbers[1], numbers[2], numbers[3])
         guard numbers[0] <= 1 << 20, numbers[4] <= ClusterLimits.dataMessage,
-            max(lane.credit, lane.peerCredit, lane.untold) <= ClusterLimits.gossipWindow
+            max(gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.untold) <= ClusterLimits.gossipWindow
         else { throw WireError(.malformed, "a lane beyond its bounds") }
         var table = try self.read(numbers[0] * 5)
         var pieces: [(length: Int, isLast: Bool)] = []
@@ -114,9 +114,9 @@ extension HandoffInput {
             guard length <= Limits.framePayload else { throw WireError(.malformed, "a fragment of \(length) bytes") }
             pieces.append((length, isLast))
         }
-        for (length, isLast) in pieces { lane.fragments.append((try self.read(length), isLast)) }
-        lane.incomplete = try self.read(numbers[4])
-        return lane
+        for (length, isLast) in pieces { gossipChannel.fragments.append((try self.read(length), isLast)) }
+        gossipChannel.incomplete = try self.read(numbers[4])
+        return gossipChannel
     }
 }
 

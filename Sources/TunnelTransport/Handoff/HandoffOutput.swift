@@ -90,17 +90,20 @@ extension HandoffOutput {
 
     /// Five numbers (u64: fragments, credit, peer's credit, untold, length of the incomplete message), then length (u32) and end
     /// (u8) of each fragment, then all those bytes; all of it as bytes.
-    package mutating func append(_ lane: GossipChannel.Frozen) throws {
+    package mutating func append(_ gossipChannel: GossipChannel.Frozen) throws {
         var head = ByteBuffer()
-        let numbers = [lane.fragments.count, lane.credit, lane.peerCredit, lane.untold, lane.incomplete.readableBytes]
+        let numbers = [
+            gossipChannel.fragments.count, gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.untold,
+            gossipChannel.incomplete.readableBytes,
+        ]
         for number in numbers { head.writeInteger(UInt64(clamping: number)) }
-        for fragment in lane.fragments {
+        for fragment in gossipChannel.fragments {
             head.writeInteger(UInt32(fragment.bytes.readableBytes))
             head.writeInteger(UInt8(fragment.isLast ? 1 : 0))
         }
         try self.append(head)
-        for fragment in lane.fragments { try self.append(fragment.bytes) }
-        try self.append(lane.incomplete)
+        for fragment in gossipChannel.fragments { try self.append(fragment.bytes) }
+        try self.append(gossipChannel.incomplete)
     }
 }
 

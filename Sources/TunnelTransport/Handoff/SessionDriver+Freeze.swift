@@ -91,7 +91,7 @@ extension SessionDriver {
     }
 
     /// Asks for what the peer had asked for and the other process had not answered. To be called once there is a delegate.
-    package func goOn() {
+    package func resumeAfterThaw() {
         self.askForWanted()
         self.planTimer()
         self.planPump()

@@ -15,7 +15,7 @@ package struct LinkDialer {
     private let localAddress: SocketAddress?
     private let purpose: LinkPurpose
     /// What it shares with others that dial on the same event loop; nil: it dials at once.
-    package var turns: DialTurns?
+    package var limiter: DialLimiter?
 
     /// - Parameter localAddress: where connections come from; nil: the kernel chooses.
     package init(
@@ -53,22 +53,22 @@ package struct LinkDialer {
     ///   - vet: asked when the server has said who it is, before anything is proved: nil to go on, else what it is told
     ///     instead. What it says may not be true at that point.
     package func dial(
-        host: String, port: Int, ticket: ResumeTicket? = nil, received: UInt64 = 0, patience: TimeAmount? = nil,
+        host: String, port: Int, ticket: ResumeTicket? = nil, received: UInt64 = 0, timeout: TimeAmount? = nil,
         vet: @escaping (Hello) -> Close? = { _ in nil }, completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
     ) {
-        guard let turns = self.turns else {
-            return self.connect(host, port, ticket, received, patience, vet: vet, completion: completion)
+        guard let limiter = self.limiter else {
+            return self.connect(host, port, ticket, received, timeout, vet: vet, completion: completion)
         }
-        turns.take {
-            self.connect(host, port, ticket, received, patience, vet: vet) { result in
+        limiter.acquire {
+            self.connect(host, port, ticket, received, timeout, vet: vet) { result in
                 completion(result)
-                turns.give()
+                limiter.release()
             }
         }
     }
 
     private func connect(
-        _ host: String, _ port: Int, _ ticket: ResumeTicket?, _ received: UInt64, _ patience: TimeAmount?,
+        _ host: String, _ port: Int, _ ticket: ResumeTicket?, _ received: UInt64, _ timeout: TimeAmount?,
         vet: @escaping (Hello) -> Close?, completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
     ) {
         let setup = DialerHandler.Setup(
@@ -78,7 +78,7 @@ package struct LinkDialer {
         let hostName = self.purpose.hostName(of: self.party)
         var bootstrap = ClientBootstrap(group: self.eventLoop)
             .linkOptions()
-            .connectTimeout(patience.map { min($0, self.connectTimeout) } ?? self.connectTimeout)
+            .connectTimeout(timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout)
             .channelInitializer { channel in
                 // A name may lead to several addresses, and several connections are tried then: each has handlers of its own.
                 channel.eventLoop.makeCompletedFuture {

@@ -112,23 +112,23 @@ package struct GossipChannel: Sendable {
 }
 
 /// What a process does that talks to a peer over a session: from the other end of anybody else's, GOSSIP is a violation.
-package protocol GossipTaker: SessionDelegate {}
+package protocol GossipReceiver: SessionDelegate {}
 
 extension SessionDriver {
     /// Sends a message to the peer at the other end, by the session's lane: in order, repeated after a broken link, lost only
     /// with the session. False, and dropped, when too much waits already.
-    package func gossip(_ message: ByteBuffer, by lane: inout GossipChannel) -> Bool {
-        guard !self.isEnded, lane.enqueue(message) else { return false }
-        self.drain(&lane)
+    package func gossip(_ message: ByteBuffer, by gossipChannel: inout GossipChannel) -> Bool {
+        guard !self.isEnded, gossipChannel.enqueue(message) else { return false }
+        self.drain(&gossipChannel)
         return true
     }
 
     /// Takes the GOSSIP that the session has received. The whole message, if this was its end. After an error the session
     /// has ended.
-    package func take(_ gossip: Gossip, by lane: inout GossipChannel) -> ByteBuffer? {
+    package func take(_ gossip: Gossip, by gossipChannel: inout GossipChannel) -> ByteBuffer? {
         do throws(WireError) {
-            let message = try lane.take(gossip)
-            self.drain(&lane)
+            let message = try gossipChannel.take(gossip)
+            self.drain(&gossipChannel)
             return message
         } catch {
             self.end(.violation(error))
@@ -136,8 +136,8 @@ extension SessionDriver {
         }
     }
 
-    private func drain(_ lane: inout GossipChannel) {
+    private func drain(_ gossipChannel: inout GossipChannel) {
         guard !self.isEnded else { return }
-        while let gossip = lane.next() { self.send(.gossip(gossip)) }
+        while let gossip = gossipChannel.next() { self.send(.gossip(gossip)) }
     }
 }

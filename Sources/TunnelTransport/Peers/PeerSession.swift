@@ -72,15 +72,15 @@ package final class PeerSession {
             if self.isRestarting != oldValue { self.driver?.setResumeWindow(self.resumeWindow) }
         }
     }
-    private var resumeWindow: Duration { max(self.setup.resumeWindow, self.isRestarting ? Self.absence : .zero) }
+    private var resumeWindow: Duration { max(self.setup.resumeWindow, self.isRestarting ? Self.restartWindow : .zero) }
     /// How long servers wait for one that restarts.
-    package static let absence = Duration.seconds(15)
+    package static let restartWindow = Duration.seconds(15)
     private let setup: Setup
     private var rng: any RandomNumberGenerator
     private var redial = PeerRedial()
     private var current: SessionDriver?
     private var ticket: ResumeTicket?
-    private var lane = GossipChannel()
+    private var gossipChannel = GossipChannel()
     private var isDialing = false
     /// The next dial is for a new session, although there is one.
     private var isReplacementWanted = false
@@ -101,7 +101,7 @@ package final class PeerSession {
     package var driver: SessionDriver? { self.current.flatMap { $0.isEnded ? nil : $0 } }
     package var isUp: Bool { self.driver?.isAttached ?? false }
     /// Bytes of messages that wait, or are not complete yet.
-    package var gossipBytes: Int { self.lane.heldBytes }
+    package var gossipBytes: Int { self.gossipChannel.heldBytes }
 
     /// Begins to dial.
     package func start() { self.dial() }
@@ -113,38 +113,38 @@ package final class PeerSession {
         self.retry = nil
         self.owner = nil
         // The peer hears of it before the farewell.
-        self.driver?.setResumeWindow(max(self.setup.resumeWindow, Self.absence))
+        self.driver?.setResumeWindow(max(self.setup.resumeWindow, Self.restartWindow))
         guard let ticket, let driver = self.driver?.freeze(closeFrame: closeFrame) else { return nil }
-        return Frozen(driver: driver, ticket: ticket, lane: self.lane.freeze())
+        return Frozen(driver: driver, ticket: ticket, gossipChannel: self.gossipChannel.freeze())
     }
 
     /// A session between two processes.
     package struct Frozen {
         package var driver: FrozenDriver
         package var ticket: ResumeTicket
-        package var lane: GossipChannel.Frozen
+        package var gossipChannel: GossipChannel.Frozen
 
-        package init(driver: FrozenDriver, ticket: ResumeTicket, lane: GossipChannel.Frozen) {
+        package init(driver: FrozenDriver, ticket: ResumeTicket, gossipChannel: GossipChannel.Frozen) {
             self.driver = driver
             self.ticket = ticket
-            self.lane = lane
+            self.gossipChannel = gossipChannel
         }
     }
 
     /// Goes on with a session of another process; `start` dials for its link.
-    package func thaw(_ driver: SessionDriver, ticket: ResumeTicket, lane: GossipChannel.Frozen) {
+    package func thaw(_ driver: SessionDriver, ticket: ResumeTicket, gossipChannel: GossipChannel.Frozen) {
         self.current = driver
         self.ticket = ticket
-        self.lane = GossipChannel(thawing: lane)
+        self.gossipChannel = GossipChannel(thawing: gossipChannel)
         driver.delegate = self
         self.owner?.peerSession(self, began: driver)
         self.owner?.peerSession(self, lostLink: .broken("another process had it"))
-        driver.goOn()
+        driver.resumeAfterThaw()
     }
 
     /// Sends a message of at most ``ClusterLimits/dataMessage`` bytes: in order, and over another link if this one breaks.
     /// False, and dropped, without a session or when too much waits already.
-    package func send(_ message: ByteBuffer) -> Bool { self.driver?.gossip(message, by: &self.lane) ?? false }
+    package func send(_ message: ByteBuffer) -> Bool { self.driver?.gossip(message, by: &self.gossipChannel) ?? false }
 
     /// The cluster says that the peer is dead. A link on which it still answers knows better; otherwise the session ends, now or as
     /// soon as that link falls silent.
@@ -155,7 +155,7 @@ package final class PeerSession {
     }
 
     /// The cluster says that the peer is there: it is dialled soon.
-    package func hurry() {
+    package func peerIsAlive() {
         self.isDeclaredDead = false
         self.redial.encourage()
         guard self.retry != nil else { return }
@@ -213,7 +213,7 @@ package final class PeerSession {
             side: .dialer, configuration: self.setup.configuration, environment: self.setup.environment)
         driver.delegate = self
         self.current = driver
-        self.lane = GossipChannel()
+        self.gossipChannel = GossipChannel()
         self.ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
         self.isRestarting = false
         driver.setResumeWindow(self.resumeWindow)
@@ -272,7 +272,7 @@ package final class PeerSession {
     }
 }
 
-extension PeerSession: GossipTaker {
+extension PeerSession: GossipReceiver {
     package func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         guard let owner = self.owner else { return session.refuse(id, Refusal(.draining, "this server ends")) }
         owner.peerSession(self, asks: id, for: open, on: session)
@@ -282,10 +282,10 @@ extension PeerSession: GossipTaker {
         guard session === self.current else { return }
         guard case .gossip(let gossip) = message else { return self.owner?.peerSession(self, received: message) ?? () }
         // Out of its place meanwhile: a violation ends the session within the call, and what follows from that replaces the lane.
-        var lane = GossipChannel()
-        swap(&lane, &self.lane)
-        let whole = session.take(gossip, by: &lane)
-        if session === self.driver { self.lane = lane }
+        var gossipChannel = GossipChannel()
+        swap(&gossipChannel, &self.gossipChannel)
+        let whole = session.take(gossip, by: &gossipChannel)
+        if session === self.driver { self.gossipChannel = gossipChannel }
         if let whole { self.owner?.peerSession(self, received: whole) }
     }
 
@@ -303,7 +303,7 @@ extension PeerSession: GossipTaker {
         // With all that it kept for a peer that is gone.
         self.current = nil
         self.ticket = nil
-        self.lane = GossipChannel()
+        self.gossipChannel = GossipChannel()
         self.owner?.peerSession(self, ended: end)
         guard !self.isReplacing, !self.isStopped else { return }
         self.after(self.redial.ended(now: self.setup.environment.now, using: &self.rng))

@@ -63,7 +63,7 @@ extension SessionDriver: LinkOwner {
         case .refused(let id, let refusal): self.streamRefused(id, refusal)
         case .finished(let id): self.streamFinished(id)
         case .reset(let id, let code): self.streamReset(id, code)
-        case .control(.gossip) where !(self.delegate is any GossipTaker):
+        case .control(.gossip) where !(self.delegate is any GossipReceiver):
             throw WireError(.unexpected, "GOSSIP from an end that is no peer")
         case .control(let message): self.delegate?.session(self, received: message)
         case .closed(let close): self.linkClosedByPeer(close)

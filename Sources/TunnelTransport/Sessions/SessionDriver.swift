@@ -234,7 +234,7 @@ package final class SessionDriver {
     package var streamCount: Int { self.locals.count }
 
     /// Whether the other end still lacks something of streams that may not be counted any more: to end the session now would cut them short.
-    package var isOwing: Bool { !self.isEnded && self.session.isOwing }
+    package var hasUnconfirmedData: Bool { !self.isEnded && self.session.hasUnconfirmedData }
 
     /// How many streams `isCounted` picks by where they lead and whether this end has opened them.
     package func streamCount(where isCounted: (_ destination: Destination, _ isOpenedHere: Bool) -> Bool) -> Int {

@@ -54,11 +54,11 @@ final class TestControl: ControlHost, PeerLinkOwner {
 
 /// The accepted data sessions of one loop. Loop-bound.
 final class TestPeerHost: PeerHost {
-    final class Entry: GossipTaker {
+    final class Entry: GossipReceiver {
         let driver: SessionDriver
         let secret: SessionSecret
         let name: String
-        var lane = GossipChannel()
+        var gossipChannel = GossipChannel()
         let messages: Log<ByteBuffer>
         let ends: Log<SessionEnd>
 
@@ -76,11 +76,11 @@ final class TestPeerHost: PeerHost {
         }
         func session(_ session: SessionDriver, received message: ControlMessage) {
             guard case .gossip(let gossip) = message else { return }
-            if let whole = session.take(gossip, by: &self.lane) { self.messages.add(whole) }
+            if let whole = session.take(gossip, by: &self.gossipChannel) { self.messages.add(whole) }
         }
         func session(_ session: SessionDriver, lostLink cause: LinkLoss) {}
         func session(_ session: SessionDriver, ended end: SessionEnd) { self.ends.add(end) }
-        func send(_ message: ByteBuffer) -> Bool { self.driver.gossip(message, by: &self.lane) }
+        func send(_ message: ByteBuffer) -> Bool { self.driver.gossip(message, by: &self.gossipChannel) }
     }
 
     let index: Int

@@ -183,9 +183,9 @@ import TunnelWire
     }
 
     @Test func whoSendsBeyondItsCreditIsFound() throws {
-        var lane = GossipChannel()
+        var gossipChannel = GossipChannel()
         #expect(throws: WireError.self) {
-            for _ in 0..<100_000 { _ = try lane.take(.fragment(ByteBuffer(), hasMore: true)) }
+            for _ in 0..<100_000 { _ = try gossipChannel.take(.fragment(ByteBuffer(), hasMore: true)) }
         }
         var other = GossipChannel()
         #expect(throws: WireError.self) { _ = try other.take(.credit(1)) }

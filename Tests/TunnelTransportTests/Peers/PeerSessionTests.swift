@@ -176,7 +176,7 @@ extension Transport {
                 }
                 #expect(isOver && peer.owner.events.entries.contains(.ended(.peerGone)))
                 proxy.setDown(false)
-                try await peer.run { $0.hurry() }
+                try await peer.run { $0.peerIsAlive() }
                 try await eventually("another stands") { peer.owner.events.entries.filter { $0 == .began }.count == 2 }
                 try await peer.stop()
                 try await proxy.stop()

@@ -2,32 +2,32 @@ import Testing
 
 @testable import TunnelTransport
 
-@Suite struct DialTurnsTests {
+@Suite struct DialLimiterTests {
     @Test func onlySoManyDialsAreUnderWay() {
-        let turns = DialTurns(2)
+        let limiter = DialLimiter(2)
         var begun: [Int] = []
-        for number in 1...4 { turns.take { begun.append(number) } }
+        for number in 1...4 { limiter.acquire { begun.append(number) } }
         #expect(begun == [1, 2])
-        turns.give()
+        limiter.release()
         #expect(begun == [1, 2, 3])
-        turns.give()
-        turns.give()
-        turns.take { begun.append(5) }
+        limiter.release()
+        limiter.release()
+        limiter.acquire { begun.append(5) }
         #expect(begun == [1, 2, 3, 4, 5])
     }
 
     /// Nothing is left to dial with: all that wait fail, one after the other.
     @Test func dialsThatEndAtOnceNeedNoStack() {
-        let turns = DialTurns(1)
+        let limiter = DialLimiter(1)
         var ended = 0
-        turns.take {}
+        limiter.acquire {}
         for _ in 0..<200_000 {
-            turns.take {
+            limiter.acquire {
                 ended += 1
-                turns.give()
+                limiter.release()
             }
         }
-        turns.give()
+        limiter.release()
         #expect(ended == 200_000)
     }
 }
