@@ -137,11 +137,11 @@ package struct AccessPolicy: Sendable, Equatable {
         return entries.first { $0.clients.matches(client) }
     }
 
-    private func decide(for client: String, _ judge: (Entry) -> AccessDecision) -> AccessDecision {
+    private func decide(for client: String, _ rule: (Entry) -> AccessDecision) -> AccessDecision {
         guard let entry = entry(for: client) else {
             return .refuse("no pattern under server.clients matches client \(HostName.quoted(client)): add one for it")
         }
-        return judge(entry)
+        return rule(entry)
     }
 
     private func mayMap(_ port: RequestedPort, entry: Entry) -> AccessDecision {

@@ -50,9 +50,9 @@ struct Heartbeat: Sendable {
     }
 
     /// Bytes came at this moment that nobody can read yet. True if that shows that the link is not silent.
-    mutating func heardUnread(at moment: Instant, now: Instant) -> Bool {
-        guard let since = self.unansweredSince, moment > since else { return false }
-        self.unansweredSince = moment
+    mutating func heardUnread(at instant: Instant, now: Instant) -> Bool {
+        guard let since = self.unansweredSince, instant > since else { return false }
+        self.unansweredSince = instant
         return self.verdict(now: now) != .silent
     }
 

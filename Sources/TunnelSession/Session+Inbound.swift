@@ -72,11 +72,11 @@ extension Session {
     // MARK: Streams
 
     private mutating func onData(_ id: StreamID, _ bytes: ByteBuffer) throws(WireError) -> SessionEvent? {
-        guard let place = try self.liveStream(id) else { return nil }
-        guard self.streams[place].phase == .open, !self.streams[place].isRemoteFinished else {
+        guard let slot = try self.liveStream(id) else { return nil }
+        guard self.streams[slot].phase == .open, !self.streams[slot].isRemoteFinished else {
             throw WireError(.unexpected, "data on stream \(id), which is not open")
         }
-        guard self.streams[place].incoming.receive(bytes.readableBytes) else {
+        guard self.streams[slot].incoming.receive(bytes.readableBytes) else {
             throw WireError(.creditExceeded, "\(bytes.readableBytes) bytes on stream \(id)")
         }
         self.outstanding += bytes.readableBytes
@@ -107,48 +107,48 @@ extension Session {
     }
 
     private mutating func onAccepted(_ id: StreamID) throws(WireError) -> SessionEvent? {
-        guard let place = try self.liveStream(id) else { return nil }
-        guard self.streams[place].phase == .opening else { throw WireError(.unexpected, "ACCEPTED on stream \(id)") }
-        self.streams[place].phase = .accepted
+        guard let slot = try self.liveStream(id) else { return nil }
+        guard self.streams[slot].phase == .opening else { throw WireError(.unexpected, "ACCEPTED on stream \(id)") }
+        self.streams[slot].phase = .accepted
         return .accepted(id)
     }
 
     private mutating func onOpened(_ id: StreamID) throws(WireError) -> SessionEvent? {
-        guard let place = try self.liveStream(id) else { return nil }
-        let phase = self.streams[place].phase
+        guard let slot = try self.liveStream(id) else { return nil }
+        let phase = self.streams[slot].phase
         guard phase == .opening || phase == .accepted else { throw WireError(.unexpected, "OPENED on stream \(id)") }
-        self.streams[place].phase = .open
-        self.schedule(id, at: place)
-        self.markWantsRead(id, at: place)
-        self.finishIfDrained(id, at: place)
+        self.streams[slot].phase = .open
+        self.schedule(id, at: slot)
+        self.markWantsRead(id, at: slot)
+        self.finishIfDrained(id, at: slot)
         return .opened(id)
     }
 
     private mutating func onRefused(_ id: StreamID, _ refusal: Refusal) throws(WireError) -> SessionEvent? {
-        guard let place = try self.liveStream(id) else { return nil }
-        let phase = self.streams[place].phase
+        guard let slot = try self.liveStream(id) else { return nil }
+        let phase = self.streams[slot].phase
         guard phase == .opening || phase == .accepted else { throw WireError(.unexpected, "REFUSED on stream \(id)") }
         self.forget(id)
         return .refused(id, refusal)
     }
 
     private mutating func onCredit(_ id: StreamID, _ credit: UInt32) throws(WireError) -> SessionEvent? {
-        guard let place = try self.liveStream(id) else { return nil }
-        let total = self.streams[place].sendCredit + Int(credit)
+        guard let slot = try self.liveStream(id) else { return nil }
+        let total = self.streams[slot].sendCredit + Int(credit)
         guard total <= Int(Int32.max) else { throw WireError(.creditExceeded, "credit of \(total) bytes on stream \(id)") }
-        self.streams[place].sendCredit = total
-        self.schedule(id, at: place)
-        self.markWantsRead(id, at: place)
+        self.streams[slot].sendCredit = total
+        self.schedule(id, at: slot)
+        self.markWantsRead(id, at: slot)
         return nil
     }
 
     private mutating func onFin(_ id: StreamID) throws(WireError) -> SessionEvent? {
-        guard let place = try self.liveStream(id) else { return nil }
-        guard self.streams[place].phase == .open, !self.streams[place].isRemoteFinished else {
+        guard let slot = try self.liveStream(id) else { return nil }
+        guard self.streams[slot].phase == .open, !self.streams[slot].isRemoteFinished else {
             throw WireError(.unexpected, "FIN on stream \(id)")
         }
-        self.streams[place].isRemoteFinished = true
-        self.forgetIfDone(id, at: place)
+        self.streams[slot].isRemoteFinished = true
+        self.forgetIfDone(id, at: slot)
         return .finished(id)
     }
 
@@ -161,8 +161,8 @@ extension Session {
     // MARK: Stream ids
 
     /// The stream's place; nil when it lived and is gone, which is a legal drop. One that never was is a violation.
-    private func liveStream(_ id: StreamID) throws(WireError) -> StreamTable.Place? {
-        if let place = self.streams.place(of: id) { return place }
+    private func liveStream(_ id: StreamID) throws(WireError) -> StreamTable.Slot? {
+        if let slot = self.streams.slot(of: id) { return slot }
         let isPast = self.isOwn(id) ? self.isNewer(self.nextStream, than: id) : !self.isNewer(id, than: self.highestPeerStream)
         guard isPast else { throw WireError(.unexpected, "stream \(id) was never opened") }
         return nil

@@ -39,23 +39,23 @@ extension Session {
     private mutating func nextUnsequenced(now: Instant) -> ByteBuffer? {
         if self.acks.isDue(self.received, now: now) {
             self.acks.sent(self.received)
-            return self.word(.ack, self.received)
+            return self.linkFrame(.ack, self.received)
         }
         if let mark = self.pongMark {
             self.pongMark = nil
-            return self.word(.pong, mark)
+            return self.linkFrame(.pong, mark)
         }
         if self.heartbeat.isPingDue(now: now, hasStreams: !self.streams.isEmpty) {
             self.heartbeat.pingSent(now: now)
-            return self.word(.ping, UInt64(bitPattern: now.nanoseconds))
+            return self.linkFrame(.ping, UInt64(bitPattern: now.nanoseconds))
         }
         return nil
     }
 
     /// These are many and gone when the next is due, so they share a buffer.
-    private mutating func word(_ type: FrameType, _ value: UInt64) -> ByteBuffer {
-        LinkFrames.write(type, value, into: &self.lastWord)
-        return self.lastWord
+    private mutating func linkFrame(_ type: FrameType, _ value: UInt64) -> ByteBuffer {
+        LinkFrames.write(type, value, into: &self.lastLinkFrame)
+        return self.lastLinkFrame
     }
 
     private mutating func nextCredit(now: Instant, pool: BufferPool?) -> ByteBuffer? {
@@ -66,23 +66,23 @@ extension Session {
             self.postponedCredit = []
         }
         while let id = self.creditDue.popFirst() {
-            guard let place = self.streams.place(of: id) else { continue }
+            guard let slot = self.streams.slot(of: id) else { continue }
             // What a relay has taken is still held, by the session that it goes out with.
-            if isExhausted, self.streams[place].isRelay {
+            if isExhausted, self.streams[slot].isRelay {
                 self.postponedCredit.append(id)
                 continue
             }
-            self.streams[place].isCreditDue = false
-            guard !self.streams[place].isRemoteFinished else { continue }
+            self.streams[slot].isCreditDue = false
+            guard !self.streams[slot].isRemoteFinished else { continue }
             // Without memory, only for a program that has taken everything: what comes for it does not stay. Were it given none, two
             // full ends could wait for each other. The others are due again when they take more.
-            guard !isExhausted || self.streams[place].incoming.outstanding == 0 else { continue }
-            let before = self.streams[place].incoming.growth
-            let credit = self.streams[place].incoming.grant(
+            guard !isExhausted || self.streams[slot].incoming.outstanding == 0 else { continue }
+            let before = self.streams[slot].incoming.growth
+            let credit = self.streams[slot].incoming.grant(
                 now: now, roundTrip: self.roundTrip, maximum: self.configuration.maximumStreamWindow,
                 // Half of what the others have left: streams that were busy once and are idle now keep theirs.
                 room: isExhausted ? 0 : max(0, (self.configuration.windowGrowth - self.windowGrowth - before) / 2))
-            self.windowGrowth += self.streams[place].incoming.growth - before
+            self.windowGrowth += self.streams[slot].incoming.growth - before
             self.creditRate?.spend(Int(credit))
             if credit > 0 { return StreamFrames.credit(credit, stream: id, in: pool.buffer(capacity: StreamFrames.creditLength)) }
         }
@@ -95,11 +95,11 @@ extension Session {
     private mutating func nextData(now: Instant, pool: BufferPool?) -> ByteBuffer? {
         guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
         while let (id, isFresh) = self.nextInTurn() {
-            guard let place = self.streams.place(of: id) else { continue }
-            self.streams[place].isScheduled = false
-            guard self.streams[place].isSendable else { continue }
-            let isBeginning = !self.streams[place].isInTurn
-            guard let frame = self.dataFrame(id, at: place, isFresh: isFresh, pool: pool) else { continue }
+            guard let slot = self.streams.slot(of: id) else { continue }
+            self.streams[slot].isScheduled = false
+            guard self.streams[slot].isSendable else { continue }
+            let isBeginning = !self.streams[slot].isInTurn
+            guard let frame = self.dataFrame(id, at: slot, isFresh: isFresh, pool: pool) else { continue }
             if isFresh { self.freshBytes += frame.readableBytes } else if isBeginning { self.freshBytes = 0 }
             return self.sequence(frame, isControl: false)
         }
@@ -115,42 +115,42 @@ extension Session {
 
     /// A fresh stream has its turn in one frame. The turns of the ring may take several, between which fresh ones can go.
     private mutating func dataFrame(
-        _ id: StreamID, at place: StreamTable.Place, isFresh: Bool, pool: BufferPool?
+        _ id: StreamID, at slot: StreamTable.Slot, isFresh: Bool, pool: BufferPool?
     ) -> ByteBuffer? {
         let isAlone = self.scheduledStreams == 0
-        var limit = self.streams[place].sendCredit
+        var limit = self.streams[slot].sendCredit
         if isAlone || !isFresh { limit = min(limit, self.longestFrame) }
         if !isAlone {
-            if !self.streams[place].isInTurn { self.streams[place].deficit += self.turn }
-            limit = min(limit, self.streams[place].deficit)
+            if !self.streams[slot].isInTurn { self.streams[slot].deficit += self.turn }
+            limit = min(limit, self.streams[slot].deficit)
         }
-        let before = self.streams[place].outbound.footprint
-        guard let frame = self.streams[place].outbound.nextFrame(stream: id, limit: limit, pool: pool) else { return nil }
-        self.queuedFootprint += self.streams[place].outbound.footprint - before
+        let before = self.streams[slot].outbound.footprint
+        guard let frame = self.streams[slot].outbound.nextFrame(stream: id, limit: limit, pool: pool) else { return nil }
+        self.queuedFootprint += self.streams[slot].outbound.footprint - before
         let length = frame.readableBytes - Limits.frameHeader
-        self.streams[place].sendCredit -= length
+        self.streams[slot].sendCredit -= length
         self.sendRate?.spend(length)
-        self.keepTurn(id, at: place, isAlone: isAlone, spent: length)
-        self.markWantsRead(id, at: place)
-        self.finishIfDrained(id, at: place)
+        self.keepTurn(id, at: slot, isAlone: isAlone, spent: length)
+        self.markWantsRead(id, at: slot)
+        self.finishIfDrained(id, at: slot)
         return frame
     }
 
     /// The stream goes to the end of the ring, or stays in front while much of its turn is left, or enough for all that it has.
     private mutating func keepTurn(
-        _ id: StreamID, at place: StreamTable.Place, isAlone: Bool, spent: Int
+        _ id: StreamID, at slot: StreamTable.Slot, isAlone: Bool, spent: Int
     ) {
-        guard self.streams[place].isSendable else {
-            self.streams[place].deficit = 0
-            self.streams[place].isInTurn = false
-            self.streams[place].isScheduled = !isAlone
+        guard self.streams[slot].isSendable else {
+            self.streams[slot].deficit = 0
+            self.streams[slot].isInTurn = false
+            self.streams[slot].isScheduled = !isAlone
             if !isAlone { self.ring.append(id) }
             return
         }
-        let deficit = isAlone ? 0 : max(0, self.streams[place].deficit - spent)
-        self.streams[place].isScheduled = true
-        self.streams[place].deficit = deficit
-        self.streams[place].isInTurn = deficit >= max(1, min(self.turn / 4, self.streams[place].outbound.bytes))
-        if self.streams[place].isInTurn { self.ring.prepend(id) } else { self.ring.append(id) }
+        let deficit = isAlone ? 0 : max(0, self.streams[slot].deficit - spent)
+        self.streams[slot].isScheduled = true
+        self.streams[slot].deficit = deficit
+        self.streams[slot].isInTurn = deficit >= max(1, min(self.turn / 4, self.streams[slot].outbound.bytes))
+        if self.streams[slot].isInTurn { self.ring.prepend(id) } else { self.ring.append(id) }
     }
 }

@@ -25,12 +25,12 @@ extension Session {
 
     /// The local side of a stream that the peer opened is connected.
     package mutating func opened(_ id: StreamID) {
-        guard let place = self.streams.place(of: id), self.streams[place].phase == .answering else { return }
-        self.streams[place].phase = .open
+        guard let slot = self.streams.slot(of: id), self.streams[slot].phase == .answering else { return }
+        self.streams[slot].phase = .open
         self.enqueueControl(StreamFrames.empty(.opened, stream: id))
-        self.schedule(id, at: place)
-        self.markWantsRead(id, at: place)
-        self.finishIfDrained(id, at: place)
+        self.schedule(id, at: slot)
+        self.markWantsRead(id, at: slot)
+        self.finishIfDrained(id, at: slot)
     }
 
     /// A stream that the peer opened cannot be served.
@@ -55,8 +55,8 @@ extension Session {
     /// Returns whether the source may be read again before these are sent, because they are few.
     @discardableResult
     package mutating func send(_ id: StreamID, _ bytes: consuming ByteBuffer, pool: BufferPool? = nil) -> Bool {
-        guard bytes.readableBytes > 0, let place = self.streams.place(of: id) else { return false }
-        guard !self.streams[place].isLocalFinished else { return false }
+        guard bytes.readableBytes > 0, let slot = self.streams.slot(of: id) else { return false }
+        guard !self.streams[slot].isLocalFinished else { return false }
         if bytes.readableBytes * 4 < bytes.storageCapacity {
             var copy = pool.buffer(capacity: Limits.frameHeader + bytes.readableBytes)
             copy.reserveHeadroom(Limits.frameHeader)
@@ -65,16 +65,16 @@ extension Session {
             bytes = copy
         }
         self.queuedFootprint += bytes.storageCapacity
-        self.streams[place].outbound.append(bytes)
-        self.schedule(id, at: place)
-        return self.streams[place].mayReadOn && (self.streams[place].isRelay ? self.hasRoom : self.mayReadSources)
+        self.streams[slot].outbound.append(bytes)
+        self.schedule(id, at: slot)
+        return self.streams[slot].mayReadOn && (self.streams[slot].isRelay ? self.hasRoom : self.mayReadSources)
     }
 
     /// The local program will send no more on this stream.
     package mutating func finish(_ id: StreamID) {
-        guard let place = self.streams.place(of: id), !self.streams[place].isLocalFinished else { return }
-        self.streams[place].isLocalFinished = true
-        self.finishIfDrained(id, at: place)
+        guard let slot = self.streams.slot(of: id), !self.streams[slot].isLocalFinished else { return }
+        self.streams[slot].isLocalFinished = true
+        self.finishIfDrained(id, at: slot)
     }
 
     /// Ends the stream at once and tells the peer.
@@ -109,7 +109,7 @@ extension Session {
         while let frame = self.control.popFirst() {
             guard let id = frame.openedStream else { return frame }
             guard self.withdrawn.remove(id) == nil else { continue }
-            if let place = self.streams.place(of: id) { self.streams[place].unsentOpen = 0 }
+            if let slot = self.streams.slot(of: id) { self.streams[slot].unsentOpen = 0 }
             return frame
         }
         return nil
@@ -117,15 +117,15 @@ extension Session {
 
     /// The local program has taken `bytes` of what `data` events delivered.
     package mutating func consumed(_ id: StreamID, _ bytes: Int) {
-        guard let place = self.streams.place(of: id) else { return }
-        let before = self.streams[place].incoming.outstanding
-        let isDue = self.streams[place].incoming.take(bytes)
-        self.outstanding -= before - self.streams[place].incoming.outstanding
-        if isDue, !self.streams[place].isCreditDue, !self.streams[place].isRemoteFinished {
-            self.streams[place].isCreditDue = true
+        guard let slot = self.streams.slot(of: id) else { return }
+        let before = self.streams[slot].incoming.outstanding
+        let isDue = self.streams[slot].incoming.take(bytes)
+        self.outstanding -= before - self.streams[slot].incoming.outstanding
+        if isDue, !self.streams[slot].isCreditDue, !self.streams[slot].isRemoteFinished {
+            self.streams[slot].isCreditDue = true
             self.creditDue.append(id)
         }
-        self.forgetIfDone(id, at: place)
+        self.forgetIfDone(id, at: slot)
     }
 
     /// A stream whose source should be read now; it is read once, then asked for again. Nil while there is no link or
@@ -135,25 +135,25 @@ extension Session {
     /// from, and nothing but its way on can free it.
     package mutating func nextWantingRead() -> StreamID? {
         guard self.hasRoom else { return nil }
-        while let id = self.relaysWantingRead.popFirst() ?? (self.mayReadSources ? self.hungry.popFirst() : nil) {
-            guard let place = self.streams.place(of: id), self.streams[place].wantsRead else { continue }
-            self.streams[place].wantsRead = false
-            if self.streams[place].wantsSource { return id }
+        while let id = self.relaysWantingRead.popFirst() ?? (self.mayReadSources ? self.wantingRead.popFirst() : nil) {
+            guard let slot = self.streams.slot(of: id), self.streams[slot].wantsRead else { continue }
+            self.streams[slot].wantsRead = false
+            if self.streams[slot].wantsSource { return id }
         }
         return nil
     }
 
     /// The source can be read from now on: if `nextWantingRead` has named it too early, it does so again.
     package mutating func sourceIsReady(_ id: StreamID) {
-        if let place = self.streams.place(of: id) { self.markWantsRead(id, at: place) }
+        if let slot = self.streams.slot(of: id) { self.markWantsRead(id, at: slot) }
     }
 
     /// The source of this stream is the other half of a relay: a stream of another session in this process.
     package mutating func markRelay(_ id: StreamID) {
-        guard let place = self.streams.place(of: id) else { return }
-        self.streams[place].isRelay = true
+        guard let slot = self.streams.slot(of: id) else { return }
+        self.streams[slot].isRelay = true
         // What stays in the other list finds it fed.
-        if self.streams[place].wantsRead { self.relaysWantingRead.append(id) }
+        if self.streams[slot].wantsRead { self.relaysWantingRead.append(id) }
     }
 
     /// Whether more than one stream has bytes to send; nil while none has, which says nothing of those that send all the time.
@@ -171,29 +171,29 @@ extension Session {
 
     // MARK: Bookkeeping
 
-    mutating func schedule(_ id: StreamID, at place: StreamTable.Place) {
-        guard !self.streams[place].isScheduled, self.streams[place].isSendable else { return }
-        self.streams[place].isScheduled = true
+    mutating func schedule(_ id: StreamID, at slot: StreamTable.Slot) {
+        guard !self.streams[slot].isScheduled, self.streams[slot].isSendable else { return }
+        self.streams[slot].isScheduled = true
         self.fresh.append(id)
     }
 
-    mutating func markWantsRead(_ id: StreamID, at place: StreamTable.Place) {
-        guard !self.streams[place].wantsRead, self.streams[place].wantsSource else { return }
-        self.streams[place].wantsRead = true
-        if self.streams[place].isRelay { self.relaysWantingRead.append(id) } else { self.hungry.append(id) }
+    mutating func markWantsRead(_ id: StreamID, at slot: StreamTable.Slot) {
+        guard !self.streams[slot].wantsRead, self.streams[slot].wantsSource else { return }
+        self.streams[slot].wantsRead = true
+        if self.streams[slot].isRelay { self.relaysWantingRead.append(id) } else { self.wantingRead.append(id) }
     }
 
     /// Queues the FIN behind the last byte. It goes with the control frames, because it may not wait for the replay
     /// buffer to become free. The stream may be forgotten, so `place` is not valid any more.
-    mutating func finishIfDrained(_ id: StreamID, at place: StreamTable.Place) {
-        guard self.streams[place].isFinReady else { return }
-        self.streams[place].isFinSent = true
+    mutating func finishIfDrained(_ id: StreamID, at slot: StreamTable.Slot) {
+        guard self.streams[slot].isFinReady else { return }
+        self.streams[slot].isFinSent = true
         self.enqueueControl(StreamFrames.empty(.fin, stream: id))
-        self.forgetIfDone(id, at: place)
+        self.forgetIfDone(id, at: slot)
     }
 
-    mutating func forgetIfDone(_ id: StreamID, at place: StreamTable.Place) {
-        if self.streams[place].isDone { self.forget(id) }
+    mutating func forgetIfDone(_ id: StreamID, at slot: StreamTable.Slot) {
+        if self.streams[slot].isDone { self.forget(id) }
     }
 
     /// The stream is over: gives back all that was counted for it.

@@ -34,17 +34,17 @@ package struct Session: Sendable {
     var creditDue: Deque<StreamID> = []
     /// Those that are given none before there is memory again.
     var postponedCredit: [StreamID] = []
-    var hungry: Deque<StreamID> = []
+    var wantingRead: Deque<StreamID> = []
     /// The same for relays.
     var relaysWantingRead: Deque<StreamID> = []
     var pongMark: UInt64?
     /// The last ACK, PING or PONG.
-    var lastWord = ByteBuffer()
+    var lastLinkFrame = ByteBuffer()
     var nextStream: StreamID
     var highestPeerStream: StreamID
     var detachedAt: Instant?
     /// When the window of a session without a link became shorter: it counts from then.
-    var hurriedAt: Instant?
+    var windowShortenedAt: Instant?
     var windowGrowth = 0
     var queuedFootprint = 0
     var outstanding = 0
@@ -52,8 +52,8 @@ package struct Session: Sendable {
     var announcedWindow: Duration?
     var ownWindow: Duration?
     /// What the peer is told; nil: `ownWindow`.
-    var toldWindow: Duration?
-    var isWindowUnsaid = false
+    var advertisedWindow: Duration?
+    var isWindowUnsent = false
     var sendRate: RateLimit?
     /// Bounds what arrives by bounding the credit that is given.
     var creditRate: RateLimit?
@@ -108,7 +108,7 @@ package struct Session: Sendable {
     }
 
     /// What the heartbeat says of the link; asked after every read of it, and mutating for the same reason.
-    package mutating func pulse(now: Instant) -> (roundTrip: Duration?, isLate: Bool, answeredPing: Instant?) {
+    package mutating func heartbeatStatus(now: Instant) -> (roundTrip: Duration?, isLate: Bool, answeredPing: Instant?) {
         (self.roundTrip, self.isSuspect(now: now), self.answeredPing)
     }
 
@@ -147,8 +147,8 @@ package struct Session: Sendable {
 
     /// Bytes of the link came at this moment, and none that could be handed over: a part of a TLS record. After `linkSilent`; true if the
     /// link is not silent for that reason.
-    package mutating func heardUnread(at moment: Instant, now: Instant) -> Bool {
-        self.heartbeat.heardUnread(at: moment, now: now)
+    package mutating func heardUnread(at instant: Instant, now: Instant) -> Bool {
+        self.heartbeat.heardUnread(at: instant, now: now)
     }
 
     /// Whether two heartbeats went unanswered.
@@ -163,18 +163,18 @@ package struct Session: Sendable {
     ///
     /// - Parameter announced: what the peer is told instead: without a link it hears of no change, so it is told the longest.
     package mutating func setResumeWindow(_ window: Duration, announcing announced: Duration? = nil, now: Instant) {
-        if self.detachedAt != nil, window < self.resumeWindow { self.hurriedAt = now }
-        if window > self.resumeWindow { self.hurriedAt = nil }
-        let isNews = (announced ?? window) != (self.toldWindow ?? self.ownWindow)
+        if self.detachedAt != nil, window < self.resumeWindow { self.windowShortenedAt = now }
+        if window > self.resumeWindow { self.windowShortenedAt = nil }
+        let isNews = (announced ?? window) != (self.advertisedWindow ?? self.ownWindow)
         self.ownWindow = window
-        self.toldWindow = announced
-        self.isWindowUnsaid = self.isWindowUnsaid || isNews
-        if self.isAttached, self.isWindowUnsaid { self.sayResumeWindow() }
+        self.advertisedWindow = announced
+        self.isWindowUnsent = self.isWindowUnsent || isNews
+        if self.isAttached, self.isWindowUnsent { self.sendResumeWindow() }
     }
 
-    private mutating func sayResumeWindow() {
-        guard let window = self.toldWindow ?? self.ownWindow else { return }
-        self.isWindowUnsaid = false
+    private mutating func sendResumeWindow() {
+        guard let window = self.advertisedWindow ?? self.ownWindow else { return }
+        self.isWindowUnsent = false
         self.send(.resumeWindow(ResumeWindow(milliseconds: UInt32(clamping: window.wholeMilliseconds))))
     }
 
@@ -183,7 +183,7 @@ package struct Session: Sendable {
     /// A link carries the session from now on. `peerReceived` is the peer's count from the handshake.
     package mutating func attach(peerReceived: UInt64, now: Instant) throws(WireError) {
         let isResume = self.detachedAt != nil
-        try self.replay.rewind(to: isResume ? self.believed(peerReceived) : peerReceived)
+        try self.replay.rewind(to: isResume ? self.withInjectedError(peerReceived) : peerReceived)
         if isResume {
             self.resumes += 1
             self.replayedBytes += self.replay.unacknowledged
@@ -192,11 +192,11 @@ package struct Session: Sendable {
         self.detachedAt = nil
         self.acks.linkAttached(self.received)
         self.heartbeat.linkAttached(now: now)
-        if self.isWindowUnsaid { self.sayResumeWindow() }
+        if self.isWindowUnsent { self.sendResumeWindow() }
     }
 
     /// What the peer has received, as far as this build tells the truth.
-    private func believed(_ peerReceived: UInt64) -> UInt64 {
+    private func withInjectedError(_ peerReceived: UInt64) -> UInt64 {
         #if FAULTS
         let error = self.configuration.resumeError
         if error > 0 { return min(peerReceived + UInt64(error), self.replay.sent) }
@@ -210,7 +210,7 @@ package struct Session: Sendable {
         guard self.isAttached else { return }
         self.isAttached = false
         self.detachedAt = now
-        self.hurriedAt = nil
+        self.windowShortenedAt = nil
         self.decoder.linkLost()
         self.replay.stopReplay()
         self.pongMark = nil
@@ -220,7 +220,7 @@ package struct Session: Sendable {
 
     /// When a session without a link is given up.
     private var resumeDeadline: Instant? {
-        self.detachedAt.map { max($0, self.hurriedAt ?? $0) + self.resumeWindow }
+        self.detachedAt.map { max($0, self.windowShortenedAt ?? $0) + self.resumeWindow }
     }
 
     /// When `onTimer` should be called next. After it was called this lies in the future, unless it said that something is over.

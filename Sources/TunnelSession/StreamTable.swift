@@ -5,44 +5,44 @@ import TunnelWire
 /// Their fields are read many times for each frame. To read one of a `Dictionary`'s values copies the whole value, with all
 /// its references; to read one of an array's elements does not.
 struct StreamTable: Sendable {
-    struct Place: Sendable {
+    struct Slot: Sendable {
         fileprivate var offset: Int
     }
 
-    private var places: [StreamID: Place] = [:]
+    private var slots: [StreamID: Slot] = [:]
     private var states: [StreamState] = []
-    private var vacant: [Place] = []
+    private var vacant: [Slot] = []
 
-    var count: Int { self.places.count }
-    var isEmpty: Bool { self.places.isEmpty }
+    var count: Int { self.slots.count }
+    var isEmpty: Bool { self.slots.isEmpty }
 
-    func place(of id: StreamID) -> Place? { self.places[id] }
+    func slot(of id: StreamID) -> Slot? { self.slots[id] }
 
-    subscript(place: Place) -> StreamState {
-        _read { yield self.states[place.offset] }
-        _modify { yield &self.states[place.offset] }
+    subscript(slot: Slot) -> StreamState {
+        _read { yield self.states[slot.offset] }
+        _modify { yield &self.states[slot.offset] }
     }
 
-    subscript(id: StreamID) -> StreamState? { self.places[id].map { self.states[$0.offset] } }
+    subscript(id: StreamID) -> StreamState? { self.slots[id].map { self.states[$0.offset] } }
 
     /// Adds a stream; there must be none with this id.
     mutating func add(_ state: StreamState, as id: StreamID) {
-        if let place = self.vacant.popLast() {
-            self.states[place.offset] = state
-            self.places[id] = place
+        if let slot = self.vacant.popLast() {
+            self.states[slot.offset] = state
+            self.slots[id] = slot
         } else {
-            self.places[id] = Place(offset: self.states.count)
+            self.slots[id] = Slot(offset: self.states.count)
             self.states.append(state)
         }
     }
 
     mutating func remove(_ id: StreamID) -> StreamState? {
-        guard let place = self.places.removeValue(forKey: id) else { return nil }
+        guard let slot = self.slots.removeValue(forKey: id) else { return nil }
         // What takes the place holds no buffers.
         var state = StreamState(phase: .open)
-        swap(&state, &self.states[place.offset])
-        self.vacant.append(place)
-        if self.places.isEmpty, self.states.count > Self.kept { self = StreamTable() }
+        swap(&state, &self.states[slot.offset])
+        self.vacant.append(slot)
+        if self.slots.isEmpty, self.states.count > Self.kept { self = StreamTable() }
         return state
     }
 
@@ -50,7 +50,7 @@ struct StreamTable: Sendable {
     private static let kept = 64
 
     mutating func reserveCapacity(_ count: Int) {
-        self.places.reserveCapacity(count)
+        self.slots.reserveCapacity(count)
         self.states.reserveCapacity(count)
     }
 }
@@ -58,6 +58,6 @@ struct StreamTable: Sendable {
 extension StreamTable: Sequence {
     /// In no particular order.
     func makeIterator() -> some IteratorProtocol<(id: StreamID, state: StreamState)> {
-        self.places.lazy.map { (id: $0.key, state: self.states[$0.value.offset]) }.makeIterator()
+        self.slots.lazy.map { (id: $0.key, state: self.states[$0.value.offset]) }.makeIterator()
     }
 }

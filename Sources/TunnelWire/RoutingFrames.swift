@@ -37,8 +37,8 @@ package struct RouteClaims: WirePayload, Equatable {
 /// NODE: what a server knows of the cluster that a node's client needs. It replaces what the server said before.
 package struct NodeInfo: WirePayload, Equatable {
     package static let frameType = FrameType.node
-    private static let mostAddresses = 200
-    private static let mostPodCIDRs = 16
+    private static let maximumAddresses = 200
+    private static let maximumPodCIDRs = 16
 
     /// Where programs on the node may try to reach the apiserver.
     package private(set) var apiserver: [PeerAddress]
@@ -46,8 +46,8 @@ package struct NodeInfo: WirePayload, Equatable {
     package private(set) var podCIDRs: [String]
 
     package init(apiserver: [PeerAddress], podCIDRs: [String]) {
-        self.apiserver = Array(apiserver.prefix(Self.mostAddresses))
-        self.podCIDRs = Array(podCIDRs.prefix(Self.mostPodCIDRs))
+        self.apiserver = Array(apiserver.prefix(Self.maximumAddresses))
+        self.podCIDRs = Array(podCIDRs.prefix(Self.maximumPodCIDRs))
     }
 
     package func write(into buffer: inout ByteBuffer) {

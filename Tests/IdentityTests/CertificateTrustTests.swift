@@ -16,7 +16,7 @@ import X509
         trust = try CertificateTrust(pem: authority.certificatePEM, place: "ca.crt")
     }
 
-    private func judge(
+    private func verify(
         _ chain: [[UInt8]], role: CertificateRole = .client, side: HandshakeSide = .dialer,
         at now: Date = testTime
     ) async -> Result<CertificateIdentity, CertificateRefusal> {
@@ -35,7 +35,7 @@ import X509
     @Test func aClientIsBelieved() async throws {
         let issued = try authority.issue(role: .client, name: "k8s-worker-01", at: testTime)
         let expected = try CertificateIdentity(cluster: "lab", role: .client, name: "k8s-worker-01")
-        #expect(await judge([issued.leafDER]) == .success(expected))
+        #expect(await verify([issued.leafDER]) == .success(expected))
         #expect(issued.identity == expected)
         #expect(expected.description == "gotunnel://lab/client/k8s-worker-01")
     }
@@ -44,7 +44,7 @@ import X509
         let issued = try authority.issue(
             role: .server, name: "c1", hostNames: ["c1.example.org", "10.0.0.11", "::1", "*.example.org"], at: testTime)
         for side in HandshakeSide.allCases {
-            #expect(await judge([issued.leafDER], role: .server, side: side) == .success(issued.identity))
+            #expect(await verify([issued.leafDER], role: .server, side: side) == .success(issued.identity))
         }
         let names = try Certificate(derEncoded: issued.leafDER).extensions.subjectAlternativeNames.map(Array.init)
         let loopback = ASN1OctetString(contentBytes: ([UInt8](repeating: 0, count: 15) + [1])[...])
@@ -58,23 +58,23 @@ import X509
     @Test func theAuthoritysOwnCertificateInTheChainDoesNoHarm() async throws {
         let issued = try authority.issue(role: .client, name: "a", at: testTime)
         let root = try PEMText.der(try #require(PEMText.certificates(authority.certificatePEM, place: "").first))
-        #expect(await judge([issued.leafDER, root]) == .success(issued.identity))
+        #expect(await verify([issued.leafDER, root]) == .success(issued.identity))
     }
 
     @Test func anotherRoleIsRefused() async throws {
         let client = try authority.issue(role: .client, name: "a", at: testTime).leafDER
         let server = try authority.issue(role: .server, name: "a", at: testTime).leafDER
-        #expect(await judge([server]) == .failure(.wrongRole(.server, needed: .client)))
-        #expect(await judge([client], role: .server) == .failure(.wrongRole(.client, needed: .server)))
-        #expect(isUntrusted(await judge([client], role: .server, side: .acceptor), because: "serverAuth"))
+        #expect(await verify([server]) == .failure(.wrongRole(.server, needed: .client)))
+        #expect(await verify([client], role: .server) == .failure(.wrongRole(.client, needed: .server)))
+        #expect(isUntrusted(await verify([client], role: .server, side: .acceptor), because: "serverAuth"))
     }
 
     @Test func anotherAuthorityIsRefusedEvenWithTheSameName() async throws {
         let other = try CertificateAuthority.create(cluster: "lab", at: testTime)
         let leaf = try other.issue(role: .client, name: "a", at: testTime).leafDER
-        #expect(isUntrusted(await judge([leaf])))
+        #expect(isUntrusted(await verify([leaf])))
         let root = try PEMText.der(try #require(PEMText.certificates(other.certificatePEM, place: "").first))
-        #expect(isUntrusted(await judge([leaf, root])))
+        #expect(isUntrusted(await verify([leaf, root])))
         let both = try CertificateTrust(pem: authority.certificatePEM + other.certificatePEM, place: "ca.crt")
         let verified = try await both.verify(chain: [leaf], roles: [.client], side: .dialer, at: testTime)
         #expect(verified.identity.name == "a")
@@ -83,10 +83,10 @@ import X509
     @Test func timeDecides() async throws {
         let issued = try authority.issue(role: .client, name: "a", at: testTime, validDays: 30)
         let chain = [issued.leafDER]
-        #expect(await judge(chain, at: testTime - day) == .success(issued.identity))
-        #expect(await judge(chain, at: testTime + 30 * day) == .success(issued.identity))
-        #expect(await judge(chain, at: testTime - day - 1) == .failure(.notYetValid(testTime - day)))
-        #expect(await judge(chain, at: testTime + 30 * day + 1) == .failure(.expired(testTime + 30 * day)))
+        #expect(await verify(chain, at: testTime - day) == .success(issued.identity))
+        #expect(await verify(chain, at: testTime + 30 * day) == .success(issued.identity))
+        #expect(await verify(chain, at: testTime - day - 1) == .failure(.notYetValid(testTime - day)))
+        #expect(await verify(chain, at: testTime + 30 * day + 1) == .failure(.expired(testTime + 30 * day)))
         let expired = CertificateRefusal.expired(testTime + 30 * day).description
         #expect(expired.contains("2026-03-31T12:00:00Z"))
     }
@@ -127,13 +127,13 @@ import X509
 
     @Test func whatIsNoChainIsRefused() async throws {
         let leaf = try authority.issue(role: .client, name: "a", at: testTime).leafDER
-        #expect(await judge([]) == .failure(.noCertificate))
-        #expect(await judge([[]]) == .failure(.unreadable(index: 0)))
-        #expect(await judge([leaf, [1, 2, 3]]) == .failure(.unreadable(index: 1)))
-        #expect(await judge([leaf + [0]]) == .failure(.unreadable(index: 0)))
-        #expect(await judge(Array(repeating: leaf, count: 9)) == .failure(.chainTooLong(9)))
+        #expect(await verify([]) == .failure(.noCertificate))
+        #expect(await verify([[]]) == .failure(.unreadable(index: 0)))
+        #expect(await verify([leaf, [1, 2, 3]]) == .failure(.unreadable(index: 1)))
+        #expect(await verify([leaf + [0]]) == .failure(.unreadable(index: 0)))
+        #expect(await verify(Array(repeating: leaf, count: 9)) == .failure(.chainTooLong(9)))
         let huge = [UInt8](repeating: 0x30, count: CertificateTrust.maximumCertificateLength + 1)
-        #expect(await judge([huge]) == .failure(.unreadable(index: 0)))
+        #expect(await verify([huge]) == .failure(.unreadable(index: 0)))
     }
 
     /// One changed bit anywhere in the certificate makes it unreadable, untrusted or somebody else's, never the same person.
@@ -142,7 +142,7 @@ import X509
         for index in stride(from: 0, to: leaf.count, by: 3) {
             var changed = leaf
             changed[index] ^= 0x04
-            let result = await judge([changed])
+            let result = await verify([changed])
             guard case .failure = result else {
                 Issue.record("byte \(index) may be changed: \(result)")
                 continue
@@ -152,7 +152,7 @@ import X509
 
     @Test func anAuthorityIsNoClient() async throws {
         let root = try PEMText.der(try #require(PEMText.certificates(authority.certificatePEM, place: "").first))
-        #expect(isUntrusted(await judge([root])))
+        #expect(isUntrusted(await verify([root])))
     }
 
     @Test func aLeafIssuesNothing() async throws {
@@ -164,7 +164,7 @@ import X509
         let forged = try template.sign(
             publicKey: key.publicKey, issuer: try Certificate(derEncoded: server.leafDER),
             issuerKey: try Certificate.PrivateKey(pemEncoded: server.keyPEM), at: testTime)
-        #expect(isUntrusted(await judge([try PEMText.der(forged), server.leafDER])))
+        #expect(isUntrusted(await verify([try PEMText.der(forged), server.leafDER])))
     }
 
     @Test func onlyAuthoritiesAreTrustRoots() throws {

@@ -61,7 +61,7 @@ import TunnelWire
         #expect(couple.acceptor.nextWantingRead() == nil)
         // Sent, and then acknowledged.
         for _ in 0..<2 { try couple.pass(20) }
-        #expect(couple.acceptor.allHungry() == [other], "one buffer waits for credit, which is little")
+        #expect(couple.acceptor.allWantingRead() == [other], "one buffer waits for credit, which is little")
     }
 
     /// What a relay has taken is held by another session of the process. It is given credit again as soon as there is memory, though
@@ -134,7 +134,7 @@ import TunnelWire
         // Some are known to be one only when they wait already.
         couple.acceptor.markRelay(relay)
         couple.acceptor.pressure = .exhausted
-        #expect(couple.acceptor.allHungry() == [relay])
+        #expect(couple.acceptor.allWantingRead() == [relay])
         for _ in 0..<3 {
             let mayReadOn = couple.acceptor.send(relay, .zeros(100))
             #expect(mayReadOn, "they are few")
@@ -142,9 +142,9 @@ import TunnelWire
         }
         couple.acceptor.send(relay, .zeros(10_000))
         try couple.pass(20)
-        #expect(couple.acceptor.allHungry() == [relay])
+        #expect(couple.acceptor.allWantingRead() == [relay])
         couple.acceptor.pressure = .none
-        #expect(couple.acceptor.allHungry() == [program])
+        #expect(couple.acceptor.allWantingRead() == [program])
     }
 
     @Test func theStreamLimitCountsBothDirections() throws {

@@ -203,12 +203,12 @@ import TunnelWire
 
     @Test func aSourceIsAskedOncePerBuffer() throws {
         var (session, ids) = try self.dialer(streams: 2)
-        #expect(session.allHungry() == ids && session.allHungry() == [])
+        #expect(session.allWantingRead() == ids && session.allWantingRead() == [])
         session.send(ids[0], .zeros(100_000))
         #expect(session.labels(most: 1) == ["DATA 1 65528"])
-        #expect(session.allHungry() == [], "asked although bytes are left")
+        #expect(session.allWantingRead() == [], "asked although bytes are left")
         _ = session.frames()
-        #expect(session.allHungry() == [ids[0]])
+        #expect(session.allWantingRead() == [ids[0]])
     }
 
     @Test func withoutCreditNothingIsRead() throws {
@@ -216,12 +216,12 @@ import TunnelWire
         let id = try session.open(.test)
         _ = session.frames()
         try session.take(Peer.accepted(id), Peer.opened(id))
-        #expect(session.allHungry() == [id])
+        #expect(session.allWantingRead() == [id])
         session.send(id, .zeros(65_536))
         #expect(session.labels() == ["DATA 1 65528", "DATA 1 8"])
-        #expect(session.allHungry() == [])
+        #expect(session.allWantingRead() == [])
         try session.take(Peer.credit(id, 10))
-        #expect(session.allHungry() == [id])
+        #expect(session.allWantingRead() == [id])
         session.send(id, .zeros(20))
         #expect(session.labels() == ["DATA 1 10"])
     }
@@ -232,7 +232,7 @@ import TunnelWire
         for id in ids { session.send(id, .zeros(20_000)) }
         session.send(ids[0], .zeros(20_000))
         #expect(session.labels() == ["DATA 1 16376"])
-        #expect(session.allHungry() == [])
+        #expect(session.allWantingRead() == [])
         try session.take(Peer.data(3, 60_000), Peer.data(5, 1))
         session.consumed(ids[1], 60_000)
         session.reset(ids[2], .cancelled)

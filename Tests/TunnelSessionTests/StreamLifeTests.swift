@@ -14,7 +14,7 @@ import TunnelWire
         couple.acceptor.opened(id)
         try couple.exchange()
         #expect(couple.dialerEvents == ["opened 1"])
-        #expect(couple.dialer.allHungry() == [1] && couple.acceptor.allHungry() == [1])
+        #expect(couple.dialer.allWantingRead() == [1] && couple.acceptor.allWantingRead() == [1])
     }
 
     @Test func refusedIsForgottenByBoth() throws {

@@ -12,10 +12,10 @@ import Testing
         body(ends[0], ends[1])
     }
 
-    @Test(arguments: [1, 5, DirectWrite.mostPieces, 100]) func piecesArriveInTheirOrder(count: Int) throws {
+    @Test(arguments: [1, 5, DirectWrite.maximumPieces, 100]) func piecesArriveInTheirOrder(count: Int) throws {
         try self.withPair { writer, reader in
             let pieces = (0...count).map { ByteBuffer(repeating: UInt8($0), count: $0) }.dropFirst()
-            let expected = pieces.prefix(DirectWrite.mostPieces).flatMap(\.readableBytesView)
+            let expected = pieces.prefix(DirectWrite.maximumPieces).flatMap(\.readableBytesView)
             #expect(DirectWrite.send(pieces, to: writer) == expected.count)
             var arrived = [UInt8](repeating: 0, count: 8_192)
             let length = recv(reader, &arrived, arrived.count, CInt(MSG_DONTWAIT))

@@ -16,86 +16,86 @@ import Testing
     private func isRefused(_ outcome: PendingHandshakes.Outcome) -> Bool { if case .refused = outcome { true } else { false } }
 
     @Test func oneSourceGetsItsShareAndTheRestWaits() throws {
-        var book = PendingHandshakes(limit: 10, perSource: 3, waiting: 2)
-        for _ in 0..<3 { #expect(self.isAdmitted(book.enter(source: "a") {})) }
-        for _ in 0..<2 { #expect(!self.isAdmitted(book.enter(source: "a") {})) }
-        #expect(book.active == 3 && book.queue.count == 2)
+        var pending = PendingHandshakes(limit: 10, perSource: 3, waiting: 2)
+        for _ in 0..<3 { #expect(self.isAdmitted(pending.enter(source: "a") {})) }
+        for _ in 0..<2 { #expect(!self.isAdmitted(pending.enter(source: "a") {})) }
+        #expect(pending.active == 3 && pending.queue.count == 2)
         // The queue is full, and yet another source has room.
-        #expect(self.isRefused(book.enter(source: "a") {}))
-        #expect(self.isAdmitted(book.enter(source: "b") {}))
+        #expect(self.isRefused(pending.enter(source: "a") {}))
+        #expect(self.isAdmitted(pending.enter(source: "b") {}))
     }
 
     @Test func theFirstThatFitsTakesAFreePlace() throws {
         let order = Log<String>()
-        var book = PendingHandshakes(limit: 2, perSource: 1, waiting: 9)
-        let (a, b) = (self.ticket(book.enter(source: "a") {}), self.ticket(book.enter(source: "b") {}))
-        for source in ["a", "b", "a", "c"] { _ = book.enter(source: source) { order.add(source) } }
+        var pending = PendingHandshakes(limit: 2, perSource: 1, waiting: 9)
+        let (a, b) = (self.ticket(pending.enter(source: "a") {}), self.ticket(pending.enter(source: "b") {}))
+        for source in ["a", "b", "a", "c"] { _ = pending.enter(source: source) { order.add(source) } }
         // b leaves: the a in front of the queue does not fit, the b behind it does.
-        for proceed in book.leave(try #require(b)) { proceed() }
+        for proceed in pending.leave(try #require(b)) { proceed() }
         #expect(order.entries == ["b"])
-        for proceed in book.leave(try #require(a)) { proceed() }
+        for proceed in pending.leave(try #require(a)) { proceed() }
         #expect(order.entries == ["b", "a"])
-        #expect(book.active == 2 && book.queue.map(\.source) == ["a", "c"])
+        #expect(pending.active == 2 && pending.queue.map(\.source) == ["a", "c"])
     }
 
     @Test func whoeverWaitsMayLeaveAndLeavesOnce() throws {
-        var book = PendingHandshakes(limit: 1, perSource: 1, waiting: 9)
-        let inside = try #require(self.ticket(book.enter(source: "a") {}))
-        let waiting = try #require(self.ticket(book.enter(source: "a") {}))
-        #expect(book.leave(waiting).isEmpty && book.queue.isEmpty && book.active == 1)
-        #expect(book.leave(inside).isEmpty && book.active == 0)
-        #expect(book.leave(inside).isEmpty && book.active == 0)
-        #expect(self.isAdmitted(book.enter(source: "a") {}))
+        var pending = PendingHandshakes(limit: 1, perSource: 1, waiting: 9)
+        let inside = try #require(self.ticket(pending.enter(source: "a") {}))
+        let waiting = try #require(self.ticket(pending.enter(source: "a") {}))
+        #expect(pending.leave(waiting).isEmpty && pending.queue.isEmpty && pending.active == 1)
+        #expect(pending.leave(inside).isEmpty && pending.active == 0)
+        #expect(pending.leave(inside).isEmpty && pending.active == 0)
+        #expect(self.isAdmitted(pending.enter(source: "a") {}))
     }
 
     /// One that holds many connections open keeps nobody out: neither those behind the same address nor, with all places, others.
     @Test func aNewcomerGetsThePlaceOfTheLongestSilent() throws {
         let (evicted, time) = (Log<Int>(), { NIODeadline.uptimeNanoseconds($0 * 1_000_000) })
-        var book = PendingHandshakes(limit: 4, perSource: 3, waiting: 9, patience: .milliseconds(500))
-        let enter = { (book: inout PendingHandshakes, source: String, at: UInt64, number: Int) in
-            book.enter(source: source, now: time(at), proceed: {}, evict: { evicted.add(number) })
+        var pending = PendingHandshakes(limit: 4, perSource: 3, waiting: 9, evictAfter: .milliseconds(500))
+        let enter = { (pending: inout PendingHandshakes, source: String, at: UInt64, number: Int) in
+            pending.enter(source: source, now: time(at), proceed: {}, evict: { evicted.add(number) })
         }
-        let first = try #require(self.ticket(enter(&book, "a", 0, 1)))
-        for number in 2...3 { #expect(self.isAdmitted(enter(&book, "a", UInt64(number) * 100, number))) }
-        book.greeted(first)
+        let first = try #require(self.ticket(enter(&pending, "a", 0, 1)))
+        for number in 2...3 { #expect(self.isAdmitted(enter(&pending, "a", UInt64(number) * 100, number))) }
+        pending.receivedClientHello(first)
         // Nobody has been silent for long enough.
-        #expect(!self.isAdmitted(enter(&book, "a", 600, 4)))
+        #expect(!self.isAdmitted(enter(&pending, "a", 600, 4)))
         // The second has, and makes room before the fourth, which waits. Another address has a place of its own.
-        #expect(self.isAdmitted(enter(&book, "a", 800, 5)) && self.isAdmitted(enter(&book, "b", 800, 6)))
-        book.evicted?()
-        #expect(evicted.entries == [2] && book.active == 4 && book.queue.count == 1)
+        #expect(self.isAdmitted(enter(&pending, "a", 800, 5)) && self.isAdmitted(enter(&pending, "b", 800, 6)))
+        pending.evicted?()
+        #expect(evicted.entries == [2] && pending.active == 4 && pending.queue.count == 1)
         // All places are taken: whoever is silent makes room, wherever he is.
-        #expect(self.isAdmitted(enter(&book, "c", 900, 7)))
-        book.evicted?()
-        #expect(evicted.entries == [2, 3] && book.active == 4)
+        #expect(self.isAdmitted(enter(&pending, "c", 900, 7)))
+        pending.evicted?()
+        #expect(evicted.entries == [2, 3] && pending.active == 4)
     }
 
     @Test func aHigherLimitLetsInWhoWaits() {
         let count = Log<Void>()
-        var book = PendingHandshakes(limit: 1, perSource: 64, waiting: 9)
-        for _ in 0..<5 { _ = book.enter(source: "a") { count.add(()) } }
-        for proceed in book.setLimit(4) { proceed() }
-        #expect(count.count == 3 && book.active == 4 && book.queue.count == 1)
-        #expect(book.setLimit(2).isEmpty && book.active == 4)
+        var pending = PendingHandshakes(limit: 1, perSource: 64, waiting: 9)
+        for _ in 0..<5 { _ = pending.enter(source: "a") { count.add(()) } }
+        for proceed in pending.setLimit(4) { proceed() }
+        #expect(count.count == 3 && pending.active == 4 && pending.queue.count == 1)
+        #expect(pending.setLimit(2).isEmpty && pending.active == 4)
     }
 
     /// Any order of comings and goings keeps the bounds, and loses nobody.
     @Test(arguments: UInt64(1)...20) func anyOrderKeepsTheBounds(seed: UInt64) {
         var rng = SeededGenerator(seed: seed)
-        var book = PendingHandshakes(limit: 6, perSource: 3, waiting: 8)
+        var pending = PendingHandshakes(limit: 6, perSource: 3, waiting: 8)
         var tickets: [UInt64] = []
         for _ in 0..<500 {
             if Bool.random(using: &rng) || tickets.isEmpty {
                 let source = "source \(Int.random(in: 0..<4, using: &rng))"
-                if let ticket = self.ticket(book.enter(source: source) {}) { tickets.append(ticket) }
+                if let ticket = self.ticket(pending.enter(source: source) {}) { tickets.append(ticket) }
             } else {
-                _ = book.leave(tickets.remove(at: Int.random(in: 0..<tickets.count, using: &rng)))
+                _ = pending.leave(tickets.remove(at: Int.random(in: 0..<tickets.count, using: &rng)))
             }
-            #expect(book.active <= 6 && book.queue.count <= 8)
-            #expect(book.active + book.queue.count == tickets.count)
+            #expect(pending.active <= 6 && pending.queue.count <= 8)
+            #expect(pending.active + pending.queue.count == tickets.count)
         }
-        for ticket in tickets { _ = book.leave(ticket) }
-        #expect(book.active == 0 && book.queue.isEmpty)
+        for ticket in tickets { _ = pending.leave(ticket) }
+        #expect(pending.active == 0 && pending.queue.isEmpty)
     }
 }
 

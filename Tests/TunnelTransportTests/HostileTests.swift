@@ -10,7 +10,7 @@ import TunnelWire
 extension Transport {
     /// Whoever is no client of ours: each is counted once, none harms the server, none keeps a connection.
     @Suite struct HostileTests {
-        private func impatient() -> TunnelBed.Options {
+        private func shortTimeout() -> TunnelBed.Options {
             var options = TunnelBed.Options()
             options.handshakeLimit = .seconds(1)
             return options
@@ -37,7 +37,7 @@ extension Transport {
         }
 
         @Test func randomBytes() async throws {
-            try await TunnelBed.with(self.impatient()) { bed in
+            try await TunnelBed.with(self.shortTimeout()) { bed in
                 var rng = SeededGenerator(seed: 42)
                 for round in 1...40 {
                     let peer = try await RawPeer.connect(port: bed.serverPort, offer: nil, group: bed.clientGroup)
@@ -56,7 +56,7 @@ extension Transport {
 
         /// Random bytes where HELLO is due: behind a TLS handshake that is in order.
         @Test func randomFrames() async throws {
-            try await TunnelBed.with(self.impatient()) { bed in
+            try await TunnelBed.with(self.shortTimeout()) { bed in
                 var rng = SeededGenerator(seed: 43)
                 for round in 1...30 {
                     let peer = try await bed.rawPeer()
@@ -118,7 +118,7 @@ extension Transport {
         // MARK: Time
 
         @Test func aHelloInDribletsIsOverdue() async throws {
-            try await TunnelBed.with(self.impatient()) { bed in
+            try await TunnelBed.with(self.shortTimeout()) { bed in
                 let peer = try await bed.rawPeer()
                 try await peer.waitSecured()
                 let hello = bed.party().hello(
@@ -135,8 +135,8 @@ extension Transport {
         }
 
         /// A greeting in driblets meets the same bound, also when the connection then belongs on another loop.
-        @Test func aGreetingInDribletsIsOverdue() async throws {
-            try await TunnelBed.with(self.impatient()) { bed in
+        @Test func aClientHelloSentByteByByteTimesOut() async throws {
+            try await TunnelBed.with(self.shortTimeout()) { bed in
                 let socket = try await onThread { try RawSocket.connect(port: bed.serverPort) }
                 let end = try await onThread {
                     for byte in [22, 3, 1, 1, 0] + [UInt8](repeating: 0, count: 255) {
@@ -151,7 +151,7 @@ extension Transport {
         }
 
         @Test func connectionsThatNeverSpeakAreOverdue() async throws {
-            try await TunnelBed.with(self.impatient()) { bed in
+            try await TunnelBed.with(self.shortTimeout()) { bed in
                 let count = 60
                 let sockets = try await onThread { try (0..<count).map { _ in try RawSocket.connect(port: bed.serverPort) } }
                 let silent = try await bed.rawPeer()
@@ -201,7 +201,7 @@ extension Transport {
 
         @Test func whatCannotEvenWaitIsReset() async throws {
             var options = TunnelBed.Options()
-            options.gate = HandshakeGate(limit: 2, perSource: 2, waiting: 3, patience: .seconds(60))
+            options.gate = HandshakeGate(limit: 2, perSource: 2, waiting: 3, evictAfter: .seconds(60))
             try await TunnelBed.with(options) { bed in
                 let sockets = try await onThread { try (0..<5).map { _ in try RawSocket.connect(port: bed.serverPort) } }
                 try await eventually("two are inside and three wait") {
@@ -246,10 +246,10 @@ extension Transport {
                     let load = bed.options.gate.load
                     return load.active == 64 && load.active + load.waiting + bed.observer.failures.count == count
                 }
-                let door = try await BreakableProxy.start(target: bed.serverPort, group: bed.clientGroup, from: "127.0.0.2")
-                _ = try await bed.dial(try bed.dialer(), port: door.port).get()
+                let proxy = try await BreakableProxy.start(target: bed.serverPort, group: bed.clientGroup, from: "127.0.0.2")
+                _ = try await bed.dial(try bed.dialer(), port: proxy.port).get()
                 #expect(bed.hostEvents.entries == [.began(name: "worker-1")])
-                try await door.stop()
+                try await proxy.stop()
                 for socket in sockets { socket.reset() }
                 try await bed.noConnectionIsLeft()
                 #expect(bed.observer.failures.count == count)

@@ -19,20 +19,20 @@ private final class Served: SessionDelegate, @unchecked Sendable {
     private let answer: Answer
 
     static func with(answer: @escaping Answer = { $0.serve($1, with: $2) }, _ body: (Served) async throws -> Void) async throws {
-        let door = try RawSocket.listen()
-        defer { door.close() }
-        let served = try await Served(door: door, answer: answer)
+        let listener = try RawSocket.listen()
+        defer { listener.close() }
+        let served = try await Served(listener: listener, answer: answer)
         defer { served.close() }
         try await body(served)
     }
 
-    private init(door: RawSocket, answer: @escaping Answer) async throws {
-        let channel = try await ClientBootstrap(group: self.loop).connect(host: "127.0.0.1", port: door.port).get()
+    private init(listener: RawSocket, answer: @escaping Answer) async throws {
+        let channel = try await ClientBootstrap(group: self.loop).connect(host: "127.0.0.1", port: listener.port).get()
         let environment = TransportEnvironment(eventLoop: self.loop, budget: .init(limit: 1 << 30), metrics: TransportMetrics())
         var configuration = SessionConfiguration()
         configuration.heartbeatTimeout = .seconds(60)
         self.driver = SessionDriver(side: .acceptor, configuration: configuration, environment: environment)
-        self.peer = try door.accept()
+        self.peer = try listener.accept()
         self.target = try RawSocket.listen()
         self.answer = answer
         try await self.loop.run {

@@ -283,7 +283,7 @@ extension Transport {
                 #expect(count > 1_000 || received.count == count)
                 let difference = socket.unsent.withUnsafeReadableBytes { pattern.difference($0, at: received.count) }
                 #expect(difference == nil)
-                #expect(pair.consumed + socket.untold == received.count)
+                #expect(pair.consumed + socket.consumed == received.count)
             }
         }
 

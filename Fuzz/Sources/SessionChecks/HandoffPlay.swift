@@ -60,7 +60,7 @@ struct HandoffPlay {
         case 12: self.wait(milliseconds: Int64(argument) * (step & 0x80 == 0 ? 1 : 1_000))
         case 13: self.handOver(mayBeRefused: true)
         case 14: self.withStream(argument) { step & 16 == 0 ? $0.opened($1) : $0.refuse($1, Refusal(.other, "no")) }
-        default: self.changeMood(argument)
+        default: self.changeMode(argument)
         }
     }
 
@@ -138,7 +138,7 @@ struct HandoffPlay {
         body(&self.session, self.streams[Int(argument) % self.streams.count])
     }
 
-    private mutating func changeMood(_ argument: UInt8) {
+    private mutating func changeMode(_ argument: UInt8) {
         switch argument & 7 {
         case 0: self.session.pressure = .none
         case 1: self.session.pressure = .exhausted

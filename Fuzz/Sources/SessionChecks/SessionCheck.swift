@@ -70,7 +70,7 @@ private struct Play {
         case 12: self.wait(milliseconds: Int64(argument) * (step & 0x80 == 0 ? 1 : 100))
         case 13: try self.replaceLink(drop: step >> 4)
         case 14: self.isObliging = argument & 1 == 0
-        default: self.changeMood(argument)
+        default: self.changeMode(argument)
         }
         self.check()
     }
@@ -163,7 +163,7 @@ private struct Play {
         body(&self.session, self.streams[Int(argument) % self.streams.count])
     }
 
-    private mutating func changeMood(_ argument: UInt8) {
+    private mutating func changeMode(_ argument: UInt8) {
         switch argument & 7 {
         case 0: self.session.pressure = .none
         case 1: self.session.pressure = .busy

@@ -6,7 +6,7 @@ extension FrozenSession {
     /// No count of bytes gets this far: sums of a few of them stay below 2^64.
     static let largestCount: UInt64 = 1 << 62
     /// The most streams that a thaw takes; the configuration allows no more (1 000 000 for a client).
-    static let mostStreams = 1 << 20
+    static let maximumStreams = 1 << 20
     /// The most that a stream may be given or give, as `Session` bounds it.
     static let largestCredit = Int(Int32.max)
     /// How long any session may wait for a link: what fits into the message about it (49 days).
@@ -38,8 +38,8 @@ extension FrozenSession {
 
     private var replayFault: String? {
         var bytes: UInt64 = 0
-        for (place, frame) in self.replay.enumerated() {
-            if let fault = frame.frameFault { return "unacknowledged frame \(place) \(fault)" }
+        for (index, frame) in self.replay.enumerated() {
+            if let fault = frame.frameFault { return "unacknowledged frame \(index) \(fault)" }
             bytes += UInt64(frame.readableBytes)
         }
         guard self.acknowledged <= self.sent else {
@@ -55,13 +55,13 @@ extension FrozenSession {
     private var controlFault: String? {
         var opening: [StreamID: Phase] = [:]
         for stream in self.streams where stream.phase == .opening { opening[stream.id] = stream.phase }
-        for (place, frame) in self.control.enumerated() {
-            if let fault = frame.frameFault { return "queued frame \(place) \(fault)" }
+        for (index, frame) in self.control.enumerated() {
+            if let fault = frame.frameFault { return "queued frame \(index) \(fault)" }
             guard let header = frame.frameHeader else { continue }
-            if header.type == .data { return "queued frame \(place) is DATA" }
+            if header.type == .data { return "queued frame \(index) is DATA" }
             // Each stream is opened once, and taken back with its frame.
             if header.type == .open, opening.removeValue(forKey: header.stream) == nil {
-                return "queued frame \(place) opens stream \(header.stream), which is not waiting for it"
+                return "queued frame \(index) opens stream \(header.stream), which is not waiting for it"
             }
         }
         return nil
@@ -80,7 +80,7 @@ extension FrozenSession {
     }
 
     private var streamFault: String? {
-        guard self.streams.count <= Self.mostStreams else { return "\(self.streams.count) streams" }
+        guard self.streams.count <= Self.maximumStreams else { return "\(self.streams.count) streams" }
         var seen: Set<StreamID> = []
         seen.reserveCapacity(self.streams.count)
         for stream in self.streams {

@@ -36,7 +36,7 @@ package struct FrozenSession: Equatable, Sendable {
     /// What this end says of its own.
     package var ownWindow: Duration?
     /// It was not said to the peer yet.
-    package var isWindowUnsaid: Bool
+    package var isWindowUnsent: Bool
     package var resumes: Int
     package var replayedBytes: UInt64
     /// In the order of their ids.

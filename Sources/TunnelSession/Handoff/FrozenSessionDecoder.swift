@@ -6,13 +6,13 @@ import TunnelWire
 package struct FrozenSessionDecoder: Sendable {
     private var frozen: FrozenSession?
     /// Where in `frozen.streams` each stream is.
-    private var places: [StreamID: Int] = [:]
+    private var indices: [StreamID: Int] = [:]
     private var queuedBytes: UInt64 = 0
-    private let mostStreams: Int
+    private let maximumStreams: Int
 
-    package init() { self.init(mostStreams: FrozenSession.mostStreams) }
+    package init() { self.init(maximumStreams: FrozenSession.maximumStreams) }
 
-    init(mostStreams: Int) { self.mostStreams = mostStreams }
+    init(maximumStreams: Int) { self.maximumStreams = maximumStreams }
 
     /// Whether records of a session are still to come.
     package var isPending: Bool { self.frozen != nil }
@@ -23,7 +23,7 @@ package struct FrozenSessionDecoder: Sendable {
         do throws(WireError) {
             return try self.read(record)
         } catch {
-            self = FrozenSessionDecoder(mostStreams: self.mostStreams)
+            self = FrozenSessionDecoder(maximumStreams: self.maximumStreams)
             throw ThawError("its record of kind 0x\(record.kind) is wrong: \(error.detail)")
         }
     }
@@ -45,7 +45,7 @@ package struct FrozenSessionDecoder: Sendable {
         case .queued: try self.readQueued(&payload, into: &frozen)
         case .sessionEnd:
             try self.checkNumbers(&payload, of: frozen)
-            self = FrozenSessionDecoder(mostStreams: self.mostStreams)
+            self = FrozenSessionDecoder(maximumStreams: self.maximumStreams)
             return frozen
         default: throw WireError(.unexpected, "it is not part of a session")
         }
@@ -58,12 +58,12 @@ package struct FrozenSessionDecoder: Sendable {
             let length = Int(try payload.readWire(UInt16.self, "length of a stream"))
             guard var entry = payload.readSlice(length: length) else { throw WireError(.malformed, "a stream is cut short") }
             // A few bytes here are many more in memory: the bound comes before the stream is made.
-            guard frozen.streams.count < self.mostStreams else {
-                throw WireError(.tooLong, "more than \(self.mostStreams) streams")
+            guard frozen.streams.count < self.maximumStreams else {
+                throw WireError(.tooLong, "more than \(self.maximumStreams) streams")
             }
             let stream = try FrozenSession.Stream(reading: &entry)
             // Two of one id are refused when all of it is judged.
-            self.places[stream.id] = frozen.streams.count
+            self.indices[stream.id] = frozen.streams.count
             frozen.streams.append(stream)
         }
     }
@@ -72,12 +72,12 @@ package struct FrozenSessionDecoder: Sendable {
         while payload.readableBytes > 0 {
             let id = try payload.readWire(StreamID.self, "stream of queued bytes")
             let length = Int(try payload.readWire(UInt32.self, "length of queued bytes"))
-            guard let place = self.places[id] else { throw WireError(.unexpected, "bytes for stream \(id), which is not there") }
+            guard let index = self.indices[id] else { throw WireError(.unexpected, "bytes for stream \(id), which is not there") }
             guard length > 0, let bytes = payload.readSlice(length: length) else {
                 throw WireError(.malformed, "bytes of stream \(id) are cut short")
             }
             // A copy, so that a few bytes do not pin the whole record; with room for the header that a frame gets.
-            frozen.streams[place].queued.append(bytes.copied(headroom: Limits.frameHeader))
+            frozen.streams[index].queued.append(bytes.copied(headroom: Limits.frameHeader))
             self.queuedBytes += UInt64(length)
         }
     }
@@ -118,7 +118,7 @@ extension FrozenSession {
         self.highestPeerStream = try payload.readWire(StreamID.self, "the peer's highest stream")
         self.isDraining = flags.contains(.isDraining)
         self.isPeerDraining = flags.contains(.isPeerDraining)
-        self.isWindowUnsaid = flags.contains(.isWindowUnsaid)
+        self.isWindowUnsent = flags.contains(.isWindowUnsent)
         let announced = try payload.readWire(UInt64.self, "announced resume window")
         let own = try payload.readWire(UInt64.self, "own resume window")
         self.announcedWindow = flags.contains(.hasAnnouncedWindow) ? .nanoseconds(Int64(clamping: announced)) : nil

@@ -22,7 +22,7 @@ package struct FrozenSessionEncoder: Sequence, IteratorProtocol, Sendable {
     private let frozen: FrozenSession
     private var part = Part.session
     /// The next frame or stream of the present part.
-    private var place = 0
+    private var index = 0
     /// The next buffer of the stream at `place`, and how much of that is written.
     private var buffer = 0
     private var written = 0
@@ -49,48 +49,48 @@ package struct FrozenSessionEncoder: Sequence, IteratorProtocol, Sendable {
         }
     }
 
-    private mutating func goOn(with part: Part) -> HandoffRecord? {
+    private mutating func advance(to part: Part) -> HandoffRecord? {
         self.part = part
-        self.place = 0
+        self.index = 0
         return self.next()
     }
 
     private mutating func frames(_ kind: HandoffKind, _ frames: [ByteBuffer], then part: Part) -> HandoffRecord? {
-        guard self.place < frames.count else { return self.goOn(with: part) }
-        let first = self.place
+        guard self.index < frames.count else { return self.advance(to: part) }
+        let first = self.index
         var bytes = 0
         // A frame is at most 64 KiB and a header, so this stays far below the bound of a record.
-        while self.place < frames.count, bytes < Self.recordBytes {
-            bytes += frames[self.place].readableBytes
-            self.place += 1
+        while self.index < frames.count, bytes < Self.recordBytes {
+            bytes += frames[self.index].readableBytes
+            self.index += 1
         }
         var payload = ByteBufferAllocator().buffer(capacity: bytes)
-        for frame in frames[first..<self.place] { payload.writeImmutableBuffer(frame) }
+        for frame in frames[first..<self.index] { payload.writeImmutableBuffer(frame) }
         return HandoffRecord(kind, payload)
     }
 
     private mutating func streams() -> HandoffRecord? {
-        guard self.place < self.frozen.streams.count else { return self.goOn(with: .queued) }
+        guard self.index < self.frozen.streams.count else { return self.advance(to: .queued) }
         var payload = ByteBuffer()
-        while self.place < self.frozen.streams.count, payload.readableBytes < Self.recordBytes {
-            self.frozen.streams[self.place].write(into: &payload)
-            self.place += 1
+        while self.index < self.frozen.streams.count, payload.readableBytes < Self.recordBytes {
+            self.frozen.streams[self.index].write(into: &payload)
+            self.index += 1
         }
         return HandoffRecord(.streams, payload)
     }
 
     private mutating func queued() -> HandoffRecord? {
         var payload = ByteBuffer()
-        while self.place < self.frozen.streams.count, payload.readableBytes < Self.recordBytes {
-            let stream = self.frozen.streams[self.place]
+        while self.index < self.frozen.streams.count, payload.readableBytes < Self.recordBytes {
+            let stream = self.frozen.streams[self.index]
             guard self.buffer < stream.queued.count else {
-                self.place += 1
+                self.index += 1
                 self.buffer = 0
                 continue
             }
             self.writePiece(of: stream.queued[self.buffer], stream: stream.id, into: &payload)
         }
-        guard payload.readableBytes > 0 else { return self.goOn(with: .end) }
+        guard payload.readableBytes > 0 else { return self.advance(to: .end) }
         return HandoffRecord(.queued, payload)
     }
 
@@ -125,7 +125,7 @@ struct FrozenSessionFlags: OptionSet {
 
     static let isDraining = FrozenSessionFlags(rawValue: 1)
     static let isPeerDraining = FrozenSessionFlags(rawValue: 2)
-    static let isWindowUnsaid = FrozenSessionFlags(rawValue: 4)
+    static let isWindowUnsent = FrozenSessionFlags(rawValue: 4)
     static let hasAnnouncedWindow = FrozenSessionFlags(rawValue: 8)
     static let hasOwnWindow = FrozenSessionFlags(rawValue: 16)
     static let hasIncomplete = FrozenSessionFlags(rawValue: 32)
@@ -145,7 +145,7 @@ extension FrozenSession {
         var flags: FrozenSessionFlags = []
         if self.isDraining { flags.insert(.isDraining) }
         if self.isPeerDraining { flags.insert(.isPeerDraining) }
-        if self.isWindowUnsaid { flags.insert(.isWindowUnsaid) }
+        if self.isWindowUnsent { flags.insert(.isWindowUnsent) }
         if self.announcedWindow != nil { flags.insert(.hasAnnouncedWindow) }
         if self.ownWindow != nil { flags.insert(.hasOwnWindow) }
         if self.incomplete != nil { flags.insert(.hasIncomplete) }

@@ -16,7 +16,7 @@ extension Session {
             nextStream: session.nextStream, highestPeerStream: session.highestPeerStream, isDraining: session.isDraining,
             isPeerDraining: session.isPeerDraining, announcedWindow: session.announcedWindow,
             ownWindow: session.ownWindow.map { max(.zero, min($0, FrozenSession.longestWindow)) },
-            isWindowUnsaid: session.isWindowUnsaid, resumes: session.resumes, replayedBytes: session.replayedBytes,
+            isWindowUnsent: session.isWindowUnsent, resumes: session.resumes, replayedBytes: session.replayedBytes,
             streams: session.streams.sorted { $0.id < $1.id }.map { FrozenSession.Stream(id: $0.id, $0.state) })
     }
 
@@ -36,7 +36,7 @@ extension Session {
         self.isPeerDraining = frozen.isPeerDraining
         self.announcedWindow = frozen.announcedWindow
         self.ownWindow = frozen.ownWindow
-        self.isWindowUnsaid = frozen.isWindowUnsaid
+        self.isWindowUnsent = frozen.isWindowUnsent
         self.resumes = frozen.resumes
         self.replayedBytes = frozen.replayedBytes
         self.streams.reserveCapacity(frozen.streams.count)
@@ -56,22 +56,22 @@ extension Session {
 
     private mutating func queueAgain(_ frame: ByteBuffer) {
         self.enqueueControl(frame)
-        guard let header = frame.frameHeader, header.type == .open, let place = self.streams.place(of: header.stream) else {
+        guard let header = frame.frameHeader, header.type == .open, let slot = self.streams.slot(of: header.stream) else {
             return
         }
-        self.streams[place].unsentOpen = frame.readableBytes
+        self.streams[slot].unsentOpen = frame.readableBytes
     }
 
     /// Puts the stream into the lists where it belongs.
     private mutating func wake(_ id: StreamID) {
-        guard let place = self.streams.place(of: id) else { return }
-        if self.streams[place].incoming.isDue, !self.streams[place].isRemoteFinished {
-            self.streams[place].isCreditDue = true
+        guard let slot = self.streams.slot(of: id) else { return }
+        if self.streams[slot].incoming.isDue, !self.streams[slot].isRemoteFinished {
+            self.streams[slot].isCreditDue = true
             self.creditDue.append(id)
         }
-        self.schedule(id, at: place)
-        self.markWantsRead(id, at: place)
-        self.finishIfDrained(id, at: place)
+        self.schedule(id, at: slot)
+        self.markWantsRead(id, at: slot)
+        self.finishIfDrained(id, at: slot)
     }
 }
 

@@ -93,18 +93,18 @@ package struct HedgedOpener: Sendable {
 
     /// The other end has the OPEN and dials.
     package mutating func accepted(_ id: OpeningID, by path: PathID, now: Instant) {
-        guard let place = self.openings.index(forKey: id), let index = self.openings.values[place].attempt(by: path) else {
+        guard let position = self.openings.index(forKey: id), let index = self.openings.values[position].attempt(by: path) else {
             return
         }
-        let (attempt, destination) = (self.openings.values[place].attempts[index], self.openings.values[place].destination)
+        let (attempt, destination) = (self.openings.values[position].attempts[index], self.openings.values[position].destination)
         guard attempt.phase == .opening else { return }
         self.choice.update(path) { $0.accepted(after: attempt.wasInterrupted ? nil : now - attempt.since) }
-        var patience: Duration?
+        var hedgeDelay: Duration?
         if self.choice[path]?.mayHedgeDial(destination) == true {
-            patience = Patience.after(self.dialTimes[destination], unknown: .seconds(1))
+            hedgeDelay = HedgeDelay.after(self.dialTimes[destination], unknown: .seconds(1))
         }
-        self.openings.values[place].accepted(attempt: index, now: now, patience: patience)
-        if patience != nil { self.plan(id) }
+        self.openings.values[position].accepted(attempt: index, now: now, hedgeDelay: hedgeDelay)
+        if hedgeDelay != nil { self.plan(id) }
     }
 
     /// The stream is open there: the first to say so wins.
@@ -118,7 +118,7 @@ package struct HedgedOpener: Sendable {
         if case .accepted(let at) = attempt.phase, !attempt.wasInterrupted,
             self.choice[path]?.mayHedgeDial(opening.destination) == true
         {
-            self.dialTimes[opening.destination] = Patience.smoothed(self.dialTimes[opening.destination], now - at)
+            self.dialTimes[opening.destination] = HedgeDelay.smoothed(self.dialTimes[opening.destination], now - at)
         }
         if attempt.reason == .acceptHedge || attempt.reason == .failover {
             self.choice.failedOver(opening.destination, to: path)
@@ -159,13 +159,13 @@ package struct HedgedOpener: Sendable {
             let seconds = Int(Opening.holdLimit.inSeconds)
             return self.fail(id, opening.refusal ?? Refusal(.unreachable, "no server could be reached for \(seconds) s"))
         }
-        for attempt in opening.attempts where attempt.patienceEnds.map({ $0 <= now }) == true {
-            self.patienceEnded(id, attempt, now)
+        for attempt in opening.attempts where attempt.hedgeAt.map({ $0 <= now }) == true {
+            self.hedgeDelayElapsed(id, attempt, now)
         }
     }
 
-    private mutating func patienceEnded(_ id: OpeningID, _ attempt: Attempt, _ now: Instant) {
-        if let index = self.attempt(id, attempt.path) { self.openings[id]?.attempts[index].patienceEnds = nil }
+    private mutating func hedgeDelayElapsed(_ id: OpeningID, _ attempt: Attempt, _ now: Instant) {
+        if let index = self.attempt(id, attempt.path) { self.openings[id]?.attempts[index].hedgeAt = nil }
         guard self.isHedging else { return }
         guard attempt.phase == .opening else { return self.hedgeDial(id, now) }
         self.openings[id]?.wantsHedge = true
@@ -177,9 +177,9 @@ package struct HedgedOpener: Sendable {
         // The others that wait there have no reason to be more patient.
         for other in self.openings.keys.sorted() {
             guard let index = self.attempt(other, attempt.path), self.openings[other]?.attempts[index].phase == .opening,
-                self.openings[other]?.attempts[index].patienceEnds != nil
+                self.openings[other]?.attempts[index].hedgeAt != nil
             else { continue }
-            self.openings[other]?.attempts[index].patienceEnds = nil
+            self.openings[other]?.attempts[index].hedgeAt = nil
             self.openings[other]?.wantsHedge = true
             self.hedge(other, now)
         }
@@ -206,8 +206,8 @@ package struct HedgedOpener: Sendable {
 
     private mutating func begin(_ id: OpeningID, _ path: PathID, _ reason: AttemptReason, _ now: Instant) {
         self.release(id)
-        let patience = self.choice[path]?.acceptPatience ?? .milliseconds(50)
-        self.openings[id]?.begin(Attempt(path: path, reason: reason, since: now, patienceEnds: now + patience))
+        let hedgeDelay = self.choice[path]?.acceptHedgeDelay ?? .milliseconds(50)
+        self.openings[id]?.begin(Attempt(path: path, reason: reason, since: now, hedgeAt: now + hedgeDelay))
         self.actions.append(.open(id, path, reason))
         self.plan(id)
     }
@@ -293,7 +293,7 @@ extension HedgedOpener {
         for id in self.openings.keys.sorted() {
             guard let index = self.attempt(id, path) else { continue }
             if self.openings[id]?.attempts[index].phase == .opening {
-                self.openings[id]?.attempts[index].patienceEnds = self.choice[path].map { now + $0.acceptPatience }
+                self.openings[id]?.attempts[index].hedgeAt = self.choice[path].map { now + $0.acceptHedgeDelay }
             }
             self.release(id)
             self.plan(id)
@@ -307,7 +307,7 @@ extension HedgedOpener {
         for id in self.openings.keys.sorted() {
             guard let index = self.attempt(id, path) else { continue }
             self.openings[id]?.attempts[index].wasInterrupted = true
-            self.openings[id]?.attempts[index].patienceEnds = nil
+            self.openings[id]?.attempts[index].hedgeAt = nil
             self.proceed(id, now)
         }
     }

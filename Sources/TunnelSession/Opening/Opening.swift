@@ -40,7 +40,7 @@ struct Attempt: Sendable {
     let since: Instant
     var phase = Phase.opening
     /// When the same is to be tried elsewhere; nil when that was done or is not wanted.
-    var patienceEnds: Instant?
+    var hedgeAt: Instant?
     /// The link broke meanwhile: what it took says nothing about the path.
     var wasInterrupted = false
 }
@@ -70,7 +70,7 @@ struct Opening: Sendable {
         var due = self.deadline
         if let held = self.heldSince { due = min(due, held + Self.holdLimit) }
         for attempt in self.attempts {
-            if let end = attempt.patienceEnds { due = min(due, end) }
+            if let end = attempt.hedgeAt { due = min(due, end) }
         }
         return due
     }
@@ -84,10 +84,10 @@ struct Opening: Sendable {
     }
 
     /// The other end dials. After `patience` the same is tried elsewhere; nil: never.
-    mutating func accepted(attempt index: Int, now: Instant, patience: Duration?) {
+    mutating func accepted(attempt index: Int, now: Instant, hedgeDelay: Duration?) {
         self.wantsHedge = false
         self.attempts[index].phase = .accepted(at: now)
-        self.attempts[index].patienceEnds = patience.map { now + $0 }
+        self.attempts[index].hedgeAt = hedgeDelay.map { now + $0 }
     }
 
     /// The first refusal tells most, unless it only said that another place should be asked.

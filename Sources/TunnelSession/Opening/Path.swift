@@ -81,7 +81,7 @@ struct Path: Sendable {
     var isUsable: Bool { self.isLinked && !self.isDraining }
 
     /// Whether they should go there.
-    var isWell: Bool { self.isUsable && !self.isSuspect }
+    var isReady: Bool { self.isUsable && !self.isSuspect }
 
     func fitness(for destination: Destination) -> Fitness {
         guard let offers = self.offers else { return self.isSuspect ? .suspect : .fit }
@@ -93,13 +93,13 @@ struct Path: Sendable {
     func mayHedgeDial(_ destination: Destination) -> Bool { self.offers?[destination]?.mayHedgeDial ?? false }
 
     /// How long to wait for ACCEPTED before the same is asked for elsewhere.
-    var acceptPatience: Duration { Patience.after(self.acceptTime ?? self.roundTrip, unknown: .milliseconds(250)) }
+    var acceptHedgeDelay: Duration { HedgeDelay.after(self.acceptTime ?? self.roundTrip, unknown: .milliseconds(250)) }
 
     /// An OPEN was answered after this long; nil when a broken link was in between.
     mutating func accepted(after time: Duration?) {
         self.missedInARow = 0
         self.unansweredSince = nil
-        if let time { self.acceptTime = Patience.smoothed(self.acceptTime, time) }
+        if let time { self.acceptTime = HedgeDelay.smoothed(self.acceptTime, time) }
     }
 
     /// An OPEN was not answered in time. True when this makes the path suspect.
@@ -111,8 +111,8 @@ struct Path: Sendable {
     }
 
     /// A PING that was sent at `moment` was answered: an older suspicion is unfounded.
-    mutating func answeredPing(sentAt moment: Instant) {
-        guard let since = self.unansweredSince, moment >= since else { return }
+    mutating func answeredPing(sentAt instant: Instant) {
+        guard let since = self.unansweredSince, instant >= since else { return }
         self.unansweredSince = nil
         self.missedInARow = 0
     }
@@ -127,7 +127,7 @@ struct Path: Sendable {
 }
 
 /// How long to wait before something is tried a second time: three times what it usually takes, from 50 ms to 1 s.
-enum Patience {
+enum HedgeDelay {
     static func after(_ usual: Duration?, unknown: Duration) -> Duration {
         guard let usual else { return unknown }
         return min(max(usual * 3, .milliseconds(50)), .seconds(1))

@@ -12,7 +12,7 @@ package struct PathChoice: Sendable {
     /// A path that has been clearly better than the preferred one, and since when.
     private var challenger: (path: PathID, since: Instant)?
     /// Since when streams to some destinations have gone clearly farther than they need to.
-    private var astraySince: Instant?
+    private var detourSince: Instant?
 
     /// How long a path must be clearly better before new streams move to it.
     static let challengeTime = Duration.seconds(30)
@@ -32,16 +32,16 @@ package struct PathChoice: Sendable {
 
     mutating func update(_ id: PathID, _ change: (inout Path) -> Void) {
         guard let index = self.paths.index(forKey: id) else { return }
-        let wasWell = self.paths.values[index].isWell
+        let wasReady = self.paths.values[index].isReady
         change(&self.paths.values[index])
-        if self.paths.values[index].isWell != wasWell { self.settle() }
+        if self.paths.values[index].isReady != wasReady { self.settle() }
     }
 
     /// What leads to a path that is not well any more leads to another from now on.
     private mutating func settle() {
-        let well = self.paths.filter { $0.value.isWell }
-        self.sticky = self.sticky.filter { well[$0.value] != nil }
-        if self.preferred.map({ well[$0] == nil }) ?? true, let path = self.nearest(of: well.keys.sorted()) {
+        let ready = self.paths.filter { $0.value.isReady }
+        self.sticky = self.sticky.filter { ready[$0.value] != nil }
+        if self.preferred.map({ ready[$0] == nil }) ?? true, let path = self.nearest(of: ready.keys.sorted()) {
             self.preferred = path
         }
     }
@@ -99,7 +99,7 @@ package struct PathChoice: Sendable {
         let preference = all.compactMap { self.paths[$0]?.preference }.min()
         let candidates = all.filter { self.paths[$0]?.preference == preference }
         let trips = candidates.compactMap { self.paths[$0]?.roundTrip }
-        let limit = trips.min().map { Self.indifferent(to: $0) }
+        let limit = trips.min().map { Self.toleratedRoundTrip(for: $0) }
         return candidates.filter { id in
             guard let limit else { return true }
             return self.paths[id]?.roundTrip.map { $0 <= limit } ?? false
@@ -107,7 +107,7 @@ package struct PathChoice: Sendable {
     }
 
     /// What is not worth moving for: half again as long and a millisecond.
-    private static func indifferent(to roundTrip: Duration) -> Duration { roundTrip + roundTrip / 2 + .milliseconds(1) }
+    private static func toleratedRoundTrip(for roundTrip: Duration) -> Duration { roundTrip + roundTrip / 2 + .milliseconds(1) }
 
     // MARK: Moving
 
@@ -126,8 +126,8 @@ package struct PathChoice: Sendable {
     /// Moves to a path that has been clearly nearer than the preferred one for long.
     mutating func reconsider(now: Instant) {
         guard let preferred = self.preferred, let path = self.paths[preferred], let current = path.roundTrip else { return }
-        let nearer = self.paths.filter { $0.key != preferred && $0.value.isWell && $0.value.preference <= path.preference }
-            .filter { $0.value.roundTrip.map { Self.indifferent(to: $0) < current } ?? false }
+        let nearer = self.paths.filter { $0.key != preferred && $0.value.isReady && $0.value.preference <= path.preference }
+            .filter { $0.value.roundTrip.map { Self.toleratedRoundTrip(for: $0) < current } ?? false }
         guard let best = self.nearest(of: nearer.keys.sorted()) else {
             self.challenger = nil
             return self.recall(to: preferred, path, current, now)
@@ -141,16 +141,17 @@ package struct PathChoice: Sendable {
 
     /// After a failover new streams stay where they were had, unless that has been clearly farther for long.
     private mutating func recall(to id: PathID, _ path: Path, _ roundTrip: Duration, _ now: Instant) {
-        let astray = self.sticky.filter { destination, other in
+        let detours = self.sticky.filter { destination, other in
             guard other != id, let far = self.paths[other], let trip = far.roundTrip else { return false }
-            return trip > Self.indifferent(to: roundTrip) && path.fitness(for: destination) <= far.fitness(for: destination)
+            return trip > Self.toleratedRoundTrip(for: roundTrip)
+                && path.fitness(for: destination) <= far.fitness(for: destination)
         }
-        guard !astray.isEmpty, let since = self.astraySince else {
-            self.astraySince = astray.isEmpty ? nil : now
+        guard !detours.isEmpty, let since = self.detourSince else {
+            self.detourSince = detours.isEmpty ? nil : now
             return
         }
         guard now - since >= Self.challengeTime else { return }
-        for destination in astray.keys { self.sticky[destination] = nil }
-        self.astraySince = nil
+        for destination in detours.keys { self.sticky[destination] = nil }
+        self.detourSince = nil
     }
 }

@@ -63,7 +63,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
         context.close(promise: nil)
     }
 
-    private func turnAway(_ error: ConnectError) {
+    private func rejectWhileReading(_ error: ConnectError) {
         guard case .reading = self.state else { return }
         self.host.rejected(error, source: self.source)
         self.reject(error)
@@ -72,7 +72,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
     package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: Self.timeout) {
-            self.turnAway(ConnectError(408, "no request within 5 s"))
+            self.rejectWhileReading(ConnectError(408, "no request within 5 s"))
         }
     }
 
@@ -99,7 +99,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
                 // NIO and the TLS handler may have more to deliver in this turn.
                 context.eventLoop.assumeIsolated().execute { self.host.connect(to: target, for: self) }
             } catch {
-                self.turnAway(error)
+                self.rejectWhileReading(error)
             }
         case .waiting(var early):
             early.writeImmutableBuffer(bytes)

@@ -32,7 +32,7 @@ package struct ConnectListener: Sendable {
         if case .certificates = access {
             bootstrap = bootstrap.serverChannelOption(.socketOption(.so_reuseaddr), value: 1).keepingAlive()
         }
-        bootstrap = bootstrap.pausingWithoutFiles(counting: metrics.acceptPauses) { channel in
+        bootstrap = bootstrap.pausingWhenLowOnDescriptors(counting: metrics.acceptPauses) { channel in
             guard let host = hosts.first(where: { $0.eventLoop === channel.eventLoop })?.value else {
                 throw ChannelError.ioOnClosedChannel
             }

@@ -12,7 +12,7 @@ package struct FrozenSocket: Sendable {
     /// Bytes from the local program that no session has taken.
     package var unread: ByteBuffer
     /// Bytes that the kernel has taken and the session was not told of. Not handed over: the session is told.
-    package var untold = 0
+    package var consumed = 0
     /// The local program has finished sending.
     package var sawEnd: Bool
     /// The local program was told that no more comes.

@@ -102,9 +102,9 @@ extension HandoffInput {
         var numbers: [Int] = []
         for _ in 0..<5 { numbers.append(Int(clamping: try head.readWire(UInt64.self, "a number of a lane"))) }
         var gossipChannel = GossipChannel.Frozen()
-        (gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.untold) = (numbers[1], numbers[2], numbers[3])
+        (gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.owedCredit) = (numbers[1], numbers[2], numbers[3])
         guard numbers[0] <= 1 << 20, numbers[4] <= ClusterLimits.dataMessage,
-            max(gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.untold) <= ClusterLimits.gossipWindow
+            max(gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.owedCredit) <= ClusterLimits.gossipWindow
         else { throw WireError(.malformed, "a lane beyond its bounds") }
         var table = try self.read(numbers[0] * 5)
         var pieces: [(length: Int, isLast: Bool)] = []

@@ -93,7 +93,7 @@ extension HandoffOutput {
     package mutating func append(_ gossipChannel: GossipChannel.Frozen) throws {
         var head = ByteBuffer()
         let numbers = [
-            gossipChannel.fragments.count, gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.untold,
+            gossipChannel.fragments.count, gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.owedCredit,
             gossipChannel.incomplete.readableBytes,
         ]
         for number in numbers { head.writeInteger(UInt64(clamping: number)) }

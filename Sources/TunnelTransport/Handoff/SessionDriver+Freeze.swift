@@ -34,7 +34,7 @@ extension SessionDriver {
                     continue
                 }
                 if !frozen.unread.isEmpty { self.session.send(id, frozen.unread) }
-                if frozen.untold > 0 { self.session.consumed(id, frozen.untold) }
+                if frozen.consumed > 0 { self.session.consumed(id, frozen.consumed) }
                 connection.socket = frozen
                 connection.socket?.unread = ByteBuffer()
             }
@@ -71,7 +71,7 @@ extension SessionDriver {
                 open: connection.open, isOpenedHere: connection.isOpenedHere, since: environment.now + (.zero - connection.age),
                 isOpen: connection.isOpen)
             guard let socket = connection.socket else {
-                driver.wanted.append((connection.id, connection.open))
+                driver.requested.append((connection.id, connection.open))
                 continue
             }
             guard let open = descriptor(socket) else {
@@ -92,7 +92,7 @@ extension SessionDriver {
 
     /// Asks for what the peer had asked for and the other process had not answered. To be called once there is a delegate.
     package func resumeAfterThaw() {
-        self.askForWanted()
+        self.dispatchRequestedStreams()
         self.planTimer()
         self.planPump()
     }

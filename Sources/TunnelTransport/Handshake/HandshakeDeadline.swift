@@ -48,7 +48,7 @@ final class HandshakeDeadline {
     }
 
     /// The TLS greeting is read.
-    func greeted() { self.pass?.greeted() }
+    func receivedClientHello() { self.pass?.receivedClientHello() }
 
     /// The handshake is over, one way or the other.
     func finish() {

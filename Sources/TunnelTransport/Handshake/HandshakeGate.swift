@@ -9,26 +9,26 @@ import NIOCore
 /// The counting is a value of its own; this wraps it for use from several event loops.
 package final class HandshakeGate: Sendable {
     /// Not the standard library's Mutex, which Thread Sanitizer does not know.
-    private let book: NIOLockedValueBox<PendingHandshakes>
+    private let pending: NIOLockedValueBox<PendingHandshakes>
 
     /// - Parameters:
     ///   - reserve: places beside the others, for the peers' addresses alone.
     ///   - patience: for so long a connection that has said nothing keeps its place in any case.
     package init(
-        limit: Int, perSource: Int = 64, waiting: Int = 4_096, reserve: Int = 64, patience: TimeAmount = .milliseconds(500)
+        limit: Int, perSource: Int = 64, waiting: Int = 4_096, reserve: Int = 64, evictAfter: TimeAmount = .milliseconds(500)
     ) {
-        self.book = NIOLockedValueBox(
-            PendingHandshakes(limit: limit, perSource: perSource, waiting: waiting, reserve: reserve, patience: patience))
+        self.pending = NIOLockedValueBox(
+            PendingHandshakes(limit: limit, perSource: perSource, waiting: waiting, reserve: reserve, evictAfter: evictAfter))
     }
 
-    /// Asks for a place. `proceed` runs at once or when a place becomes free, `evict` when it is another's before `greeted`; both on
+    /// Asks for a place. `proceed` runs at once or when a place becomes free, `evict` when it is another's before `receivedClientHello`; both on
     /// whatever thread that happens. Nil when too many wait already: the connection is to be reset.
     func enter(
         source: String, proceed: @escaping @Sendable () -> Void, evict: @escaping @Sendable () -> Void
     ) -> HandshakePass? {
-        let (outcome, evicted) = self.book.withLockedValue { book in
-            let outcome = book.enter(source: source, now: .now(), proceed: proceed, evict: evict)
-            return (outcome, book.evicted.take())
+        let (outcome, evicted) = self.pending.withLockedValue { pending in
+            let outcome = pending.enter(source: source, now: .now(), proceed: proceed, evict: evict)
+            return (outcome, pending.evicted.take())
         }
         evicted?()
         switch outcome {
@@ -43,22 +43,22 @@ package final class HandshakeGate: Sendable {
 
     /// A new bound for all together; those inside stay.
     package func setLimit(_ limit: Int) {
-        for proceed in self.book.withLockedValue({ $0.setLimit(limit, now: .now()) }) { proceed() }
+        for proceed in self.pending.withLockedValue({ $0.setLimit(limit, now: .now()) }) { proceed() }
     }
 
     /// The IP addresses that peers dial from: when the gate is full for others, a reserve is left for them.
     package func setPeerAddresses(_ addresses: Set<String>) {
-        for proceed in self.book.withLockedValue({ $0.setPeerAddresses(addresses, now: .now()) }) { proceed() }
+        for proceed in self.pending.withLockedValue({ $0.setPeerAddresses(addresses, now: .now()) }) { proceed() }
     }
 
     fileprivate func leave(_ ticket: UInt64) {
-        for proceed in self.book.withLockedValue({ $0.leave(ticket, now: .now()) }) { proceed() }
+        for proceed in self.pending.withLockedValue({ $0.leave(ticket, now: .now()) }) { proceed() }
     }
 
-    fileprivate func greeted(_ ticket: UInt64) { self.book.withLockedValue { $0.greeted(ticket) } }
+    fileprivate func receivedClientHello(_ ticket: UInt64) { self.pending.withLockedValue { $0.receivedClientHello(ticket) } }
 
     /// Handshakes under way and waiting, for metrics.
-    package var load: (active: Int, waiting: Int) { self.book.withLockedValue { ($0.active, $0.queue.count) } }
+    package var load: (active: Int, waiting: Int) { self.pending.withLockedValue { ($0.active, $0.queue.count) } }
 }
 
 /// A place in the gate, or in the queue before it. Give it back exactly once; further times do nothing.
@@ -74,7 +74,7 @@ final class HandshakePass: Sendable {
     func release() { self.gate.leave(self.ticket) }
 
     /// The other end has said something that only a TLS client says: it keeps its place until its time is over.
-    func greeted() { self.gate.greeted(self.ticket) }
+    func receivedClientHello() { self.gate.receivedClientHello(self.ticket) }
 }
 
 /// The book of a gate: who is inside, who waits. One that waits does not hold up others behind it from elsewhere.
@@ -96,7 +96,7 @@ struct PendingHandshakes {
     private let perSource: Int
     private let waiting: Int
     private let reserve: Int
-    private let patience: TimeAmount
+    private let evictAfter: TimeAmount
     /// IP addresses as ``plain(_:)`` writes them.
     private var peerAddresses: Set<String> = []
     /// Tickets of those inside that hold a place of the reserve.
@@ -117,12 +117,12 @@ struct PendingHandshakes {
 
     var active: Int { self.inside.count }
 
-    init(limit: Int, perSource: Int, waiting: Int, reserve: Int = 0, patience: TimeAmount = .seconds(5)) {
+    init(limit: Int, perSource: Int, waiting: Int, reserve: Int = 0, evictAfter: TimeAmount = .seconds(5)) {
         self.limit = limit
         self.perSource = perSource
         self.waiting = waiting
         self.reserve = reserve
-        self.patience = patience
+        self.evictAfter = evictAfter
     }
 
     /// A newcomer does not queue behind those who hold their places in silence, or wait to do so.
@@ -133,7 +133,7 @@ struct PendingHandshakes {
         self.nextTicket += 1
         let new = Waiting(ticket: self.nextTicket, source: source, proceed: proceed, evict: evict)
         if self.admit(new, now) { return .admitted(new.ticket) }
-        if let silent = self.longestSilent(inTheWayOf: source, now) {
+        if let silent = self.longestSilent(blocking: source, now) {
             self.evicted = self.remove(silent)?.evict
             if self.admit(new, now) { return .admitted(new.ticket) }
         }
@@ -143,16 +143,16 @@ struct PendingHandshakes {
     }
 
     /// Who has had its place for long enough and has said nothing; of the same address if that has its full share.
-    private func longestSilent(inTheWayOf source: String, _ now: NIODeadline) -> UInt64? {
+    private func longestSilent(blocking source: String, _ now: NIODeadline) -> UInt64? {
         let isShareFull = (self.perSourceCount[source] ?? 0) >= self.perSource
         return self.inside.filter { ticket, place in
-            place.isSilent && now - place.since >= self.patience && !self.inReserve.contains(ticket)
+            place.isSilent && now - place.since >= self.evictAfter && !self.inReserve.contains(ticket)
                 && (!isShareFull || place.source == source)
         }.min { ($0.value.since, $0.key) < ($1.value.since, $1.key) }?.key
     }
 
     /// It is no longer to be had by whoever comes.
-    mutating func greeted(_ ticket: UInt64) { self.inside[ticket]?.isSilent = false }
+    mutating func receivedClientHello(_ ticket: UInt64) { self.inside[ticket]?.isSilent = false }
 
     /// Returns what those who have a place now are to run.
     mutating func leave(_ ticket: UInt64, now: NIODeadline = .uptimeNanoseconds(0)) -> [@Sendable () -> Void] {

@@ -6,7 +6,7 @@ struct SilenceWatch {
     private var first: (bytesRead: UInt64, at: Instant)?
 
     /// - Parameter isWaiting: it owes an answer, and that matters.
-    mutating func look(isWaiting: Bool, bytesRead: UInt64, now: Instant) -> Duration? {
+    mutating func check(isWaiting: Bool, bytesRead: UInt64, now: Instant) -> Duration? {
         if !isWaiting { self.first = nil } else if self.first?.bytesRead != bytesRead { self.first = (bytesRead, now) }
         return self.first.map { now - $0.at }
     }

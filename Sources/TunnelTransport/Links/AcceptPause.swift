@@ -6,8 +6,9 @@ import Synchronization
 extension ServerBootstrap {
     /// Leaves some files to the rest of the process. It takes the place of both initializers: `setUp` gets each connection that may
     /// stay, on that connection's event loop.
-    func pausingWithoutFiles(counting pauses: Counter, setUp: @escaping @Sendable (any Channel) throws -> Void) -> ServerBootstrap
-    {
+    func pausingWhenLowOnDescriptors(
+        counting pauses: Counter, setUp: @escaping @Sendable (any Channel) throws -> Void
+    ) -> ServerBootstrap {
         let borrowers = Borrowers()
         return self.serverChannelInitializer { listener in
             listener.eventLoop.makeCompletedFuture {
@@ -23,7 +24,7 @@ extension ServerBootstrap {
     }
 }
 
-/// The open connections of one listener that have a file of the `FileReserve`: that it is reached shows only when they are accepted.
+/// The open connections of one listener that have a file of the `DescriptorReserve`: that it is reached shows only when they are accepted.
 private final class Borrowers: Sendable {
     private let count = Atomic(0)
 
@@ -31,13 +32,13 @@ private final class Borrowers: Sendable {
 
     /// Throws for a connection that may not keep its file; closing resets it then.
     func admit(_ connection: any Channel) throws {
-        guard let descriptor = connection.descriptor, FileReserve.holds(descriptor) else { return }
+        guard let descriptor = connection.descriptor, DescriptorReserve.holds(descriptor) else { return }
         self.count.add(1, ordering: .relaxed)
         connection.closeFuture.whenComplete { _ in self.count.subtract(1, ordering: .relaxed) }
         // Many listeners together could borrow all of it.
-        if FileReserve.lends(descriptor) { return }
+        if DescriptorReserve.lends(descriptor) { return }
         connection.setResetsOnClose(true)
-        throw FileReserve.refusal
+        throw DescriptorReserve.refusal
     }
 }
 
@@ -47,7 +48,7 @@ private final class Borrowers: Sendable {
 private final class AcceptPause: ChannelInboundHandler {
     typealias InboundIn = any Channel
 
-    private static let look = TimeAmount.milliseconds(100)
+    private static let pollInterval = TimeAmount.milliseconds(100)
     /// How many connections are accepted in a turn while files are plenty: NIO's default.
     private static let fullBatch: UInt = 4
 
@@ -72,10 +73,10 @@ private final class AcceptPause: ChannelInboundHandler {
         let hasRoom = self.isLastSeen && self.borrowers.isEmpty
         self.isLastSeen = false
         self.chooseBatch(context)
-        if !hasRoom, self.pause == nil, FileReserve.isReached() {
+        if !hasRoom, self.pause == nil, DescriptorReserve.isReached() {
             // Holding `read` back is not enough: after an `accept` that failed NIO does not ask, and tries again at once.
             try? context.channel.syncOptions?.setOption(.autoRead, value: false)
-            self.lookAgain(context)
+            self.pollAgain(context)
         }
         context.fireChannelReadComplete()
     }
@@ -89,10 +90,10 @@ private final class AcceptPause: ChannelInboundHandler {
         try? context.channel.syncOptions?.setOption(.maxMessagesPerRead, value: batch)
     }
 
-    private func lookAgain(_ context: ChannelHandlerContext) {
+    private func pollAgain(_ context: ChannelHandlerContext) {
         self.pauses.increment()
-        self.pause = context.eventLoop.assumeIsolated().scheduleTask(in: Self.look) {
-            guard !FileReserve.isReached() else { return self.lookAgain(context) }
+        self.pause = context.eventLoop.assumeIsolated().scheduleTask(in: Self.pollInterval) {
+            guard !DescriptorReserve.isReached() else { return self.pollAgain(context) }
             self.pause = nil
             self.chooseBatch(context)
             try? context.channel.syncOptions?.setOption(.autoRead, value: true)

@@ -43,9 +43,9 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         let deadline = HandshakeDeadline(pass: self.pass.take(), limit: self.server.handshakeLimit)
         deadline.start(on: channel)
         self.deadline = deadline
-        let greeting = SNIHandler { result in self.placed(channel, by: result) }
+        let sni = SNIHandler { result in self.placed(channel, by: result) }
         do {
-            try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(greeting))
+            try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(sni))
             try channel.syncOptions?.setOption(.autoRead, value: true)
         } catch {
             channel.close(promise: nil)
@@ -56,7 +56,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     private func placed(_ channel: any Channel, by result: SNIResult) -> EventLoopFuture<Void> {
         guard !self.isOver, let deadline = self.deadline.take() else { return channel.eventLoop.makeSucceededVoidFuture() }
         self.isOver = true
-        deadline.greeted()
+        deadline.receivedClientHello()
         let home = self.server.home(of: result)
         let operations = channel.pipeline.syncOperations
         do {
@@ -125,19 +125,19 @@ private final class MovingHandler: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !self.isMoved else { return }
         self.isMoved = true
-        let greeting = self.unwrapInboundIn(data)
+        let clientHello = self.unwrapInboundIn(data)
         let duplicate = context.channel.descriptor.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }
         guard let duplicate else {
             // The channel is closed already, and has no descriptor any more.
             self.fail(context, HandshakeError(.disconnected, "the connection ended at its TLS greeting"))
             return context.close(promise: nil)
         }
-        guard duplicate >= 0, FileReserve.lends(duplicate) else {
+        guard duplicate >= 0, DescriptorReserve.lends(duplicate) else {
             if duplicate >= 0 { close(duplicate) }
             self.fail(context, HandshakeError(.overload, "no file descriptors left to accept with"))
             return context.close(promise: nil)
         }
-        self.server.adopt(duplicate, greeting: greeting, rest: self.rest, home: self.home, address: context.addressText)
+        self.server.adopt(duplicate, clientHello: clientHello, rest: self.rest, home: self.home, address: context.addressText)
         context.close(promise: nil)
     }
 

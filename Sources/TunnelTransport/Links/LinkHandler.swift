@@ -57,7 +57,7 @@ final class LinkHandler: ChannelInboundHandler {
     private static let joinedFrame = 2_048
     private static let joinedTotal = 16_384
     /// How long to wait before asking the kernel again: a quarter of the time in which nothing has left, within these bounds.
-    private static let patience = TimeAmount.milliseconds(2)...TimeAmount.milliseconds(32)
+    private static let pollInterval = TimeAmount.milliseconds(2)...TimeAmount.milliseconds(32)
 
     init(allocator: ByteBufferAllocator) {
         self.joined = allocator.buffer(capacity: Self.joinedTotal)
@@ -143,19 +143,19 @@ final class LinkHandler: ChannelInboundHandler {
         self.heldAtMost = held
         guard held > self.unsent.bytes else { return }
         self.isHeldBack = true
-        self.askAgain(last: held, since: .now())
+        self.pollSendQueue(last: held, since: .now())
     }
 
     /// The kernel held `last` bytes, and has sent none of them since then.
-    private func askAgain(last: Int, since: NIODeadline) {
+    private func pollSendQueue(last: Int, since: NIODeadline) {
         // There may be a thousand such links: none is asked before the answer can be another.
         let needed = TimeAmount.nanoseconds(self.unsent.time(for: last - self.unsent.bytes / 2).wholeNanoseconds)
         let wait = max(needed, TimeAmount.nanoseconds((NIODeadline.now() - since).nanoseconds / 4))
-        let bounded = min(max(wait, Self.patience.lowerBound), Self.patience.upperBound)
+        let bounded = min(max(wait, Self.pollInterval.lowerBound), Self.pollInterval.upperBound)
         self.context?.eventLoop.assumeIsolated().scheduleTask(in: bounded) {
             let held = self.heldByKernel
             if let held, held > self.unsent.bytes / 2 {
-                return self.askAgain(last: held, since: held < last ? .now() : since)
+                return self.pollSendQueue(last: held, since: held < last ? .now() : since)
             }
             if let held { self.heldAtMost = held }
             if held == 0 { self.apply(self.unsent.ranDry(on: self.path, pacedAt: self.pacer.limit)) }

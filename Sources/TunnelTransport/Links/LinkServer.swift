@@ -82,7 +82,7 @@ package final class LinkServer: Sendable {
             .serverChannelOption(.backlog, value: 4_096)
             .linkChildOptions()
             .childChannelOption(.autoRead, value: false)
-            .pausingWithoutFiles(counting: self.metrics.acceptPauses) { channel in
+            .pausingWhenLowOnDescriptors(counting: self.metrics.acceptPauses) { channel in
                 try channel.pipeline.syncOperations.addHandler(EntryHandler(server: self))
             }
         return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
@@ -96,8 +96,8 @@ package final class LinkServer: Sendable {
         case control(PeerAcceptor)
     }
 
-    func home(of greeting: SNIResult) -> Home {
-        guard case .hostname(let name) = greeting else { return .loop(0) }
+    func home(of clientHello: SNIResult) -> Home {
+        guard case .hostname(let name) = clientHello else { return .loop(0) }
         if name == Placement.controlHostName, let peers = self.peers { return .control(peers) }
         guard let key = Placement.key(hostName: name) else { return .loop(0) }
         return .loop(Placement.loop(key: key, count: self.loops.count))
@@ -136,7 +136,7 @@ package final class LinkServer: Sendable {
 
     /// A connection that was accepted on another loop goes on here.
     func adopt(
-        _ socket: NIOBSDSocket.Handle, greeting: ByteBuffer, rest: HandshakeDeadline.Rest, home: Home, address: String
+        _ socket: NIOBSDSocket.Handle, clientHello: ByteBuffer, rest: HandshakeDeadline.Rest, home: Home, address: String
     ) {
         let loop = self.eventLoop(of: home)
         loop.execute {
@@ -158,7 +158,7 @@ package final class LinkServer: Sendable {
                         deadline.value.finish()
                         self.failed(HandshakeError(.disconnected, ConnectFailure(error).reason), address: address)
                     case .success(let channel):
-                        channel.pipeline.syncOperations.fireChannelRead(NIOAny(greeting))
+                        channel.pipeline.syncOperations.fireChannelRead(NIOAny(clientHello))
                         channel.pipeline.syncOperations.fireChannelReadComplete()
                         try? channel.syncOptions?.setOption(.autoRead, value: true)
                     }

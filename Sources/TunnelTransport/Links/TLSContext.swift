@@ -72,7 +72,7 @@ package struct TLSContext: Sendable {
         return NIOSSLServerHandler(
             context: self.context,
             customVerificationCallback: { chain, promise in
-                Self.judge(chain, trust, roles: roles, side: .dialer, seen: seen, promise)
+                Self.verify(chain, trust, roles: roles, side: .dialer, seen: seen, promise)
             })
     }
 
@@ -84,11 +84,11 @@ package struct TLSContext: Sendable {
                 guard let leaf = chain.first, let der = try? leaf.toDERBytes() else { return promise.succeed(.failed) }
                 seen.set(fingerprint: CertificateFingerprint(ofDER: der))
                 guard let trust else { return promise.succeed(.certificateVerified) }
-                Self.judge(chain, trust, roles: [.server], side: .acceptor, seen: seen, promise)
+                Self.verify(chain, trust, roles: [.server], side: .acceptor, seen: seen, promise)
             })
     }
 
-    private static func judge(
+    private static func verify(
         _ chain: [NIOSSLCertificate], _ trust: CertificateTrust, roles: [CertificateRole], side: HandshakeSide,
         seen: SeenCertificate, _ promise: EventLoopPromise<NIOSSLVerificationResult>
     ) {

@@ -14,7 +14,7 @@ package struct GossipChannel: Sendable {
     package private(set) var queuedBytes = 0
     private var credit = ClusterLimits.gossipWindow
     private var peerCredit = ClusterLimits.gossipWindow
-    private var untold = 0
+    private var owedCredit = 0
     private var assembler = FragmentAssembler()
 
     /// What may wait beside one message of the longest kind, in bytes.
@@ -32,7 +32,7 @@ package struct GossipChannel: Sendable {
         /// What may be sent, what the peer may send, what it was not given back, in bytes.
         package var credit = ClusterLimits.gossipWindow
         package var peerCredit = ClusterLimits.gossipWindow
-        package var untold = 0
+        package var owedCredit = 0
         /// The beginning of a message from the peer.
         package var incomplete = ByteBuffer()
 
@@ -44,7 +44,7 @@ package struct GossipChannel: Sendable {
         frozen.fragments = zip(self.queue, self.lasts).map { ($0, $1) }
         frozen.credit = self.credit
         frozen.peerCredit = self.peerCredit
-        frozen.untold = self.untold
+        frozen.owedCredit = self.owedCredit
         frozen.incomplete = self.assembler.incomplete
         return frozen
     }
@@ -55,7 +55,7 @@ package struct GossipChannel: Sendable {
         self.queuedBytes = frozen.fragments.reduce(0) { $0 + $1.bytes.readableBytes }
         self.credit = frozen.credit
         self.peerCredit = frozen.peerCredit
-        self.untold = frozen.untold
+        self.owedCredit = frozen.owedCredit
         self.assembler = FragmentAssembler(incomplete: frozen.incomplete)
     }
 
@@ -74,10 +74,10 @@ package struct GossipChannel: Sendable {
 
     /// What the session is to send next: nil when nothing waits, or it waits for credit.
     package mutating func next() -> Gossip? {
-        if self.untold >= ClusterLimits.gossipWindow / 4 {
-            let credit = self.untold
+        if self.owedCredit >= ClusterLimits.gossipWindow / 4 {
+            let credit = self.owedCredit
             self.peerCredit += credit
-            self.untold = 0
+            self.owedCredit = 0
             return .credit(UInt32(clamping: credit))
         }
         guard let first = self.queue.first, Self.cost(first) <= self.credit, let isLast = self.lasts.popFirst() else {
@@ -102,7 +102,7 @@ package struct GossipChannel: Sendable {
             let cost = Self.cost(bytes)
             self.peerCredit -= cost
             guard self.peerCredit >= 0 else { throw WireError(.creditExceeded, "\(bytes.readableBytes) bytes of gossip") }
-            self.untold += cost
+            self.owedCredit += cost
             return try self.assembler.add(bytes, hasMore: hasMore)
         }
     }

@@ -27,7 +27,7 @@ struct PeerRedial: Sendable {
     private static let first = Duration.milliseconds(100)
     private static let longest = Duration.seconds(2)
     /// Two refused connections this far apart mean that the process is gone.
-    private static let secondLook = Duration.milliseconds(200)
+    private static let recheckDelay = Duration.milliseconds(200)
     /// A link that lasted less does not make the next wait shorter.
     private static let short = Duration.seconds(1)
 
@@ -43,7 +43,7 @@ struct PeerRedial: Sendable {
     }
 
     /// Somebody knows that the peer is there: the next waits are short again.
-    mutating func encourage() { self.ceiling = Self.first }
+    mutating func resetBackoff() { self.ceiling = Self.first }
 
     /// A link carries the session.
     mutating func linked(now: Instant) {
@@ -68,7 +68,7 @@ struct PeerRedial: Sendable {
         let lasted = self.linkedAt.map { now - $0 } ?? .zero
         self.linkedAt = nil
         guard lasted >= Self.short else { return false }
-        self.encourage()
+        self.resetBackoff()
         return true
     }
 
@@ -87,8 +87,8 @@ struct PeerRedial: Sendable {
         guard !isRestarting else { return .resume(after: self.wait(using: &rng)) }
         guard let refusedAt = self.refusedAt else {
             self.refusedAt = now
-            return .resume(after: Self.secondLook)
+            return .resume(after: Self.recheckDelay)
         }
-        return now - refusedAt >= Self.secondLook ? .abandon : .resume(after: Self.secondLook - (now - refusedAt))
+        return now - refusedAt >= Self.recheckDelay ? .abandon : .resume(after: Self.recheckDelay - (now - refusedAt))
     }
 }

@@ -157,7 +157,7 @@ package final class PeerSession {
     /// The cluster says that the peer is there: it is dialled soon.
     package func peerIsAlive() {
         self.isDeclaredDead = false
-        self.redial.encourage()
+        self.redial.resetBackoff()
         guard self.retry != nil else { return }
         self.after(self.redial.wait(using: &self.rng))
     }
@@ -186,7 +186,7 @@ package final class PeerSession {
             received: resumed?.received ?? 0, vet: { [weak self] in self?.meet($0) ?? nil }
         ) { [self] result in
             self.isDialing = false
-            guard !self.isStopped else { return result.tooLate(for: resumed) }
+            guard !self.isStopped else { return result.discard(for: resumed) }
             switch result {
             case .failure(let error): self.failed(error, resuming: resumed)
             case .success(let dialed):
@@ -318,7 +318,7 @@ extension PeerSession: GossipReceiver {
 
 extension Result where Success == DialedLink, Failure == HandshakeError {
     /// Nobody wants the link any more that was dialled for `session`, nil for a new one.
-    fileprivate func tooLate(for session: SessionDriver?) {
+    fileprivate func discard(for session: SessionDriver?) {
         guard case .success(let dialed) = self else { return }
         let closeFrame = Close(.superseded, "the dial is of no use any more")
         if let session { session.decline(dialed, closeFrame) } else { dialed.discard(closeFrame) }

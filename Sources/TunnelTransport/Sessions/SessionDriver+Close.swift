@@ -16,7 +16,7 @@ extension SessionDriver {
     ///
     /// Of a session that another process has nothing is said: the other end is to look for that process.
     func decline(_ link: LinkHandler, peerReceived: UInt64, _ closeFrame: Close) {
-        guard !self.isElsewhere else { return link.abandon() }
+        guard !self.isHandedOff else { return link.abandon() }
         do throws(WireError) {
             if let rest = try self.session.restOfFrame(peerReceived: peerReceived) { link.write(rest) }
             link.close(closeFrame)

@@ -43,7 +43,7 @@ extension SessionDriver: LinkOwner {
         guard self.link === link, !self.isEnded else { return }
         self.link = nil
         // What arrived behind the last complete batch counts as received, and will not come again.
-        self.askForWanted()
+        self.dispatchRequestedStreams()
         self.flushSockets()
         self.finishSockets()
         self.environment.metrics.links.decrement()
@@ -57,7 +57,7 @@ extension SessionDriver: LinkOwner {
     private func handle(_ event: SessionEvent) throws(WireError) {
         switch event {
         case .data(let id, let bytes): self.deliver(bytes, to: id)
-        case .open(let id, let open): self.streamWanted(id, open)
+        case .open(let id, let open): self.streamRequested(id, open)
         case .accepted(let id): self.locals[id]?.report?(.accepted)
         case .opened(let id): self.streamOpened(id)
         case .refused(let id, let refusal): self.streamRefused(id, refusal)
@@ -86,17 +86,19 @@ extension SessionDriver: LinkOwner {
         }
     }
 
-    private func streamWanted(_ id: StreamID, _ open: Open) {
+    private func streamRequested(_ id: StreamID, _ open: Open) {
         self.environment.metrics.streamsOpenedByPeer.increment()
         self.locals[id] = LocalStream(open: open, isOpenedHere: false, since: self.environment.now)
-        self.wanted.append((id, open))
+        self.requested.append((id, open))
     }
 
     /// Says what the heartbeat found, when it is news.
     func reportHeartbeat() {
-        let pulse = self.session.pulse(now: self.environment.now)
-        guard pulse.answeredPing != self.lastHeartbeat?.answeredPing || pulse.isLate != self.lastHeartbeat?.isLate else { return }
-        let report = HeartbeatReport(roundTrip: pulse.roundTrip, isLate: pulse.isLate, answeredPing: pulse.answeredPing)
+        let status = self.session.heartbeatStatus(now: self.environment.now)
+        guard status.answeredPing != self.lastHeartbeat?.answeredPing || status.isLate != self.lastHeartbeat?.isLate else {
+            return
+        }
+        let report = HeartbeatReport(roundTrip: status.roundTrip, isLate: status.isLate, answeredPing: status.answeredPing)
         self.lastHeartbeat = report
         self.delegate?.session(self, heartbeat: report)
     }
@@ -141,7 +143,7 @@ extension SessionDriver: LinkOwner {
         var sockets: [StreamSocket] = []
         swap(&sockets, &self.dirty)
         // A keystroke does not wait until a download is written.
-        for socket in sockets where socket.hasLittle {
+        for socket in sockets where socket.hasSmallBacklog {
             socket.flush()
         }
         for socket in sockets where socket.isDirty { socket.flush() }

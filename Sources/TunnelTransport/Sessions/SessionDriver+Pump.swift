@@ -20,9 +20,9 @@ extension SessionDriver {
     /// has work meanwhile.
     private func endTurn() {
         if self.reads > 0 { self.wasReadOnce = self.reads == 1 }
-        if self.reads > 0, !self.wanted.isEmpty { self.pump() }
+        if self.reads > 0, !self.requested.isEmpty { self.pump() }
         self.reads = 0
-        self.askForWanted()
+        self.dispatchRequestedStreams()
         self.isPumpPlanned = false
         self.pump()
         self.finishSockets()

@@ -48,10 +48,10 @@ extension SessionDriver {
     }
 
     /// Has the streams dialled that the peer asked for, except those it has withdrawn in the same breath.
-    func askForWanted() {
-        guard !self.wanted.isEmpty else { return }
+    func dispatchRequestedStreams() {
+        guard !self.requested.isEmpty else { return }
         self.isAnswering = true
-        while let (id, open) = self.wanted.popFirst() {
+        while let (id, open) = self.requested.popFirst() {
             guard self.isWanted(id) else { continue }
             if let delegate = self.delegate {
                 delegate.session(self, asks: id, for: open)

@@ -8,7 +8,8 @@ extension SessionDriver {
         let silent = self.locals.filter { _, stream in
             guard stream.destination == destination, let socket = stream.socket, !socket.isRelay else { return false }
             let isWaiting = socket.owesAnswer && isSuspect(socket.lease)
-            return stream.silence.look(isWaiting: isWaiting, bytesRead: socket.bytesRead, now: now).map { $0 >= timeout } ?? false
+            return stream.silence.check(isWaiting: isWaiting, bytesRead: socket.bytesRead, now: now).map { $0 >= timeout }
+                ?? false
         }
         if !silent.isEmpty { self.resetStreams(silent.keys.sorted(), .other) }
         return silent.count

@@ -55,7 +55,7 @@ package final class SessionDriver {
     /// Local connections that are being made for the peer; counted by whoever makes them.
     package var dials = 0
     /// Streams that the peer asked for in this turn of the loop.
-    var wanted: Deque<(id: StreamID, open: Open)> = []
+    var requested: Deque<(id: StreamID, open: Open)> = []
     /// They are being dialled, and those that stand at once have their channels made afterwards.
     var isAnswering = false
     var unadopted: Deque<(id: StreamID, adopt: () -> Void)> = []
@@ -73,7 +73,7 @@ package final class SessionDriver {
     var isReadingLink = false
     package private(set) var isEnded = false
     /// Another process has the session.
-    private(set) var isElsewhere = false
+    private(set) var isHandedOff = false
     #if FAULTS
     /// How often the timer went off, for tests.
     var timerFirings = 0
@@ -98,10 +98,10 @@ package final class SessionDriver {
     /// Nothing that happens from now on counts: the session goes on elsewhere.
     func retire() {
         self.isEnded = true
-        self.isElsewhere = true
+        self.isHandedOff = true
         self.timer?.cancel()
         self.dirty = []
-        self.wanted = []
+        self.requested = []
         self.openings = []
         self.locals = [:]
         self.environment.budget.adjust(by: -self.chargedBytes)
@@ -126,7 +126,7 @@ package final class SessionDriver {
         self.link = nil
         self.environment.metrics.links.decrement()
         link.abandon()
-        self.askForWanted()
+        self.dispatchRequestedStreams()
         self.flushSockets()
         self.finishSockets()
         self.session.detach(now: self.environment.now)
@@ -138,7 +138,7 @@ package final class SessionDriver {
         self.link = nil
         self.environment.metrics.links.decrement()
         self.close(link, saying: closeFrame)
-        self.askForWanted()
+        self.dispatchRequestedStreams()
         self.flushSockets()
         self.finishSockets()
     }
@@ -172,7 +172,7 @@ package final class SessionDriver {
         self.isEnded = true
         self.timer?.cancel()
         self.dirty = []
-        self.wanted = []
+        self.requested = []
         self.openings = []
         let link = self.link
         self.link = nil

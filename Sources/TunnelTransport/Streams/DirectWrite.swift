@@ -7,12 +7,12 @@ import Glibc
 /// Writing to a socket past its channel, in one system call that never waits.
 enum DirectWrite {
     /// How many buffers one call takes at most.
-    static let mostPieces = 32
+    static let maximumPieces = 32
 
     /// Returns how many bytes of `pieces` the kernel has taken, from the first on; 0 as well when the call failed.
     static func send(_ pieces: ArraySlice<ByteBuffer>, to descriptor: CInt) -> Int {
-        withUnsafeTemporaryAllocation(of: iovec.self, capacity: self.mostPieces) { vectors in
-            self.send(pieces.prefix(self.mostPieces), behind: 0, vectors, to: descriptor)
+        withUnsafeTemporaryAllocation(of: iovec.self, capacity: self.maximumPieces) { vectors in
+            self.send(pieces.prefix(self.maximumPieces), behind: 0, vectors, to: descriptor)
         }
     }
 

@@ -13,9 +13,9 @@ enum LoopbackConnection {
         let type = CInt(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         let descriptor = socket(address.protocol == .inet6 ? AF_INET6 : AF_INET, type, 0)
         guard descriptor >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
-        guard !FileReserve.holds(descriptor) else {
+        guard !DescriptorReserve.holds(descriptor) else {
             close(descriptor)
-            throw FileReserve.refusal
+            throw DescriptorReserve.refusal
         }
         // Before the connection is made, so that the window it announces fits.
         var size = CInt(StreamOptions.receiveBuffer)

@@ -42,7 +42,7 @@ package struct StreamListener: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.backlog, value: 1_024)
             .keepingAlive()
-            .pausingWithoutFiles(counting: environment.metrics.acceptPauses) { channel in
+            .pausingWhenLowOnDescriptors(counting: environment.metrics.acceptPauses) { channel in
                 try StreamOptions.apply(to: channel, allocator)
                 if servesOthers, channel.remoteAddress?.isLoopback == true {
                     try channel.syncOptions?.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)

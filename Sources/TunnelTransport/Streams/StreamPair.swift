@@ -20,7 +20,8 @@ package enum StreamPair {
         onFar: @escaping @Sendable (Result<StreamSocket, Refusal>) -> Void
     ) {
         var ends: [CInt] = [-1, -1]
-        guard !FileReserve.isReached(), socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0
+        guard !DescriptorReserve.isReached(),
+            socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0
         else {
             let refusal = Refusal(.busy, "this server has no descriptors left to relay with")
             far.eventLoop.execute { onFar(.failure(refusal)) }

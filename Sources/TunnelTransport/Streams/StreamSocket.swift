@@ -101,11 +101,12 @@ package final class StreamSocket: ChannelInboundHandler {
         // Without a backlog, the channel holds nothing: what was delivered since the last flush was not written to it.
         var unsent = self.inherited.take() ?? self.unsent.last(self.isBacklogged ? buffered : self.unreported)
         if var waiting = self.waiting.take() { unsent.writeBuffer(&waiting) }
-        let untold = self.unreported - min(self.unreported, unsent.readableBytes)
+        let consumed = self.unreported - min(self.unreported, unsent.readableBytes)
         let frozen = FrozenSocket(
             descriptor: descriptor, cookie: SocketCookie.of(descriptor) ?? 0, unsent: unsent,
             unread: self.arrived ?? ByteBuffer(),
-            untold: untold, sawEnd: self.sawEnd, isOutputClosed: self.isOutputClosed, finishWhenDrained: self.finishWhenDrained,
+            consumed: consumed, sawEnd: self.sawEnd, isOutputClosed: self.isOutputClosed,
+            finishWhenDrained: self.finishWhenDrained,
             bytesRead: self.bytesRead, bytesWritten: self.bytesWritten,
             pair: self.mark.map { UInt64(UInt(bitPattern: ObjectIdentifier($0))) } ?? 0,
             isPairReset: self.mark?.isRaised ?? false, mark: self.mark)
@@ -127,11 +128,11 @@ package final class StreamSocket: ChannelInboundHandler {
         self.passOn()
         // A session that knows it already minds no second time.
         if self.sawEnd { owner.socketFinished(id) }
-        if self.isThawed { self.takeUp() }
+        if self.isThawed { self.resumeAfterThaw() }
     }
 
     /// Goes on where the other process stopped.
-    private func takeUp() {
+    private func resumeAfterThaw() {
         guard let context = self.context else { return }
         if let bytes = self.inherited.take() {
             self.unreported += bytes.readableBytes
@@ -152,7 +153,7 @@ package final class StreamSocket: ChannelInboundHandler {
     var isConnected: Bool { self.context != nil }
 
     /// Whether what waits to be flushed is soon written.
-    var hasLittle: Bool { self.unreported <= BufferPool.small }
+    var hasSmallBacklog: Bool { self.unreported <= BufferPool.small }
 
     // MARK: Orders from the session
 
@@ -283,13 +284,13 @@ package final class StreamSocket: ChannelInboundHandler {
     }
 
     /// How long a program may take nothing when its session is over.
-    private static let patience = TimeAmount.seconds(30)
+    private static let stallTimeout = TimeAmount.seconds(30)
 
     private func abortIfStuck() {
         guard let context = self.context, self.unreported > 0 else { return }
         let waiting = { (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
         let before = (self.unreported, waiting())
-        context.eventLoop.assumeIsolated().scheduleTask(in: Self.patience) {
+        context.eventLoop.assumeIsolated().scheduleTask(in: Self.stallTimeout) {
             guard self.context != nil else { return }
             if before == (self.unreported, waiting()) { self.abort() } else { self.abortIfStuck() }
         }

@@ -25,7 +25,7 @@ final class TargetDialer {
             if let socket = try target.loopback.flatMap(LoopbackConnection.make) {
                 return { Self.complete(self.adopter.withConnectedSocket(socket), target, completion) }
             }
-            if FileReserve.isReached() { throw FileReserve.refusal }
+            if DescriptorReserve.isReached() { throw DescriptorReserve.refusal }
         } catch {
             completion(.failure(Self.refusal(error, target)))
             return nil

@@ -23,7 +23,7 @@ import TunnelWire
     @Test func everyField() throws {
         let changes: [(inout FrozenSession) -> Void] = [
             { $0.received = 7 }, { $0.sent = 7 }, { $0.acknowledged = 7 }, { $0.nextStream = 7 }, { $0.highestPeerStream = 7 },
-            { $0.isDraining = true }, { $0.isPeerDraining = true }, { $0.isWindowUnsaid = true }, { $0.resumes = 7 },
+            { $0.isDraining = true }, { $0.isPeerDraining = true }, { $0.isWindowUnsent = true }, { $0.resumes = 7 },
             { $0.replayedBytes = 7 }, { $0.announcedWindow = .zero }, { $0.announcedWindow = .nanoseconds(7) },
             { $0.ownWindow = .zero }, { $0.ownWindow = .seconds(3_600) }, { $0.replay = [Peer.fin(7)] },
             { $0.control = [Peer.fin(7)] }, { $0.received = .max }, { $0.replayedBytes = .max }, { $0.resumes = .max },

@@ -151,11 +151,11 @@ import TunnelWire
 
     /// The bound on streams holds while they are read, before a thaw could judge it.
     @Test func tooManyStreams() throws {
-        var decoder = FrozenSessionDecoder(mostStreams: 6)
+        var decoder = FrozenSessionDecoder(maximumStreams: 6)
         #expect(self.refusal(Self.records(), &decoder) == nil)
-        decoder = FrozenSessionDecoder(mostStreams: 5)
+        decoder = FrozenSessionDecoder(maximumStreams: 5)
         #expect(self.refusal(Self.records(), &decoder) == Self.wrong + "0x104 is wrong: more than 5 streams")
-        #expect(FrozenSession.mostStreams == 1_048_576, "more than any configuration allows")
+        #expect(FrozenSession.maximumStreams == 1_048_576, "more than any configuration allows")
         #expect(!decoder.isPending)
     }
 

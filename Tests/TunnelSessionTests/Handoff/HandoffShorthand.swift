@@ -10,7 +10,7 @@ extension FrozenSession {
         FrozenSession(
             side: side, received: 0, incomplete: nil, sent: 0, acknowledged: 0, replay: [], control: [],
             nextStream: side == .dialer ? 1 : 2, highestPeerStream: 0, isDraining: false, isPeerDraining: false,
-            announcedWindow: nil, ownWindow: nil, isWindowUnsaid: false, resumes: 0, replayedBytes: 0, streams: [])
+            announcedWindow: nil, ownWindow: nil, isWindowUnsent: false, resumes: 0, replayedBytes: 0, streams: [])
     }
 
     /// A dialer's session with a little of everything.
@@ -31,7 +31,7 @@ extension FrozenSession {
         frozen.isPeerDraining = true
         frozen.announcedWindow = .seconds(5)
         frozen.ownWindow = .milliseconds(30_250)
-        frozen.isWindowUnsaid = true
+        frozen.isWindowUnsent = true
         frozen.resumes = 3
         frozen.replayedBytes = 1 << 40
         frozen.streams = [

@@ -50,15 +50,15 @@ import TunnelWire
         var couple = try Couple()
         let open = try couple.openStream()
         let full = try couple.openStream()
-        #expect(couple.dialer.allHungry() == [open, full] && couple.dialer.allHungry() == [])
+        #expect(couple.dialer.allWantingRead() == [open, full] && couple.dialer.allWantingRead() == [])
         couple.dialer.send(full, .zeros(65_536 + 100))
         try couple.exchange()
         try self.moveOver(&couple)
-        #expect(couple.dialer.allHungry() == [open], "the other one has no credit left")
+        #expect(couple.dialer.allWantingRead() == [open], "the other one has no credit left")
         couple.acceptor.consumed(full, 65_536)
         try couple.exchange()
         #expect(couple.acceptorEvents == ["data \(full) 100"])
-        #expect(couple.dialer.allHungry() == [full])
+        #expect(couple.dialer.allWantingRead() == [full])
     }
 
     /// Half a window had been taken when the session was frozen: the credit is given on the new link.

@@ -115,14 +115,14 @@ import TunnelWire
         #expect(bench.opened(1, by: 2) == ["cancel 1 by 2"])
     }
 
-    @Test mutating func patienceIsThreeTimesTheUsual() {
+    @Test mutating func theHedgeDelayIsThreeTimesTheUsualTime() {
         _ = bench.begin(1, roundTrip: .milliseconds(100)) + bench.begin(2)
         _ = bench.open()
         #expect(bench.pass(.milliseconds(299)) == [])
         #expect(bench.pass(.milliseconds(1)) == ["open 1 by 2 (acceptHedge)"])
     }
 
-    @Test mutating func patienceIsAtMostASecond() {
+    @Test mutating func theHedgeDelayIsAtMostASecond() {
         _ = bench.begin(1, roundTrip: .seconds(2)) + bench.begin(2)
         _ = bench.open()
         #expect(bench.pass(.milliseconds(999)) == [])

@@ -89,7 +89,7 @@ extension Session {
     }
 
     /// Hungry streams, all of them.
-    mutating func allHungry() -> [StreamID] {
+    mutating func allWantingRead() -> [StreamID] {
         var ids: [StreamID] = []
         while let id = self.nextWantingRead() { ids.append(id) }
         return ids

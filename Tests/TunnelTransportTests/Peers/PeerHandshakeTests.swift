@@ -155,13 +155,13 @@ extension Transport {
                 let (near, far) = (ends[0], ends[1])
                 // A client with the control plane's host name, and each kind of peer's link with the other's.
                 let client = try await far.raw(
-                    TestGreeting(host: Placement.controlHostName, isControlLink: false, role: .client), from: near)
+                    TestHello(host: Placement.controlHostName, isControlLink: false, role: .client), from: near)
                 #expect(client?.code == .misplaced)
                 let data = try await far.raw(
-                    TestGreeting(host: Placement.controlHostName, isControlLink: false, role: .server), from: near)
+                    TestHello(host: Placement.controlHostName, isControlLink: false, role: .server), from: near)
                 #expect(data?.code == .misplaced)
                 let control = try await far.raw(
-                    TestGreeting(host: Placement.hostName(loop: 1), isControlLink: true, role: .server), from: near)
+                    TestHello(host: Placement.hostName(loop: 1), isControlLink: true, role: .server), from: near)
                 #expect(control?.code == .misplaced)
                 #expect(far.observer.kinds == [.malformed, .malformed, .malformed])
             }
@@ -181,7 +181,7 @@ extension Transport {
 }
 
 /// What a hostile or confused dialer says.
-struct TestGreeting {
+struct TestHello {
     var host: String
     var isControlLink: Bool
     var role: WireRole
@@ -189,19 +189,19 @@ struct TestGreeting {
 
 extension PeerEnd {
     /// Authenticates as `other` by a greeting that does not fit; what this end says at last.
-    func raw(_ greeting: TestGreeting, from other: PeerEnd) async throws -> Close? {
+    func raw(_ testHello: TestHello, from other: PeerEnd) async throws -> Close? {
         let peer = try await RawPeer.connect(
-            port: self.port, offer: RawPeer.Offer(serverName: greeting.host), group: other.controlGroup)
+            port: self.port, offer: RawPeer.Offer(serverName: testHello.host), group: other.controlGroup)
         try await peer.waitSecured()
         var party = other.party
-        party.role = greeting.role
+        party.role = testHello.role
         let credential: DialerCredential =
-            greeting.role == .server
+            testHello.role == .server
             ? .clusterSecret(try Token(Self.secret))
             : .token(AuthenticationKey(try Token(TunnelBed.tokenText), for: .clientToken))
         var handshake = DialerHandshake(
             party: party, credential: credential, certificate: self.certificate.fingerprint, ticket: nil, received: 0,
-            nonce: [UInt8](repeating: 5, count: 32), isControlLink: greeting.isControlLink)
+            nonce: [UInt8](repeating: 5, count: 32), isControlLink: testHello.isControlLink)
         peer.send(handshake.start())
         guard case .meet = try handshake.receive(try await peer.frame(0)) else {
             throw Overdue(description: "nobody said who answers")

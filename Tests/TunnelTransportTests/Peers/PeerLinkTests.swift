@@ -73,11 +73,11 @@ extension Transport {
         }
 
         @Test func whatALinkCannotTakeIsDropped() async throws {
-            let patient: (inout PeerEnd.Options, inout PeerEnd.Options) -> Void = { near, far in
+            let longTimeout: (inout PeerEnd.Options, inout PeerEnd.Options) -> Void = { near, far in
                 near.pace = PeerPace(interval: .milliseconds(500), silence: .seconds(60))
                 far.pace = near.pace
             }
-            try await self.linked(patient) { near, _, proxy in
+            try await self.linked(longTimeout) { near, _, proxy in
                 proxy.cutNow(.silence)
                 let message = ByteBuffer(repeating: 1, count: 56 << 10)
                 var taken = 0

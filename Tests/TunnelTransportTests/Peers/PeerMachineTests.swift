@@ -129,7 +129,7 @@ import TunnelWire
 }
 
 /// The lane of gossip, without a session.
-@Suite struct GossipLaneTests {
+@Suite struct GossipChannelTests {
     /// Passes what `from` has to say on, until neither says anything; the messages that `to` completed.
     private func exchange(_ from: inout GossipChannel, _ to: inout GossipChannel) throws -> [ByteBuffer] {
         var messages: [ByteBuffer] = []
@@ -205,7 +205,7 @@ import TunnelWire
             #expect(wait >= ceiling / 2 && wait <= ceiling)
             ceiling = min(ceiling * 2, .seconds(2))
         }
-        redial.encourage()
+        redial.resetBackoff()
         #expect(redial.wait(using: &rng) <= .milliseconds(100))
     }
 

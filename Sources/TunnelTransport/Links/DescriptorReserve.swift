@@ -8,7 +8,7 @@ import Glibc
 ///
 /// The server's state needs one, and so does the runtime: where libdispatch cannot look at its own threads, which it does every
 /// second, it ends the process (`_dispatch_workq_monitor_pools`), and with it all connections.
-enum FileReserve {
+enum DescriptorReserve {
     /// How many files that are.
     static let size = 32
 
