@@ -1,5 +1,5 @@
 # Server 1 of three. The files differ in name, advertise and cluster.advertise, nothing else.
-# On the machine 10.0.0.11 as /etc/gotunnel/config.yaml. Secrets, and what is different with the systemd units: README.md.
+# Install on 10.0.0.11 as /etc/gotunnel/config.yaml. See README.md for secrets and for use with the systemd units.
 server:
   name: controller-1
   addr: "0.0.0.0:17000"                  # clients and peers; the one port to open in a firewall
@@ -15,7 +15,7 @@ server:
       targets: ["127.0.0.1:6443"]
       health: {type: https, path: /readyz, insecure: true}
   exposures:
-    bind: "127.0.0.1"                    # mapped ports are for programs of this machine
-    ports: ["21000-21999"]               # the leader picks from here; the same on all three
+    bind: "127.0.0.1"                    # mapped ports are for local programs only
+    ports: ["21000-21999"]               # for dynamic ports; the same on all three
   clients:
-    "*": {ports: ["20000-21999"]}        # 20000-20999 are for ports that workers name in their own files
+    "*": {ports: ["20000-21999"]}        # 20000-20999 are for the workers' fixed ports

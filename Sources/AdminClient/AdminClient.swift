@@ -11,10 +11,10 @@ import Glibc
 import Musl
 #endif
 
-/// Why a request of ``AdminClient`` failed, with the exit code that says so (sysexits.h).
+/// A failed ``AdminClient`` request, with its exit code (sysexits.h).
 package struct AdminClientError: Error, Sendable, Equatable, CustomStringConvertible {
     package let description: String
-    /// 69: nothing answers, or the daemon cannot do it; 75: too slow; 77: no permission; 70: an answer that makes no sense.
+    /// 69: not running or not supported; 75: timeout; 77: permission denied; 70: malformed response.
     package let exitCode: Int32
     /// HTTP status of the answer, if there was one.
     package var status: Int?
@@ -23,10 +23,10 @@ package struct AdminClientError: Error, Sendable, Equatable, CustomStringConvert
 /// Talks to the admin API of a daemon on its Unix socket.
 package struct AdminClient: Sendable {
     package let socket: String
-    /// For a whole request; not for a drain that waits.
+    /// For a whole request, except a drain with `wait`.
     package let timeout: Duration
 
-    /// Largest answer that is read: the streams of a very busy server take some tens of megabytes.
+    /// The stream list of a very busy server takes tens of megabytes.
     private static let largestAnswer = 256 * 1024 * 1024
 
     package init(socket: String, timeout: Duration = .seconds(20)) {
@@ -34,7 +34,7 @@ package struct AdminClient: Sendable {
         self.timeout = timeout
     }
 
-    /// The first of `paths` where something answers (or would, if this user had the right to ask); if there is none, the first.
+    /// The first of `paths` that has a listener or denies access; otherwise the first.
     package static func firstAnswering(of paths: [String]) -> String? {
         paths.first { path in
             switch UnixSocket.probe(path) {
@@ -55,7 +55,7 @@ package struct AdminClient: Sendable {
         try await post("/v1/open-test", OpenTestRequest(target: target), timeout: timeout)
     }
 
-    /// With `wait`, answers when the drain is over, which the daemon's `drain_timeout` bounds; a day is what this side allows.
+    /// With `wait`, returns when the drain has finished. The daemon's `drain_timeout`, at most a day, bounds that.
     package func drain(wait: Bool) async throws -> ActionResult {
         try await post("/v1/drain", DrainRequest(wait: wait), timeout: wait ? .seconds(86_400) : timeout)
     }
@@ -63,10 +63,10 @@ package struct AdminClient: Sendable {
     package func undrain() async throws -> ActionResult { try await post("/v1/undrain") }
     package func reload() async throws -> ActionResult { try await post("/v1/reload") }
 
-    /// Returns when the next program is about to take over; its first sign is another time of start.
+    /// Returns just before the handoff. A changed start time shows that the new program is running.
     package func upgrade() async throws -> ActionResult { try await post("/v1/upgrade") }
 
-    /// See ``AdminLifecycle``; only a build for tests can break itself.
+    /// Only test builds support it; see ``AdminLifecycle``.
     package func breakOnPurpose(_ fault: String) async throws -> ActionResult {
         try await post("/v1/faults/\(Self.pathSegment(fault))")
     }
@@ -86,7 +86,7 @@ package struct AdminClient: Sendable {
         try await post("/v1/clients/\(Self.pathSegment(client))/move", MoveRequest(peer: peer), timeout: timeout)
     }
 
-    /// Found the cluster, change its voters or its leader. The daemon waits up to 15 s for a leader that does it.
+    /// The daemon waits up to 15 s for a leader to apply the change.
     package func administer(_ change: ClusterChange) async throws -> ActionResult {
         switch change {
         case .found: try await post("/v1/cluster/init")
@@ -96,7 +96,7 @@ package struct AdminClient: Sendable {
         }
     }
 
-    /// The body of a GET as it came, for `--json` and for `/metrics`.
+    /// The unparsed body of a GET, for `--json` and `/metrics`.
     package func raw(_ path: String) async throws -> [UInt8] {
         try await request(path, .GET, body: nil, timeout: timeout)
     }
@@ -147,7 +147,7 @@ package struct AdminClient: Sendable {
             status: code)
     }
 
-    /// The plain connect tells apart what the HTTP client's errors blur.
+    /// A plain connect distinguishes failures that the HTTP client's errors do not.
     private func checkSocket() throws {
         switch UnixSocket.probe(socket) {
         case .live: return
@@ -166,7 +166,7 @@ package struct AdminClient: Sendable {
 
     private func notRunning() -> AdminClientError {
         AdminClientError(
-            description: "no gotunnel-server or -client answers at \(PrintableText.clean(socket)); is it running?"
+            description: "no gotunnel-server or -client is listening at \(PrintableText.clean(socket)); is it running?"
                 + " (systemctl status gotunnel-server)", exitCode: 69)
     }
 
@@ -174,7 +174,7 @@ package struct AdminClient: Sendable {
         switch error {
         case let error as AdminClientError: return error
         case let error as HTTPClientError where [.deadlineExceeded, .readTimeout, .connectTimeout].contains(error):
-            return AdminClientError(description: "no answer from \(PrintableText.clean(socket)) within \(timeout)", exitCode: 75)
+            return AdminClientError(description: "no response from \(PrintableText.clean(socket)) within \(timeout)", exitCode: 75)
         default:
             return AdminClientError(
                 description: "\(PrintableText.clean(socket)): \(PrintableText.clean(String(describing: error)))", exitCode: 69)
@@ -187,7 +187,7 @@ package struct AdminClient: Sendable {
         } catch {
             throw AdminClientError(
                 description:
-                    "the answer is not what this version (\(Version.current)) expects; is the daemon of another version?",
+                    "unexpected response; is the daemon a different version than gotunnelctl (\(Version.current))?",
                 exitCode: 70)
         }
     }

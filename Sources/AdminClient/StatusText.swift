@@ -1,9 +1,9 @@
 import AdminModel
 import Support
 
-/// The screen of `gotunnelctl status`: a daemon at a glance, in plain text.
+/// The plain-text output of `gotunnelctl status`.
 package enum StatusText {
-    /// - Parameter width: of the terminal; `nil` cuts nothing.
+    /// - Parameter width: the terminal's width; `nil` truncates nothing.
     package static func render(_ status: DaemonStatus, width: Int? = nil) -> String {
         switch status {
         case .server(let server): render(server, width)

@@ -1,6 +1,6 @@
 import Foundation
 
-/// How everything of the admin API becomes JSON and comes back: snake_case keys in alphabetical order, slashes left alone.
+/// The admin API's JSON encoding: snake_case keys in alphabetical order, slashes unescaped.
 package enum AdminJSON {
     /// `value` as JSON, on one line unless `pretty`.
     package static func encode(_ value: some Encodable, pretty: Bool = false) throws -> [UInt8] {
@@ -11,7 +11,7 @@ package enum AdminJSON {
         return try Array(encoder.encode(value))
     }
 
-    /// The value of `bytes`; keys it does not know are skipped, so an older tool reads a newer daemon.
+    /// Ignores unknown keys, so that an older tool can read a newer daemon.
     package static func decode<Value: Decodable>(_ type: Value.Type = Value.self, from bytes: [UInt8]) throws -> Value {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
@@ -19,7 +19,7 @@ package enum AdminJSON {
     }
 }
 
-/// An optional that is written as `null` instead of being left out, so that readers find every key of the contract.
+/// An optional that is encoded as `null` instead of being omitted, so that every documented key is present.
 @propertyWrapper
 package struct OrNull<Value: Codable & Sendable>: Codable, Sendable {
     package var wrappedValue: Value?
@@ -46,7 +46,7 @@ package struct OrNull<Value: Codable & Sendable>: Codable, Sendable {
 extension OrNull: Equatable where Value: Equatable {}
 
 extension KeyedDecodingContainer {
-    /// Synthesized decoding comes here: a key that is missing means the same as `null`.
+    /// Used by synthesized decoding: a missing key equals `null`.
     package func decode<Value>(_ type: OrNull<Value>.Type, forKey key: Key) throws -> OrNull<Value> {
         try decodeIfPresent(type, forKey: key) ?? OrNull(wrappedValue: nil)
     }

@@ -1,9 +1,9 @@
-/// What the admin API asks of the daemon behind it.
+/// The daemon behind the admin API.
 ///
-/// Every call may come from any task, several at once, and must not touch the data plane in a way that makes it wait. An action
-/// the daemon does not have throws ``AdminError/notSupported(_:)``.
+/// Calls may come concurrently from any task and must not block the data plane. An unsupported action throws
+/// ``AdminError/notSupported(_:)``.
 package protocol AdminSource: Sendable {
-    /// `nil` when this daemon serves, else the reason why it does not, in a few words.
+    /// `nil` if the daemon is ready, otherwise a short reason.
     func readiness() async -> String?
     func status() async throws -> DaemonStatus
     func peers() async throws -> [PeerStatus]
@@ -14,29 +14,29 @@ package protocol AdminSource: Sendable {
 
     /// Opens a connection to `host:port` as the egress listener would, and says where it went. Throws 502 with the reason if not.
     func openTest(target: String) async throws -> ActionResult
-    /// Stops taking new work and lets the old finish; returns at once, or with `wait` when nothing is left or the deadline has
-    /// passed.
+    /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
+    /// has timed out.
     func drain(wait: Bool) async throws -> ActionResult
     func undrain() async throws -> ActionResult
-    /// Reads the configuration again, as SIGHUP does. A bad file throws 422 and leaves everything as it was.
+    /// Reloads the configuration, as SIGHUP does. An invalid file throws 422 and changes nothing.
     func reload() async throws -> ActionResult
-    /// Ends the session of a client; it may come back. An unknown client throws 404.
+    /// Ends a client's session; it may reconnect. An unknown client throws 404.
     func evict(client: String) async throws -> ActionResult
-    /// Frees a mapped port that is reserved for a client that is away. Throws 404 if it is not, and 409 while it is in use.
+    /// Frees a mapped port reserved for an absent client. Throws 404 if it is not reserved, and 409 while it is in use.
     func release(port: UInt16) async throws -> ActionResult
-    /// Asks a client to take its streams to another server.
+    /// Asks a client to open new streams through another server.
     func move(client: String, to peer: String) async throws -> ActionResult
-    /// Founds the cluster, or changes its voters or its leader. Returns when that is done, or throws 504 when no leader answers.
+    /// Bootstraps the cluster, or changes its voters or leader. Returns when done; throws 504 if no leader answers.
     func administer(_ change: ClusterChange) async throws -> ActionResult
 }
 
-/// What an operator can have done to a cluster.
+/// An operator's change to the cluster.
 package enum ClusterChange: Sendable, Equatable {
-    /// Found the cluster with the servers that are linked now.
+    /// Bootstrap the cluster with the servers that are connected now.
     case found
     case add(voter: String)
     case remove(voter: String)
-    /// Hand over the lead; nil: to any voter.
+    /// Transfer leadership; nil for any voter.
     case transfer(to: String?)
 }
 
@@ -66,7 +66,7 @@ extension AdminSource {
     }
 }
 
-/// What an action answers: sentences for the operator, such as what a reload changed and what needs a restart.
+/// The result of an action: messages for the operator, such as what a reload changed and what needs a restart.
 package struct ActionResult: Codable, Sendable, Equatable {
     package var ok = true
     package var messages: [String]
@@ -80,11 +80,11 @@ package struct ActionResult: Codable, Sendable, Equatable {
     }
 }
 
-/// An answer other than success, as HTTP says it: `{"error": "…"}` with this status code.
+/// An error response: `{"error": "…"}` with an HTTP status code.
 package struct AdminError: Error, Sendable, Equatable, CustomStringConvertible {
     /// HTTP status code, 400 to 599.
     package var status: Int
-    /// What is wrong and how to mend it; one line, or one for each fault of a configuration.
+    /// What is wrong and how to fix it; one line, or one per configuration problem.
     package var message: String
 
     package init(_ status: Int, _ message: String) {
@@ -94,13 +94,13 @@ package struct AdminError: Error, Sendable, Equatable, CustomStringConvertible {
 
     package var description: String { message }
 
-    /// 501: this daemon cannot do that, and why.
+    /// 501.
     package static func notSupported(_ reason: String) -> AdminError { AdminError(501, reason) }
-    /// 404: no such thing.
+    /// 404.
     package static func notFound(_ what: String) -> AdminError { AdminError(404, what) }
 }
 
-/// The body of every answer that is not a success.
+/// The body of every error response.
 package struct ErrorBody: Codable, Sendable, Equatable {
     package var error: String
 

@@ -42,20 +42,19 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     }
 }
 
-/// One link of a client to a server.
 package struct LinkStatus: Codable, Sendable, Equatable {
     package enum State: String, Codable, Sendable, CaseIterable {
         case active, standby, suspect, down
     }
 
-    /// Name of the server; `null` until it has said it.
+    /// The server's name; `null` until the handshake.
     @OrNull package var server: String?
     /// `host:port` that is dialled.
     package var addr: String
     package var state: State
-    /// Smoothed round trip in seconds; `null` until measured and while down.
+    /// Smoothed round-trip time in seconds; `null` until measured and while down.
     @OrNull package var rttSeconds: Double?
-    /// When it came into this state.
+    /// When it entered this state.
     package var since: Timestamp
     /// Why it is down or suspect; `null` otherwise.
     @OrNull package var reason: String?
@@ -76,12 +75,12 @@ package struct LinkStatus: Codable, Sendable, Equatable {
     }
 }
 
-/// One forward of a client: a listener here, a service there.
+/// One forward of a client: a local listener for a server's service.
 package struct ForwardStatus: Codable, Sendable, Equatable {
     /// `host:port` of the listener.
     package var listen: String
     package var service: String
-    /// The listener is bound and a server that is linked offers the service as healthy.
+    /// The listener is bound and a connected server reports the service healthy.
     package var healthy: Bool
     /// Why it is not healthy; `null` otherwise.
     @OrNull package var reason: String?
@@ -128,7 +127,6 @@ package enum DaemonStatus: Codable, Sendable, Equatable {
     case server(ServerStatus)
     case client(ClientStatus)
 
-    /// What both have.
     package var process: ProcessStatus {
         switch self {
         case .server(let status): status.process

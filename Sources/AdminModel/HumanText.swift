@@ -1,4 +1,4 @@
-/// Numbers as people read them in tables; JSON keeps the exact ones.
+/// Human-readable numbers for tables; JSON keeps the exact values.
 package enum HumanText {
     /// Bytes in binary units with three digits or so: `0 B`, `812 B`, `1.5 KiB`, `340 MiB`.
     package static func bytes(_ count: Int) -> String {
@@ -13,7 +13,7 @@ package enum HumanText {
         return value < 10 ? "\((value * 10).rounded(.down) / 10) \(units[unit])" : "\(Int(value)) \(units[unit])"
     }
 
-    /// A span in its two largest units: `0s`, `59s`, `4m10s`, `3h02m`, `12d03h`.
+    /// A duration in its two largest units: `0s`, `59s`, `4m10s`, `3h02m`, `12d03h`.
     package static func duration(_ seconds: Double) -> String {
         guard seconds.isFinite else { return "-" }
         let total = Int64(max(0, min(seconds, 1e12)))

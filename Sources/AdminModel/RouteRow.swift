@@ -16,7 +16,7 @@ package struct RouteRow: Codable, Sendable, Equatable {
 
     package var destination: String
     package var kind: Kind
-    /// `direct`, `client NAME` or `service NAME`; `null` when there is no way.
+    /// `direct`, `client NAME` or `service NAME`; `null` if there is no route.
     @OrNull package var via: String?
     package var state: State
     /// Why the state is not `ok`; left out otherwise.

@@ -90,7 +90,7 @@ package struct StreamRow: Codable, Sendable, Equatable {
     }
 
     package enum State: String, Codable, Sendable {
-        /// OPEN is under way: not answered yet.
+        /// OPEN was sent and is not answered yet.
         case opening
         case open
         /// One direction has ended.
@@ -110,7 +110,7 @@ package struct StreamRow: Codable, Sendable, Equatable {
     package var kind: Kind
     /// Name of the service or exposure.
     package var target: String
-    /// `host:port` of the program that opened the connection; `null` when not told.
+    /// `host:port` of the program that opened the connection; `null` if unknown.
     @OrNull package var source: String?
     package var state: State
     package var openedBy: Opener

@@ -5,7 +5,6 @@ import Support
 /// Times are RFC 3339 UTC, sizes bytes, durations seconds; in JSON the keys are the `CodingKeys` in snake_case.
 /// ``AdminJSON`` converts them, so a key that is written in snake_case here would not be found when decoding.
 package struct ServerStatus: Codable, Sendable, Equatable {
-    /// What a server is in its cluster.
     package enum Role: String, Codable, Sendable {
         case leader, follower, candidate, learner
         /// A server without `server.cluster`.
@@ -21,7 +20,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var term: UInt64
     /// Name of the leader; `null` while there is none, and on a single server.
     @OrNull package var leader: String?
-    /// The id of the cluster, in hexadecimal; `null` before it is founded, and on a single server.
+    /// The cluster id in hex; `null` before bootstrap, and on a single server.
     @OrNull package var cluster: String?
     /// Names of the voters, sorted; empty on a single server.
     package var voters: [String]
@@ -72,18 +71,18 @@ package struct ServerStatus: Codable, Sendable, Equatable {
 package struct PeerStatus: Codable, Sendable, Equatable {
     package enum State: String, Codable, Sendable, CaseIterable {
         case alive, suspect, dead, left, restarting
-        /// Configured, and no peer has answered there yet.
+        /// Configured, but no peer has answered at that address yet.
         case unlinked
     }
 
-    /// Of one that is not linked yet, its address.
+    /// The address, while the peer is unlinked.
     package var name: String
     /// `host:port` that peers dial.
     package var addr: String
     package var state: State
-    /// Smoothed round trip in seconds; `null` until measured.
+    /// Smoothed round-trip time in seconds; `null` until measured.
     @OrNull package var rttSeconds: Double?
-    /// Version of the program there; `null` until it has been heard.
+    /// The peer's program version; `null` until known.
     @OrNull package var version: String?
     /// Why it is not linked yet; `null` otherwise.
     @OrNull package var reason: String?
@@ -120,7 +119,7 @@ package struct ServiceStatus: Codable, Sendable, Equatable {
         /// `host:port`.
         package var addr: String
         package var healthy: Bool
-        /// What the last failed check said; `null` while healthy.
+        /// The error of the last failed check; `null` while healthy.
         @OrNull package var reason: String?
 
         private enum CodingKeys: String, CodingKey {
@@ -153,7 +152,7 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     /// Resident set of the whole process.
     package var residentBytes: Int
     package var openFds: Int
-    /// How this process took over from the one before; nil if it began anew.
+    /// The handoff from the previous process; nil after a cold start.
     package var handoff: HandoffStatus?
     /// The TCP congestion control of the newest link.
     package var congestionControl: String?
@@ -178,14 +177,14 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     }
 }
 
-/// What became of the connections of the process before.
+/// The result of a handoff.
 package struct HandoffStatus: Codable, Sendable, Equatable {
     /// `exec` or `store`.
     package var carrier: String
-    /// Streams, and connections that were to become streams.
+    /// Streams and pending connections that were handed over.
     package var carried: Int
     package var lost: Int
-    /// From the moment when everything stopped until this process went on, in seconds.
+    /// From freeze to thaw, in seconds.
     package var pauseSeconds: Double
     package var at: Timestamp
 
@@ -202,7 +201,7 @@ package struct HandoffStatus: Codable, Sendable, Equatable {
     }
 }
 
-/// What the sessions of a process have come to since its start.
+/// Session counters since the process started.
 package struct SessionTotals: Codable, Sendable, Equatable {
     /// Sessions whose link is up.
     package var linked: Int
@@ -214,7 +213,7 @@ package struct SessionTotals: Codable, Sendable, Equatable {
     package var resumedBytes: Int
     /// Bytes kept for replay now.
     package var replayBytes: Int
-    /// Bytes received from and sent to the other ends of the sessions that there are.
+    /// Bytes received and sent on the current sessions.
     package var bytesIn: Int
     package var bytesOut: Int
 

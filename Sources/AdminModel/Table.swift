@@ -6,7 +6,6 @@ package struct Table: Sendable {
         case left, right
     }
 
-    /// One column.
     package struct Column: Sendable {
         package var title: String
         package var alignment: Alignment
@@ -17,7 +16,7 @@ package struct Table: Sendable {
         }
     }
 
-    /// Columns are not squeezed below this many characters, so that what is left still says something.
+    /// The minimum width of a truncated column, so that it stays readable.
     private static let narrowest = 6
     private static let gap = "  "
 
@@ -36,11 +35,9 @@ package struct Table: Sendable {
 
     package var isEmpty: Bool { rows.isEmpty }
 
-    /// The lines of the table, each with its line feed, without blanks at their ends.
+    /// The table's lines, each with a line feed and without trailing spaces.
     ///
-    /// - Parameter width: of the terminal; wider lines are made to fit by cutting the widest columns, marked with `…`. `nil`, for
-    /// a pipe or a file,
-    ///   cuts nothing.
+    /// - Parameter width: the terminal's width. The widest columns are truncated with `…` to fit; `nil` truncates nothing.
     package func render(width: Int? = nil) -> String {
         let widths = fit(width)
         let titles = columns.map(\.title)

@@ -7,20 +7,20 @@ import Glibc
 import Musl
 #endif
 
-/// A listening socket of the admin API, open and bound before anything is served on it.
+/// A bound listening socket of the admin API.
 ///
-/// hummingbird's own server removes a socket file although a process still answers on it, and cannot take a socket that is open
-/// already; hence this listener, whose descriptor is given to NIO by ``AdminServer``.
+/// Hummingbird's own server unlinks a socket file that another process still listens on, and cannot adopt an open socket. So
+/// the socket is bound here, and ``AdminServer`` passes its descriptor to NIO.
 package struct AdminListener: Sendable {
-    /// The listening socket. Belongs to ``AdminServer`` from its `run` on.
+    /// Owned by ``AdminServer`` once it runs.
     let descriptor: CInt
     /// Where it listens, for the log.
     package let place: String
-    /// Whether requests may change something: on Unix sockets, which the file mode guards, and not on TCP.
+    /// True on Unix sockets, which file permissions protect. TCP is read-only.
     let allowsActions: Bool
-    /// The file to remove at the end, and what identifies it as ours.
+    /// The socket file to remove at shutdown, with the inode that identifies it as ours.
     private let file: SocketFile?
-    /// The host of a TCP address as the configuration writes it: requests may name it.
+    /// The configured host of a TCP address, which is accepted in the `Host` header.
     private(set) var host: String?
 
     private struct SocketFile: Sendable {
@@ -36,16 +36,16 @@ package struct AdminListener: Sendable {
         }
     }
 
-    /// Binds a Unix socket at `path` with mode 0660. A missing parent directory is made (0750); a socket file that nobody answers
-    /// on is replaced.
+    /// Binds a Unix socket at `path` with mode 0660. Creates a missing parent directory (0750) and replaces a stale socket
+    /// file.
     ///
-    /// - Throws: ``AdminListenerError``; 75 if another process answers at `path`.
+    /// - Throws: ``AdminListenerError``, with exit code 75 if another process listens at `path`.
     package static func unix(path: String) throws -> AdminListener {
         let descriptor = try UnixListener(key: "admin.socket", mode: 0o660, directoryMode: 0o750).listen(at: path)
         return AdminListener(descriptor: descriptor, place: path, allowsActions: true, file: SocketFile(path: path))
     }
 
-    /// Binds a TCP address, `host:port` or `[v6]:port`. It serves what only reads.
+    /// Binds a TCP address, `host:port` or `[v6]:port`, for the read-only endpoints.
     package static func tcp(_ address: String) throws -> AdminListener {
         let (host, port) = try split(address)
         let socketAddress: SocketAddress
@@ -69,11 +69,11 @@ package struct AdminListener: Sendable {
             descriptor: descriptor, place: localPlace(descriptor) ?? address, allowsActions: false, file: nil, host: host)
     }
 
-    /// Takes a socket that listens already: from socket activation or from the process before this one.
+    /// Adopts a listening socket from socket activation or from the previous process.
     ///
     /// - Parameters:
-    ///   - file: the path that this process is to remove at the end; nil: the file is left in place.
-    ///   - host: of a TCP address, as the configuration writes it.
+    ///   - file: the path to remove at shutdown; nil leaves the file in place.
+    ///   - host: the configured host of a TCP address.
     package static func inherited(_ descriptor: CInt, file: String? = nil, host: String? = nil) throws -> AdminListener {
         var family: sa_family_t = 0
         var address = sockaddr_storage()
@@ -93,9 +93,8 @@ package struct AdminListener: Sendable {
             host: host)
     }
 
-    /// Removes the socket's file once the descriptor is closed here, if the file is still the one made here and nobody answers on
-    /// it: another process may have taken the place since (and been given the same inode number), or may have inherited the
-    /// socket.
+    /// Removes the socket file after the descriptor is closed, if it is still ours and stale. Another process may have
+    /// inherited the socket, or bound the path again and been given the same inode number.
     func removeFile() {
         guard let file else { return }
         var status = stat()
@@ -105,7 +104,7 @@ package struct AdminListener: Sendable {
         unlink(file.path)
     }
 
-    /// Another descriptor of the socket, close-on-exec, for the process that takes this one's place; nil if there is none left.
+    /// A close-on-exec duplicate for the next process; nil when out of file descriptors.
     package func duplicate() -> CInt? {
         let copy = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
         return copy >= 0 ? copy : nil
@@ -118,7 +117,7 @@ package struct AdminListener: Sendable {
     }
 
     private static func failure(_ what: String, _ place: String, _ code: CInt) -> AdminListenerError {
-        let hint = code == EADDRINUSE ? "; another process has it: stop that, or choose another address" : ""
+        let hint = code == EADDRINUSE ? "; another process is using it: stop that process, or choose another address" : ""
         return AdminListenerError(
             description: "admin: \(what) \(PrintableText.clean(place)): \(UnixSocket.text(code))\(hint)",
             exitCode: code == EADDRINUSE ? 75 : 69)

@@ -1,7 +1,7 @@
 /// Why the admin API cannot listen.
 package struct AdminListenerError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// One line: what is wrong, where, how to mend it.
+    /// One line: what is wrong, where, and how to fix it.
     package let description: String
-    /// The exit code for it, as in sysexits.h: 75 another process is there, 69 the system refuses, 78 the setting cannot work.
+    /// From sysexits.h: 75 address in use, 69 system error, 78 invalid setting.
     package let exitCode: Int32
 }

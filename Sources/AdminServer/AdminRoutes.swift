@@ -15,7 +15,7 @@ struct AdminRoutes {
     var lifecycle: (any AdminLifecycle)?
     let registry: MetricsRegistry
     let limits: AdminLimits
-    /// On a TCP address every POST is refused.
+    /// False on TCP, where every POST is refused.
     let allowsActions: Bool
     /// Nil on a Unix socket, which no browser reaches.
     var hostCheck: HostCheck?
@@ -53,7 +53,8 @@ struct AdminRoutes {
     private func addActions(to router: Router<Context>) {
         let (source, limit) = (source, limits.answer)
         post("/v1/drain", router) { request, _ in
-            // No deadline of ours: waiting is bounded by the daemon's drain_timeout. Who hangs up waits for no turn any more.
+            // No timeout here: the daemon's drain_timeout bounds the wait. A caller that disconnects stops waiting for its
+            // turn.
             try await request.body.consumeWithCancellationOnInboundClose { bytes in
                 try await source.drain(wait: body(DrainRequest.self, in: bytes)?.wait ?? false)
             }
@@ -67,7 +68,7 @@ struct AdminRoutes {
         post("/v1/clients/:name/move", router) { request, context in
             let name = try clientName(context)
             guard let peer = try await body(MoveRequest.self, of: request)?.peer, !peer.isEmpty else {
-                throw AdminError(400, "say where to: a body {\"peer\": \"NAME\"} is expected")
+                throw AdminError(400, "missing peer: expected a body of the form {\"peer\": \"NAME\"}")
             }
             return try await withDeadline(limit) { try await source.move(client: name, to: peer) }
         }
@@ -78,10 +79,10 @@ struct AdminRoutes {
             }
             return try await withDeadline(limit) { try await source.release(port: port) }
         }
-        // Without a deadline of ours: the daemon bounds the attempt.
+        // No timeout here: the daemon bounds the attempt.
         post("/v1/open-test", router) { request, _ in
             guard let target = try await body(OpenTestRequest.self, of: request)?.target else {
-                throw AdminError(400, "say where to: a body {\"target\": \"HOST:PORT\"} is expected")
+                throw AdminError(400, "missing target: expected a body of the form {\"target\": \"HOST:PORT\"}")
             }
             return try await source.openTest(target: target)
         }
@@ -91,8 +92,8 @@ struct AdminRoutes {
 
     private func addLifecycle(to router: Router<Context>) {
         let (lifecycle, limit) = (lifecycle, limits.answer)
-        let missing = AdminError.notSupported("this process cannot be replaced")
-        // Without a deadline of ours: the new program is asked first, which is bounded.
+        let missing = AdminError.notSupported("this process cannot be upgraded or stopped through the admin API")
+        // No timeout here: the preflight check of the new program has its own.
         post("/v1/upgrade", router) { _, _ in
             guard let lifecycle else { throw missing }
             return try await lifecycle.upgrade()
@@ -110,7 +111,7 @@ struct AdminRoutes {
         #endif
     }
 
-    /// Without a deadline of ours: the daemon bounds how long it waits for a leader.
+    /// No timeout here: the daemon bounds its wait for a leader.
     private func addClusterActions(to router: Router<Context>) {
         let source = source
         post("/v1/cluster/init", router) { _, _ in try await source.administer(.found) }
@@ -128,7 +129,7 @@ struct AdminRoutes {
 
     private func serverName(in request: Request) async throws -> String {
         guard let name = try await body(ServerRequest.self, of: request)?.server else {
-            throw AdminError(400, "say which server: a body {\"server\": \"NAME\"} is expected")
+            throw AdminError(400, "missing server: expected a body of the form {\"server\": \"NAME\"}")
         }
         return try Self.name(name, of: "server")
     }
@@ -147,7 +148,7 @@ struct AdminRoutes {
         let allowed = allowsActions
         router.post(path) { request, context in
             guard allowed else {
-                throw AdminError(403, "this address only reads; use the admin socket for actions (gotunnelctl does)")
+                throw AdminError(403, "this address is read-only; use the admin socket for actions, as gotunnelctl does")
             }
             return try Self.json(try await act(request, context))
         }
@@ -169,7 +170,7 @@ struct AdminRoutes {
         do {
             return try AdminJSON.decode(type, from: Array(bytes.readableBytesView))
         } catch {
-            throw AdminError(400, "the body is not the JSON object that is expected here")
+            throw AdminError(400, "the body is not the expected JSON object")
         }
     }
 
@@ -185,7 +186,7 @@ struct AdminRoutes {
                 || byte == UInt8(ascii: "-") || byte == UInt8(ascii: ".")
         }
         guard allowed, (1...253).contains(name.utf8.count) else {
-            throw AdminError(400, "\"\(PrintableText.clean(name, limit: 80))\" is not the name of a \(what)")
+            throw AdminError(400, "\"\(PrintableText.clean(name, limit: 80))\" is not a valid \(what) name")
         }
         return name
     }
@@ -202,7 +203,7 @@ struct AdminRoutes {
             status: .ok, headers: headers("application/json"), body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
     }
 
-    /// The turn is over when all was written, or nobody wants it any more.
+    /// Holds `permit` until the response is written or abandoned.
     private static func json(_ value: some Encodable, until turn: Turns.Turn) throws -> Response {
         let bytes = ByteBuffer(bytes: try AdminJSON.encode(value) + Array("\n".utf8))
         let body = ResponseBody(contentLength: bytes.readableBytes) { writer in
@@ -217,7 +218,7 @@ struct AdminRoutes {
         let body = ErrorBody(error: PrintableText.lines(error.message))
         let bytes = (try? AdminJSON.encode(body)) ?? []
         var headers = headers("application/json")
-        // The rest of a body that is too long is not worth reading.
+        // Close instead of reading the rest of an oversized body.
         if error.status == 413 { headers[.connection] = "close" }
         return Response(
             status: HTTPResponse.Status(code: (400...599).contains(error.status) ? error.status : 500), headers: headers,
@@ -229,7 +230,7 @@ struct AdminRoutes {
     }
 }
 
-/// Answers every error as `{"error": "…"}`; what is not an ``AdminError`` is not for outside eyes in full.
+/// Renders every error as `{"error": "…"}`. The text of an unexpected error is sanitized and truncated.
 private struct PlainErrors: RouterMiddleware {
     typealias Context = BasicRequestContext
 

@@ -10,8 +10,8 @@ import Observability
 import ServiceLifecycle
 import Synchronization
 
-/// Serves the admin API on listeners that are bound already, with an event loop of its own: neither a scrape nor a stuck caller
-/// touches the data plane.
+/// Serves the admin API on bound listeners. It has its own event loop, so neither a scrape nor a stuck caller affects the
+/// data plane.
 package struct AdminServer: Service {
     private let source: any AdminSource
     private let lifecycle: (any AdminLifecycle)?
@@ -39,7 +39,7 @@ package struct AdminServer: Service {
             for listener in listeners {
                 tasks.addTask { await serve(listener, on: group) }
             }
-            // A service that ends takes the others with it: one that nobody can reach lasts as long as they do.
+            // A service that returns shuts down its whole group, so keep running even without a listener.
             tasks.addTask { try? await gracefulShutdown() }
         }
         for listener in listeners { listener.removeFile() }
@@ -66,10 +66,9 @@ package struct AdminServer: Service {
         }
     }
 
-    /// Handles connections until the listener is closed, then ends those that are left.
+    /// Handles connections until the listener is closed, then closes those that are left.
     ///
-    /// Never to be cancelled, and nothing accepted may be lost on the way: a connection that is dropped before anybody took
-    /// it is for NIO a mistake of ours, and ends the process.
+    /// Must not be cancelled or drop an accepted connection: NIO traps when an async channel is released unused.
     private func accept(
         from server: NIOAsyncChannel<HTTP1Channel.Value, Never>, _ http: HTTP1Channel, _ waiting: WaitingConnections
     ) async throws {
@@ -97,7 +96,7 @@ package struct AdminServer: Service {
         try result.get()
     }
 
-    /// Waits for `serving`, which ends when `listener` does; a shutdown or a cancellation closes that.
+    /// Waits for `serving`, which ends when `listener` is closed by a shutdown or a cancellation.
     private func untilShutdown(of listener: any Channel, _ serving: Task<Void, any Error>) async {
         let result = await withTaskCancellationHandler {
             await withGracefulShutdownHandler {
@@ -134,7 +133,7 @@ package struct AdminServer: Service {
     }
 }
 
-/// Thrown after an answer that ends its connection; hummingbird closes on any error from the responder.
+/// Thrown after a response to close its connection; Hummingbird closes on any error from the responder.
 private struct ConnectionMustClose: Error {}
 
 /// Counts the connections of one listener.
@@ -146,7 +145,7 @@ private final class ConnectionCount: Sendable {
         self.limit = limit
     }
 
-    /// Counts `channel` until it is closed; false when there are enough already.
+    /// Counts `channel` until it is closed; false at the limit.
     func admit(_ channel: any Channel) -> Bool {
         guard open.add(1, ordering: .relaxed).newValue <= limit else {
             open.subtract(1, ordering: .relaxed)
@@ -157,8 +156,8 @@ private final class ConnectionCount: Sendable {
     }
 }
 
-/// The connections that were accepted and not handled yet. They are kept here because the way to their handler loses those
-/// that come while the listener closes.
+/// Connections accepted but not yet handled. Tracked here because the inbound stream drops those that arrive while the
+/// listener closes.
 private final class WaitingConnections: Sendable {
     private let connections = Mutex<[ObjectIdentifier: HTTP1Channel.Value]>([:])
 

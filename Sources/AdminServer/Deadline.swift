@@ -1,8 +1,7 @@
 import AdminModel
 import Synchronization
 
-/// The result of `body`, or an ``AdminError`` 504 when it takes longer than `limit`. A body that ignores its cancellation is left
-/// to itself.
+/// The result of `body`, or ``AdminError`` 504 after `limit`. A body that ignores cancellation is left running.
 func withDeadline<Value: Sendable>(
     _ limit: Duration, _ body: @escaping @Sendable () async throws -> Value
 ) async throws -> Value {
@@ -16,7 +15,7 @@ func withDeadline<Value: Sendable>(
     }
     let timer = Task {
         try await Task.sleep(for: limit)
-        race.settle(.failure(AdminError(504, "no answer from inside within \(limit); the process may be overloaded")))
+        race.settle(.failure(AdminError(504, "timed out after \(limit); the process may be overloaded")))
     }
     defer {
         work.cancel()
@@ -25,7 +24,7 @@ func withDeadline<Value: Sendable>(
     return try await withTaskCancellationHandler {
         try await race.value()
     } onCancel: {
-        // What it asks, such as an event loop, may be gone soon after its caller: so its answer is waited for, but not for long.
+        // The event loop that `body` queries may shut down once the caller returns, so wait briefly for it.
         work.cancel()
         Task {
             try? await Task.sleep(for: min(limit, .seconds(1)))
@@ -34,7 +33,7 @@ func withDeadline<Value: Sendable>(
     }
 }
 
-/// Keeps the first of several results for the one who waits.
+/// Delivers the first of several results to one waiter.
 private final class Race<Value: Sendable>: Sendable {
     private enum State {
         case pending

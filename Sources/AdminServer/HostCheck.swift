@@ -3,7 +3,7 @@ import Hummingbird
 import NIOCore
 import Support
 
-/// Refuses requests whose `Host` is a name that a stranger may control.
+/// Refuses requests whose `Host` is a name that an attacker may control.
 ///
 /// A web page can point its own name at this address (DNS rebinding) and then read the answers, but its browser still sends that
 /// name. Probes and scrapers come by names that cannot be known here, so their paths stay open.

@@ -2,8 +2,8 @@ import HTTPTypes
 import NIOCore
 import NIOHTTPTypes
 
-/// Closes a connection that takes too long: to ask, to finish asking, to read the answer. How long the daemon takes to answer is
-/// not its business.
+/// Closes a connection that is idle, or too slow to send a request or read a response. The daemon's own processing time is
+/// not limited here.
 final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPRequestPart
     typealias InboundOut = HTTPRequestPart
@@ -11,9 +11,9 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
     typealias OutboundOut = HTTPResponsePart
 
     private let limits: AdminLimits
-    /// While a request is awaited, or arrives.
+    /// Runs while a request is awaited or being received.
     private var asking: Scheduled<Void>?
-    /// While an answer is on its way. A timer of its own: whoever does not read may still ask.
+    /// Runs while a response is being written. Separate, because a client that does not read can still send requests.
     private var answering: Scheduled<Void>?
     /// Requests that have begun and are not answered.
     private var unanswered = 0
@@ -64,7 +64,7 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
         case .body:
             context.write(data, promise: promise)
         case .end:
-            // Only what has left for the peer counts as answered: one that does not read runs into the timer of the head.
+            // A response counts only once it is written: a client that does not read hits the timer set at its head.
             let written = promise ?? context.eventLoop.makePromise()
             let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
             written.futureResult.whenSuccess {
@@ -88,19 +88,19 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 }
 
-/// What one caller may cost the admin API.
+/// Resource limits of the admin API.
 package struct AdminLimits: Sendable {
-    /// Connections at a time on one listener; further ones are closed.
+    /// Concurrent connections per listener; further ones are closed.
     package var connections = 64
-    /// Longest body of a request in bytes.
+    /// Maximum request body, in bytes.
     package var body = 64 * 1024
-    /// Longest head of a request in bytes.
+    /// Maximum request head, in bytes.
     package var head = 16 * 1024
-    /// Without a request, or with an answer that nobody reads.
+    /// Timeout for an idle connection or an unread response.
     package var idle: TimeAmount = .seconds(60)
-    /// From the head of a request to its end.
+    /// Timeout from the head of a request to its end.
     package var request: TimeAmount = .seconds(10)
-    /// For the daemon to answer, a drain that waits excepted.
+    /// Timeout for the daemon's answer, except for a drain with `wait`.
     package var answer: Duration = .seconds(15)
 
     package init() {}

@@ -1,12 +1,12 @@
 import AdminModel
 import Synchronization
 
-/// Lets one caller at a time have an answer that may be large: tens of thousands of streams, for everybody who asks, would take the
-/// memory that traffic needs.
+/// Allows one large response at a time. Listing tens of thousands of streams for every caller at once would take memory that
+/// traffic needs.
 final class Turns: Sendable {
     private let isTaken = Atomic<Bool>(false)
 
-    /// Over when nobody holds it any more.
+    /// Released on deinit.
     final class Turn: Sendable {
         private let turns: Turns
 
@@ -17,7 +17,7 @@ final class Turns: Sendable {
 
     func take() throws -> Turn {
         guard self.isTaken.compareExchange(expected: false, desired: true, ordering: .acquiring).exchanged else {
-            throw AdminError(503, "somebody else is being given this list; try again in a moment")
+            throw AdminError(503, "another request for this list is in progress; try again in a moment")
         }
         return Turn(self)
     }

@@ -1,34 +1,34 @@
 import Glibc
 import Support
 
-/// Makes a listening Unix socket without taking the place of one that another process still answers on.
+/// Binds a listening Unix socket without displacing one that another process still listens on.
 package struct UnixListener {
     /// The configuration key of the path, for messages.
     private let key: String
     private let mode: mode_t
     private let directoryMode: mode_t
 
-    /// - Parameter directoryMode: for the socket's directory, if that has to be made.
+    /// - Parameter directoryMode: for the socket's directory, if it has to be created.
     package init(key: String, mode: mode_t, directoryMode: mode_t) {
         self.key = key
         self.mode = mode
         self.directoryMode = directoryMode
     }
 
-    /// Returns the file descriptor. A socket file that nobody answers on is replaced.
-    /// - Throws: exit code 75 if another process answers at `path`.
+    /// Returns the file descriptor. Replaces a stale socket file.
+    /// - Throws: exit code 75 if another process listens at `path`.
     package func listen(at path: String) throws(AdminListenerError) -> CInt {
         guard path.utf8.count <= UnixSocket.longestPath else {
             throw AdminListenerError(
                 description: "\(key): \(PrintableText.clean(path)) is longer than the \(UnixSocket.longestPath) bytes"
-                    + " a Unix socket's path may have; choose a shorter one", exitCode: 78)
+                    + " allowed for a Unix socket path; choose a shorter one", exitCode: 78)
         }
         let directory = try SocketDirectory(of: path, key: key, mode: directoryMode)
         defer { directory.unlock() }
         try clear(path)
         let descriptor = UnixSocket.make()
         guard descriptor >= 0 else { throw failure("cannot open a socket for", path, errno) }
-        // On Linux the file gets the mode of the socket, so it never exists with more rights than these.
+        // On Linux the file inherits the socket's mode, so it never exists with wider permissions.
         fchmod(descriptor, mode)
         guard UnixSocket.withAddress(path, { bind(descriptor, $0, $1) }) == 0, chmod(path, mode) == 0,
             Glibc.listen(descriptor, 64) == 0

@@ -5,7 +5,7 @@ import Observability
 import ServiceLifecycle
 import Synchronization
 
-/// Says that a certificate ends while there is time to replace it: at start, at each reload and once a day.
+/// Warns about expiring certificates while there is time to replace them: at startup, on each reload and once a day.
 package final class CertificateWatch: Service {
     private let expiries: Mutex<[CertificateExpiry]>
     private let interval: Duration
@@ -26,7 +26,7 @@ package final class CertificateWatch: Service {
         }
     }
 
-    /// A reload has read the certificates again.
+    /// Called when a reload has read the certificates again.
     package func replace(_ expiries: [CertificateExpiry]) {
         self.expiries.withLock { $0 = expiries }
         self.report(at: Date())
@@ -38,13 +38,13 @@ package final class CertificateWatch: Service {
                 .with("file", expiry.file).with("ends", expiry.date.formatted(.iso8601)).with("mend", expiry.hint)
             switch expiry.stage(at: now) {
             case .distant: break
-            case .near: self.logger.warning("certificate ends soon", metadata: details)
-            case .past: self.logger.error("certificate has ended", metadata: details)
+            case .near: self.logger.warning("certificate expires soon", metadata: details)
+            case .past: self.logger.error("certificate has expired", metadata: details)
             }
         }
     }
 
-    /// Shows at each scrape when they end.
+    /// Exports the expiry times at each scrape.
     func observe(_ metrics: TunnelMetrics) {
         metrics.registry.onScrape {
             for expiry in self.expiries.withLock({ $0 }) {

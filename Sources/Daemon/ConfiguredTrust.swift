@@ -2,8 +2,8 @@ import Identity
 import Settings
 
 extension CertificateTrust {
-    /// The authorities in `file`, narrowed by the configuration.
-    /// - Parameter own: the certificate that this process shows, if the configuration names one.
+    /// Trusts the CAs in `file`, restricted by the configured rules.
+    /// - Parameter own: this process's certificate, if one is configured.
     package init(_ file: StateFile, rules: CertificateRules, own: ServerCertificate?) throws {
         let rules = Rules(
             clusters: rules.clusters, deniedNames: rules.deniedNames,

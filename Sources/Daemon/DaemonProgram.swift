@@ -14,7 +14,7 @@ import UnixSignals
 import Glibc
 #endif
 
-/// The life of a daemon's process, from the command line to the exit code.
+/// Runs a daemon process, from the command line to the exit code.
 package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     package typealias Load = @Sendable (_ path: String, ConfigEnvironment) throws(SettingsError) -> LoadedSettings<Settings>
     package typealias Examine = @Sendable (LoadedSettings<Settings>, ConfigEnvironment, Check) throws -> Void
@@ -28,9 +28,9 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     private let handoffKinds: Set<HandoffKind>
 
     /// - Parameters:
-    ///   - name: the program's, for the log.
-    ///   - handoffKinds: the records of a handoff that it understands, besides those that all have.
-    ///   - examine: throws what would keep `make` from succeeding, as far as reading shows it.
+    ///   - name: the program's name, for the log.
+    ///   - handoffKinds: the handoff records that it understands, besides the common ones.
+    ///   - validate: throws what would make `make` fail, as far as that can be known without starting.
     package init(
         name: String, handoffKinds: Set<HandoffKind>, load: @escaping Load, examine: @escaping Examine, make: @escaping Make
     ) {
@@ -41,28 +41,27 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         self.make = make
     }
 
-    /// What to say instead of serving.
+    /// A check to run instead of serving.
     package enum Check: Sendable {
-        /// Whether the configuration is valid, with the secrets, certificates and state that it names. Nothing is written.
+        /// Validates the configuration and the secrets, certificates and state that it names. Writes nothing.
         case configuration
-        /// The same for the running process's successor: the state directory and the ports are tried too.
+        /// Preflight for a live upgrade: also tries the state directory and the ports.
         case start
     }
 
-    /// Runs until a signal ends it. Returns the exit code (sysexits.h).
+    /// Runs until a signal stops the daemon. Returns the exit code (sysexits.h).
     ///
-    /// - Parameters:
-    ///   - configuration: what `--config` said.
+    /// - Parameter configuration: the value of `--config`.
     package func run(configuration: String?, check: Check?, environment: [String: String]) async -> Int32 {
         Memory.tune()
         OpenFileLimit.raise()
-        // What stands here now is what the next program is to be started with.
+        // Read now: an upgrade replaces the file, and must execute the same path.
         let program = Self.ownProgram
         let inheritedState: InheritedState
         do throws(SystemdError) {
             inheritedState = try InheritedState.receive(program: self.name, known: self.handoffKinds)
         } catch {
-            Self.say("\(self.name) cannot take over what the service manager gave it: \(error)")
+            Self.say("\(self.name) cannot use the environment passed by the service manager: \(error)")
             return StartupError.Code.internalError.rawValue
         }
         let configEnvironment = ConfigEnvironment.current(environment: environment)
@@ -79,7 +78,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
                 try self.examine(loaded, configEnvironment, check)
                 if check == .start {
                     try Self.expectName(environment[NextProgram.nameVariable], loaded.settings)
-                    // Version 0.1.0 does not say which ports are its own.
+                    // Version 0.1.0 does not report which ports it holds.
                     if let running = environment[ListenCheck.variable] {
                         try ListenCheck.checkPorts(loaded.settings.listeners, running: running)
                     }
@@ -90,7 +89,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             print("\(loaded.path): ok")
             return 0
         }
-        // From here on the secret is known to this process alone.
+        // Keep the token from child processes.
         unsetenv(SecretSource.variable)
         let setup = NextProgram.Setup(
             name: self.name, program: program, arguments: CommandLine.arguments, environment: environment,
@@ -98,15 +97,15 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         return await self.serve(loaded, configEnvironment, inheritedState, setup)
     }
 
-    /// The other ends know the sessions that are to go on by the name of the process that has them.
+    /// Peers know a session by the name of its process, so an upgrade cannot change the name.
     private static func expectName(_ running: String?, _ settings: Settings) throws {
         guard let running, running != settings.name else { return }
         throw StartupError(
-            "name: \(settings.name) could not go on with the connections of \(running): name it \(running) again, or stop and start it",
+            "name: \(settings.name) cannot take over the connections of \(running); change the name back to \(running), or stop and start the service",
             .configuration)
     }
 
-    /// Where the program of the successor will be: what was called, because a link may lead to a newer version by then.
+    /// The path to execute on upgrade. Prefers `argv[0]`, because a symlink may point to a newer version by then.
     private static var ownProgram: String {
         if let called = CommandLine.arguments.first, called.hasPrefix("/") { return called }
         return (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments.first ?? ""
@@ -130,11 +129,12 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             let metrics = TunnelMetrics(registry: registry)
             metrics.observeProcess()
             let daemon = try await self.make(loaded, configEnvironment, inheritedState, logger)
-            // Only a daemon that can be has a socket. One that has connections does not give them up for it.
+            // Bound last, so that a daemon that fails to start leaves no socket. After a handoff, a failure here is not worth
+            // dropping the inherited connections.
             let sockets = try AdminSockets(loaded.settings.admin, inherited: inheritedState.sockets) { error in
                 guard inheritedState.handoff != nil else { throw error }
                 logger.error(
-                    "the admin API does not listen; restart the service when that is mended", metadata: ["reason": "\(error)"])
+                    "admin API cannot listen; fix the cause and restart the service", metadata: ["reason": "\(error)"])
             }
             inheritedState.handoff?.finish(logger)
             daemon.observe(metrics)
@@ -148,13 +148,13 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             if setup.environment[UpgradeCoordinator.endingVariable] != nil { await group.triggerGracefulShutdown() }
             try await group.run()
             await upgrades.finish()
-            // Its questions would go to event loops that are gone.
+            // The watchdog must not probe event loops that have shut down.
             supervisor.stopWatching()
-            // Not before the admin API has ended, which asks it things to the last.
+            // The admin API queries the event loops until it stops, so they go last.
             await daemon.end()
             return 0
         } catch {
-            // The kernel would close connections in order, as if all had been said.
+            // Send RST on exit, so that truncated data is not mistaken for EOF.
             OpenDescriptors.resetAll()
             return self.report(error)
         }
@@ -163,11 +163,11 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     private static func chooseCongestionControl(_ setting: String, _ logger: Logger) {
         CongestionControl.choose(setting)
         guard let problem = CongestionControl.problem(with: setting) else { return }
-        // No reason not to start: a kernel without the module must not cut a worker off.
+        // Not fatal: a missing kernel module must not cut a worker off.
         logger.log(level: setting == "auto" ? .info : .warning, "congestion control", metadata: ["note": "\(problem)"])
     }
 
-    /// Says why it does not start. Returns the exit code.
+    /// Prints why the daemon cannot start. Returns the exit code.
     private func report(_ error: any Error) -> Int32 {
         switch error {
         case let error as AdminListenerError:
@@ -185,7 +185,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     private func group(
         _ daemon: any DaemonService, _ admin: AdminServer, _ supervisor: Supervisor, _ logger: Logger
     ) -> ServiceGroup {
-        // Services end in reverse: the admin API shows the drain to its end, and the service manager hears of it.
+        // Services stop in reverse order, so the admin API and the service manager see the whole drain.
         let services: [any Service] = [
             Supervision(daemon: daemon, supervisor: supervisor), admin, daemon.certificates,
             ReloadOnHangUp(daemon: daemon, supervisor: supervisor, logger: logger), daemon,
@@ -194,7 +194,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             services: services.map {
                 .init(service: $0, successTerminationBehavior: .gracefullyShutdownGroup, failureTerminationBehavior: .cancelGroup)
             }, gracefulShutdownSignals: [.sigterm, .sigint], logger: .quiet)
-        // More than the longest drain, a day.
+        // Longer than the maximum drain_timeout, one day.
         configuration.maximumGracefulShutdownDuration = .seconds(90_000)
         return ServiceGroup(configuration: configuration)
     }

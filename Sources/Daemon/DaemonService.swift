@@ -5,34 +5,32 @@ import ServiceLifecycle
 import Settings
 import Systemd
 
-/// A daemon as its program runs it.
+/// What `DaemonProgram` needs from a server or a client.
 package protocol DaemonService: Service {
     var admin: any AdminSource { get }
-    /// Warns before its certificates end.
     var certificates: CertificateWatch { get }
-    /// Reads the configuration again; one line for each change. Throws, with nothing changed, when the file is bad.
+    /// Reloads the configuration and returns one line per change. An invalid file throws and changes nothing.
     func reload() async throws -> [String]
     /// The TCP addresses of the configuration in force, and the keys of those that a socket unit overrides.
     var heldAddresses: [String] { get }
-    /// Where it is in its life.
     var phase: DaemonPhase { get }
-    /// One line for people: what it is and how much there is to do.
+    /// A one-line summary for `systemctl status`.
     func statusLine() async -> String
-    /// What must not hang, for a watchdog.
+    /// The components that the watchdog checks for hangs.
     var probes: [WatchdogSource] { get }
-    /// Before another program takes over that cannot go on with them: lets the streams finish within the configured time; those that
-    /// are left are reset.
+    /// Lets streams finish within the drain timeout and resets the rest. Used before an upgrade to a program that cannot read
+    /// the handoff.
     func drain() async
-    /// Stops everything and hands over what the next process needs. This one serves nobody any more.
+    /// Stops serving for good and returns the state that the next process needs.
     ///
     /// - Parameters:
-    ///   - listeners: of the program's own, to go along.
-    ///   - limit: how many connections can be carried; nil: any number.
+    ///   - listeners: additional listening sockets to hand over.
+    ///   - store: limits how many connections are handed over.
     func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff
-    /// Ends its event loops, after `run`. Whoever asks it something later waits for ever.
+    /// Shuts down the event loops, after `run`. Any later query would hang.
     func end() async
     #if FAULTS
-    /// Breaks something of itself, for tests; false when it knows no such fault.
+    /// Injects a fault, for tests. Returns false if the name is unknown.
     func suffer(_ fault: String) async -> Bool
     #endif
     /// Sets the gauges that are cheaper read than kept, at each scrape.
@@ -41,7 +39,7 @@ package protocol DaemonService: Service {
 
 /// The part of a daemon's settings that its program needs itself.
 package protocol DaemonSettings: Sendable {
-    /// By which the other ends know it.
+    /// The name by which peers know this process.
     var name: String { get }
     var log: LogSettings { get }
     var admin: AdminSettings { get }

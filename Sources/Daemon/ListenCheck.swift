@@ -6,7 +6,7 @@ import TunnelTransport
 import Glibc
 #endif
 
-/// Finds out whether a process could listen where its configuration says, without listening there.
+/// Checks that the configured addresses can be bound, without listening on them.
 package enum ListenCheck {
     /// A TCP address to listen on, and the key of the configuration that names it.
     package typealias Listener = (key: String, address: HostPort)
@@ -14,12 +14,12 @@ package enum ListenCheck {
     /// Tells the next program where the running one listens: addresses, and the keys that a socket unit overrides.
     static let variable = "GOTUNNEL_LISTENERS"
 
-    /// For a check of the file: only the addresses are tried, since the ports may be held by the very service that it is for.
+    /// For a configuration check. Ports are not tried, since the running service may hold them.
     package static func checkAddresses(_ listeners: [Listener]) throws {
         for listener in listeners { try self.probe(listener, withPort: false) }
     }
 
-    /// For an upgrade: the ports too, except those that the running process gives up.
+    /// For an upgrade. Also tries the ports, except those that the running process holds.
     /// - Parameter running: the value of `variable`.
     static func checkPorts(_ listeners: [Listener], running: String) throws {
         let words = running.split(separator: " ").map(String.init)
@@ -40,7 +40,7 @@ package enum ListenCheck {
         let problem = "\(listener.key): cannot listen on \(listener.address)"
         let port = withPort ? listener.address.port : 0
         guard let address = try? SocketAddress.makeAddressResolvingHost(listener.address.host.description, port: port) else {
-            throw StartupError("\(problem): the name cannot be resolved; correct it, or write an IP address", .configuration)
+            throw StartupError("\(problem): the name cannot be resolved; fix it, or use an IP address", .configuration)
         }
         let descriptor = socket(address.protocol.rawValue, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var code = errno

@@ -1,9 +1,9 @@
 import CMemory
 
-/// How the C library's allocator treats the buffers of the data plane.
+/// Tunes malloc for the data plane's buffers.
 package enum Memory {
-    /// Buffers of 64 KiB come and go all the time. By default the top of the heap goes back to the kernel as soon as it is free and
-    /// larger blocks are mapped anew for each use; both fault every page again.
+    /// 64 KiB buffers are allocated and freed constantly. By default glibc trims the heap eagerly and maps large blocks anew
+    /// for each use; both cause page faults on every reuse.
     package static func tune() {
         mallopt(M_TRIM_THRESHOLD, 64 << 20)
         mallopt(M_MMAP_THRESHOLD, 4 << 20)

@@ -2,12 +2,12 @@
 import Glibc
 #endif
 
-/// How many files the process may open.
+/// RLIMIT_NOFILE.
 enum OpenFileLimit {
-    /// Enough for any server; what the units allow as well.
+    /// Enough for any server, and equal to the limit in the systemd units.
     private static let wanted: rlim_t = 262_144
 
-    /// Takes what the process is allowed to take. Shells leave it at 1024, and each connection needs a file.
+    /// Raises the soft limit towards the hard limit. Shells leave it at 1024, and each connection needs a file descriptor.
     static func raise() {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0, limit.rlim_cur < Self.wanted else { return }

@@ -11,7 +11,7 @@ package struct RefusalLog: Sendable {
     package init(logger: Logger) { self.logger = logger }
 
     package func note(_ refusal: Refusal, destination: Destination, source: String, client: String) {
-        // A name that the other end made up must not make an entry of its own: it could make up very many.
+        // The peer can invent any number of names, so those must not get rate limiter entries of their own.
         let isMadeUp = refusal.code == .unknownDestination || refusal.code == .forbidden
         let place = isMadeUp ? client : "\(destination.text) of \(client)"
         guard let suppressed = self.limiter.admit(kind: refusal.code.label, source: place) else { return }
@@ -25,7 +25,7 @@ package struct RefusalLog: Sendable {
 }
 
 extension Destination {
-    /// For people: `service apiserver`, `exposure worker-1/kubelet`, `address 10.0.0.1:10250`.
+    /// For messages: `service apiserver`, `exposure worker-1/kubelet`, `address 10.0.0.1:10250`.
     package var text: String {
         switch self {
         case .service(let name): "service \(name)"

@@ -1,13 +1,12 @@
 import Synchronization
 
-/// One reload at a time, in the order in which they were asked for: one that is overtaken while it looks up a name would put old
-/// settings back.
+/// Serializes reloads in request order. Otherwise one that is overtaken during a DNS lookup would restore old settings.
 package final class ReloadTurns: Sendable {
     private let last = Mutex<Task<[String], any Error>?>(nil)
 
     package init() {}
 
-    /// Runs `reload` when those before it are over, whether or not somebody still waits for them.
+    /// Runs `reload` after all earlier ones have finished, even if their callers were cancelled.
     package func run(_ reload: @escaping @Sendable () async throws -> [String]) async throws -> [String] {
         let task = self.last.withLock { last in
             let before = last

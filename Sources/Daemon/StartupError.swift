@@ -2,9 +2,9 @@ import Identity
 import Settings
 import Support
 
-/// Why a daemon does not start, with the exit code that says so to systemd.
+/// Why a daemon cannot start, with the exit code for systemd.
 package struct StartupError: Error, CustomStringConvertible {
-    /// sysexits.h's numbers.
+    /// From sysexits.h.
     package enum Code: Int32, Sendable {
         case unavailable = 69
         case internalError = 70
@@ -23,10 +23,10 @@ package struct StartupError: Error, CustomStringConvertible {
 }
 
 extension StartupError {
-    /// The code for an error of a library or module that has none of its own.
+    /// The exit code for an error that does not carry one.
     static func exitCode(for error: any Error) -> Int32 {
         switch error {
-        // A full disk or a missing right may pass, so a supervisor is to try again.
+        // A full disk or a permission error may be temporary, so the supervisor should retry.
         case let problem as IdentityProblem where problem.kind == .system: Code.unavailable.rawValue
         case is SettingsError, is SecretError, is IdentityProblem, is TokenError, is TokenRingError, is NamePatternError:
             Code.configuration.rawValue
@@ -36,7 +36,7 @@ extension StartupError {
 }
 
 extension StartupError {
-    /// Runs `body`; what it throws is said of the configuration's `key`.
+    /// Runs `body` and reports its error as a problem with the configuration key `key`.
     package static func naming<Value>(_ key: String, _ body: () throws -> Value) throws -> Value {
         do {
             return try body()
@@ -47,7 +47,7 @@ extension StartupError {
 }
 
 extension SecretSource {
-    /// The key of the configuration, or the variable, that it was written in.
+    /// The configuration key or environment variable that it came from.
     package var key: String {
         switch self {
         case .inline: "token"

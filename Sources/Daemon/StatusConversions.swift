@@ -10,7 +10,6 @@ import Glibc
 #endif
 
 extension ProcessStatus {
-    /// The process that asks.
     package static func current(
         since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?
     ) -> ProcessStatus {
@@ -22,7 +21,7 @@ extension ProcessStatus {
 }
 
 extension StreamRow {
-    /// A stream of a session with `client`. `openedHereBy` is what this process is.
+    /// - Parameter role: whether this process is the server or the client.
     package init(_ stream: StreamSnapshot, client: String, openedHereBy role: Opener, now: Timestamp) {
         let other: Opener = role == .server ? .client : .server
         let opener = stream.isOpenedHere ? role : other

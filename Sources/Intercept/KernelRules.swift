@@ -22,7 +22,7 @@ package struct KernelRules: Sendable {
         try self.nftables.run(self.rules(for: []).script, isDryRun: true)
     }
 
-    /// Makes the kernel intercept exactly these addresses. Returns whether somebody had removed or changed what was installed.
+    /// Makes the kernel intercept exactly these addresses. Returns whether another program had removed or changed the rules.
     package mutating func enforce(_ targets: [HostPort]) throws(InterceptError) -> Bool {
         let rules = self.rules(for: targets)
         let list = "list table \(InterceptRules.table)"

@@ -36,7 +36,7 @@ struct Nftables: @unchecked Sendable {
     func run(_ script: String, isDryRun: Bool = false) throws(InterceptError) -> String {
         // The library ends the process if it cannot open its netlink socket.
         close(try Netlink.open(Netlink.netfilter))
-        guard let context = self.makeContext(0) else { throw InterceptError("libnftables has no memory") }
+        guard let context = self.makeContext(0) else { throw InterceptError("libnftables is out of memory") }
         defer { self.freeContext(context) }
         self.setDryRun(context, isDryRun)
         guard self.bufferOutput(context) == 0, self.bufferErrors(context) == 0, self.runScript(context, script) == 0 else {

@@ -2,8 +2,8 @@ import NIOCore
 import Settings
 import Synchronization
 
-/// Keeps a ``KubernetesView`` equal to the cluster: the driver of one ``Reflector`` for each collection. While the apiserver
-/// cannot be reached, the last view stays in use.
+/// Keeps a ``KubernetesView`` in sync with the cluster by driving one ``Reflector`` per collection. While the apiserver is
+/// unreachable, the last view stays in use.
 package final class KubernetesWatcher: Sendable {
     package enum Event: Sendable {
         /// A whole list was loaded.
@@ -80,8 +80,8 @@ package final class KubernetesWatcher: Sendable {
         await client?.shutdown()
     }
 
-    /// The kubeconfig is read before each request, so that a renewed certificate or token is used without a reload. One that is
-    /// being rewritten just now leaves the last one in use.
+    /// The kubeconfig is read before each request, so that a renewed certificate or token is used without a reload. If it
+    /// cannot be read, as during a rewrite, the last one stays in use.
     private func refresh(_ client: inout APIClient?, _ group: any EventLoopGroup) async throws -> APIClient {
         let config: Kubeconfig
         do { config = try Kubeconfig.load(path: self.path, files: self.files) } catch {

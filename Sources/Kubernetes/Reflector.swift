@@ -1,4 +1,4 @@
-/// What a view has to do to stay equal to a collection.
+/// An update to apply to the view of a collection.
 package enum Change<Object: APIObject>: Sendable, Equatable {
     case replace([Object])
     case upsert(Object)
@@ -51,7 +51,7 @@ package struct Reflector<Object: APIObject>: Sendable {
         }
     }
 
-    /// The apiserver ended the watch in order, as it does after `timeoutSeconds`. Returns how long to wait.
+    /// The apiserver ended the watch normally, as it does after `timeoutSeconds`. Returns how long to wait.
     package mutating func watchEnded(after duration: Duration, using rng: inout some RandomNumberGenerator) -> Duration {
         // A proxy that closes every watch at once must not be asked in a tight loop.
         guard duration >= .seconds(1) else { return self.backoff(using: &rng) }
@@ -66,7 +66,7 @@ package struct Reflector<Object: APIObject>: Sendable {
         return max(self.backoff(using: &rng), min(error.retryAfter ?? .zero, .seconds(60)))
     }
 
-    /// A list that succeeds is not yet progress: were the watch after it always refused, the lists would have no backoff.
+    /// Only a watch event resets the backoff. Otherwise a watch that is always refused would cause lists in a tight loop.
     private mutating func advance(to version: String) {
         self.failures = 0
         if !version.isEmpty { self.next = .watch(resourceVersion: version) }

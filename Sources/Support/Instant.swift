@@ -10,7 +10,7 @@ package struct Instant: Comparable, Hashable, Sendable {
 
     package static func < (left: Instant, right: Instant) -> Bool { left.nanoseconds < right.nanoseconds }
 
-    /// The earlier of two points that may not be there.
+    /// The earlier of two optional instants.
     package static func earlier(_ one: Instant?, _ other: Instant?) -> Instant? {
         guard let one, let other else { return one ?? other }
         return min(one, other)
@@ -26,9 +26,9 @@ package struct Instant: Comparable, Hashable, Sendable {
 }
 
 extension Duration {
-    /// The span in nanoseconds, clamped to about 292 years.
+    /// In nanoseconds, clamped to about 292 years.
     package var wholeNanoseconds: Int64 {
-        // Up to nine seconds fit into 64 bits, which spares the division of 128: this is asked for every frame.
+        // Hot path, called per frame: up to nine seconds fit into 64 bits, which avoids a 128-bit division.
         if let attoseconds = Int64(exactly: self.attoseconds) { return attoseconds / 1_000_000_000 }
         let (seconds, attoseconds) = self.components
         let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
@@ -36,9 +36,8 @@ extension Duration {
         return scaled + attoseconds / 1_000_000_000
     }
 
-    /// The span in whole milliseconds.
     package var wholeMilliseconds: Int64 { self.wholeNanoseconds / 1_000_000 }
 
-    /// The span in seconds, for status and metrics.
+    /// For status and metrics.
     package var inSeconds: Double { Double(self.wholeNanoseconds) / 1e9 }
 }

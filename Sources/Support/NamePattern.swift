@@ -4,7 +4,7 @@ package struct NamePattern: Sendable, Hashable, CustomStringConvertible {
     package let description: String
     private let bytes: [UInt8]
 
-    /// That of a host name (RFC 1123).
+    /// The limit for a host name (RFC 1123).
     static let maximumLength = 253
 
     /// Whether it has no star, and so matches one name.
@@ -64,12 +64,12 @@ package struct NamePattern: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// A text that is no pattern for names.
+/// An invalid name pattern.
 package struct NamePatternError: Error, Equatable, CustomStringConvertible {
     /// Printable.
     package let text: String
 
     package var description: String {
-        "\"\(text)\" is not a pattern for names: use letters, digits, hyphens, dots and *, at most \(NamePattern.maximumLength) of them"
+        "\"\(text)\" is not a valid name pattern: use up to \(NamePattern.maximumLength) letters, digits, hyphens, dots and *"
     }
 }

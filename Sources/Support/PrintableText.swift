@@ -1,4 +1,4 @@
-/// Makes text from outside safe for a log line, a metric label, a terminal or a reason phrase.
+/// Makes untrusted text safe for a log line, a metric label, a terminal or a reason phrase.
 ///
 /// Text from the wire may hold line feeds (a forged log line), escape sequences (a repainted terminal) or megabytes.
 /// Everything that leaves here is printable ASCII and short.

@@ -1,4 +1,4 @@
-/// SeededGenerator (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014): the same numbers for the same seed,
+/// SplitMix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014): the same numbers for the same seed,
 /// on every machine.
 package struct SeededGenerator: RandomNumberGenerator, Equatable, Sendable {
     private var state: UInt64

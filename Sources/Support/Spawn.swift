@@ -3,7 +3,7 @@ import Glibc
 
 /// Starts programs with posix_spawn(3).
 ///
-/// Foundation's `Process` will not do: it takes a child that closes its inherited descriptors for terminated.
+/// Foundation's `Process` is unsuitable: it treats a child that closes its inherited descriptors as terminated.
 package enum Spawn {
     package struct Failure: Error, CustomStringConvertible {
         package let code: CInt

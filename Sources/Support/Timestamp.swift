@@ -4,7 +4,7 @@ import Glibc
 import Musl
 #endif
 
-/// A moment on the wall clock, to the millisecond; written as RFC 3339 in UTC, `2025-01-31T09:05:07.042Z`.
+/// A wall-clock time in milliseconds, written as RFC 3339 in UTC: `2025-01-31T09:05:07.042Z`.
 package struct Timestamp: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     /// Milliseconds since 1970-01-01T00:00:00Z, negative before it.
     package let milliseconds: Int64

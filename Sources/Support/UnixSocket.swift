@@ -4,17 +4,15 @@ import Glibc
 import Musl
 #endif
 
-/// The few system calls for Unix stream sockets that neither hummingbird nor NIO offers in the way needed here.
+/// Unix stream socket calls that neither Hummingbird nor NIO exposes.
 package enum UnixSocket {
     /// What is at a path.
     package enum Finding: Equatable {
-        /// Nothing is there.
         case absent
-        /// A process answers.
+        /// A process is listening.
         case live
-        /// A socket that nobody listens on: what a killed process left behind.
+        /// A socket file without a listener, as a killed process leaves behind.
         case stale
-        /// Something that is not a socket.
         case notASocket
         /// Connecting failed with this `errno`, such as EACCES.
         case failed(CInt)
@@ -33,18 +31,18 @@ package enum UnixSocket {
         switch errno {
         case ECONNREFUSED: return .stale
         case ENOENT: return .absent
-        // The queue of a listener is full: busy, but alive.
+        // The listener's backlog is full: busy, but alive.
         case EAGAIN: return .live
         case let code: return .failed(code)
         }
     }
 
-    /// A socket that does not block and is not inherited; -1 and `errno` on failure.
+    /// A non-blocking, close-on-exec socket; -1 and `errno` on failure.
     package static func make() -> CInt {
         socket(AF_UNIX, CInt(SOCK_STREAM.rawValue) | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
     }
 
-    /// Longest path that fits `sockaddr_un`, its end mark not counted.
+    /// The longest path that fits `sockaddr_un`, without the terminating NUL.
     package static let longestPath = 107
 
     /// Calls `body` with the address of `path`; -1 and `ENAMETOOLONG` if it does not fit.

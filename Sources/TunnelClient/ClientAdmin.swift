@@ -6,7 +6,7 @@ import Support
 import TunnelSession
 import TunnelTransport
 
-/// What the admin API shows of a client and can make it do.
+/// The client's side of the admin API.
 struct ClientAdmin: AdminSource {
     private let client: GotunnelClient
 
@@ -102,7 +102,7 @@ struct ClientAdmin: AdminSource {
 }
 
 extension ExposureStatus {
-    /// Healthy when the target is and not every server that there is a link with has something against it.
+    /// Healthy if the target is, and at least one connected server has not refused the exposure.
     init(_ entry: ExposureRegistry.Entry, servers: [String]) {
         let isRefused = servers.isEmpty ? !entry.problems.isEmpty : servers.allSatisfy { entry.problems[$0] != nil }
         let healthProblem = entry.health.isHealthy ? nil : entry.health.reason ?? "its target is down"

@@ -6,13 +6,13 @@ import Support
 import TunnelSession
 import TunnelTransport
 
-/// The secrets and certificates of a client, read from where the configuration says.
+/// Loads a client's token or certificates.
 enum ClientCredentials {
-    /// What a client proves itself with, a certificate where `tls` is set, else the token, and what it believes.
+    /// How the client authenticates itself (a certificate if `tls` is set, otherwise the token) and verifies servers.
     struct Proof {
-        /// When the certificates end by which it is believed and believes others.
+        /// When its own certificate and its CA expire.
         let expiries: [CertificateExpiry]
-        /// By which servers' certificates are accepted; nil with a token.
+        /// Verifies server certificates; nil with a token.
         let trust: CertificateTrust?
         private let tls: TLSContext
         private let credential: DialerCredential

@@ -3,7 +3,7 @@
 import Glibc
 #endif
 
-/// What tests break in a client on purpose, to see whether its watchdog notices.
+/// Fault injection, to test the watchdog.
 extension GotunnelClient {
     package func suffer(_ fault: String) async -> Bool {
         guard fault == "block-loop" else { return false }

@@ -2,7 +2,7 @@ import Daemon
 import NIOCore
 import Systemd
 
-/// What a service manager is told of a client.
+/// What the client reports to the service manager.
 extension GotunnelClient {
     package var phase: DaemonPhase {
         if self.isDraining { return .ending }
@@ -12,13 +12,13 @@ extension GotunnelClient {
     /// `2 links: controller-1 active, controller-2 standby; 12 streams`.
     package func statusLine() async -> String {
         guard let (links, streams) = try? await self.onLoop({ worker in (worker.links.states, worker.streamCount) }) else {
-            return "stops"
+            return "stopping"
         }
         let linked = links.filter { $0.state != .down }
         let text = linked.map { "\($0.server ?? $0.address) \($0.state.rawValue)" }.joined(separator: ", ")
         let count = "\(linked.count) link\(linked.count == 1 ? "" : "s")"
         let streamText = "\(streams) stream\(streams == 1 ? "" : "s")"
-        return (self.isDraining ? "stops; " : "") + (linked.isEmpty ? "no link to a server" : "\(count): \(text)") + "; "
+        return (self.isDraining ? "stopping; " : "") + (linked.isEmpty ? "no link to a server" : "\(count): \(text)") + "; "
             + streamText
     }
 

@@ -6,7 +6,7 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// All of a client that lives on its event loop: the links to its servers, the forwards, the streams to exposures.
+/// The client's state on its event loop: links to servers, forwards, and streams to exposures.
 final class ClientWorker: ServerLinksDelegate {
     let links: ServerLinks
     let forwards: ForwardListeners
@@ -14,11 +14,10 @@ final class ClientWorker: ServerLinksDelegate {
     let opener: StreamOpener
     var destinations: LocalDestinations
     var interception: Interception?
-    /// Called when every server refused this client and none ever took it.
+    /// Called when every server has refused this client and none ever accepted it.
     var onRefusal: ((String) -> Void)?
     private let exposures: ExposureRegistry
     private let name: String
-    /// The longest a dial to a target may take.
     private var dialTimeout: Duration
     let environment: TransportEnvironment
     private let refusals: RefusalLog
@@ -46,7 +45,7 @@ final class ClientWorker: ServerLinksDelegate {
         self.opener.onHold = { [weak links = self.links] in links?.hurry() }
     }
 
-    /// Streams, and connections that are to become streams.
+    /// Includes accepted connections that have no stream yet.
     var streamCount: Int {
         self.opener.pendingCount + self.links.connections.reduce(0) { $0 + ($1.session?.streamCount ?? 0) }
     }
@@ -54,12 +53,12 @@ final class ClientWorker: ServerLinksDelegate {
     /// Whether streams would be cut short if the sessions ended now.
     var isBusy: Bool { self.streamCount > 0 || self.links.connections.contains { $0.session?.hasUnconfirmedData ?? false } }
 
-    /// Tells every server what is exposed and which targets are well.
+    /// Sends the exposures and their health to every server.
     func register() {
         for connection in self.links.connections { connection.session?.send(.register(self.exposures.registration())) }
     }
 
-    /// A reload: streams to addresses that are no longer in `addresses` or `routes` end.
+    /// Applies a reload. Resets streams to addresses that are no longer in `addresses` or `routes`.
     func apply(_ settings: ClientSettings) {
         let before = self.destinations
         self.dialTimeout = settings.dialTimeout
@@ -74,20 +73,20 @@ final class ClientWorker: ServerLinksDelegate {
         }
     }
 
-    /// Takes no new streams.
+    /// Stops accepting new streams.
     func drain(deadline: Duration) {
         self.forwards.close()
         self.intercepted.close()
         self.links.drain(deadline: deadline)
     }
 
-    /// Stops listening; what comes now waits in the kernel.
+    /// Stops accepting. New connections queue in the kernel for the next process.
     func freezeListeners() -> [HandoffListener] { self.forwards.freeze() + self.intercepted.freeze() }
 
-    /// Stops everything and hands it over.
+    /// Stops all I/O and returns the state to hand over.
     func freeze() -> FrozenWorker {
         let openings = self.opener.freeze()
-        let links = self.links.freeze(closeFrame: Close(.restarting, "another process of this client takes over"))
+        let links = self.links.freeze(closeFrame: Close(.restarting, "the client is restarting"))
         return FrozenWorker(
             links: links, openings: openings, registration: self.exposures.version,
             podCIDRs: self.destinations.podCIDRs.map(\.description))
@@ -111,7 +110,7 @@ final class ClientWorker: ServerLinksDelegate {
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         do throws(Refusal) {
             let target = try self.target(of: open)
-            guard session.mayDial else { throw Refusal(.busy, "too many connections to targets are being made") }
+            guard session.mayDial else { throw Refusal(.busy, "too many pending connections to targets") }
             session.dial(target, timeout: self.dialTimeout, for: id) { result in
                 switch result {
                 case .success(let socket): session.serve(id, with: socket)

@@ -9,16 +9,15 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// The client's exposures: what their targets' health is, what the servers made of them, and serving their streams.
+/// The client's exposures: their targets' health, the servers' registration results, and the target for each stream.
 final class ExposureRegistry: Sendable {
-    /// One exposure as it stands.
     struct Entry: Sendable {
         let settings: ExposureSettings
         let target: DialTarget
         var health: HealthTracker
-        /// What servers have against it, by their names.
+        /// Registration errors, by server name.
         var problems: [String: String] = [:]
-        /// The mapped port that the servers chose, where they were asked to.
+        /// The dynamic port that the servers assigned.
         var chosenPort: Int?
 
         init(_ settings: ExposureSettings) {
@@ -27,10 +26,10 @@ final class ExposureRegistry: Sendable {
             self.health = HealthTracker(unhealthyAfter: 2)
         }
 
-        /// The mapped port that leads to it; nil while there is none.
+        /// The mapped port; nil while there is none.
         var port: Int? { self.settings.remotePort == 0 ? self.chosenPort : self.settings.remotePort }
 
-        /// What servers have against it, one line; nil when none has anything.
+        /// The registration errors on one line; nil if there are none.
         var problem: String? {
             guard !self.problems.isEmpty else { return nil }
             return self.problems.keys.sorted().map { "\($0): \(self.problems[$0] ?? "")" }.joined(separator: "; ")
@@ -52,7 +51,7 @@ final class ExposureRegistry: Sendable {
         self.state.withLock { state in state.entries.values.sorted { $0.settings.name < $1.settings.name } }
     }
 
-    /// Exposes this and nothing else; what is known of an exposure that did not change stays.
+    /// Replaces the set of exposures. Unchanged ones keep their state.
     func apply(_ exposures: [ExposureSettings]) {
         self.state.withLock { state in
             var entries: [String: Entry] = [:]
@@ -80,13 +79,13 @@ final class ExposureRegistry: Sendable {
         return Register(version: version, exposures: declarations)
     }
 
-    /// The version of the registration that was sent last, for the next process.
+    /// The version of the last registration, for the next process.
     var version: UInt64 { self.state.withLock { $0.version } }
 
-    /// Goes on behind the registrations of another process.
+    /// Continues from the previous process's registration version.
     func thaw(version: UInt64) { self.state.withLock { $0.version = max($0.version, version) } }
 
-    /// What a server answered to a registration.
+    /// Records a server's response to a registration.
     func answered(_ registered: Registered, by server: String) {
         for result in registered.results {
             let isNew = self.state.withLock { state in
@@ -103,20 +102,20 @@ final class ExposureRegistry: Sendable {
         }
     }
 
-    /// There is no session with this server any more: what it had against an exposure is of no interest.
+    /// Discards a server's registration errors when its session ends.
     func forget(server: String) {
         self.state.withLock { state in
             for name in state.entries.keys { state.entries[name]?.problems[server] = nil }
         }
     }
 
-    /// Where a stream from a server leads; a refusal when it may not be.
+    /// The target of a stream that a server opens. Throws if it must be refused.
     func target(of open: Open, client: String) throws(Refusal) -> DialTarget {
         guard case .exposure(let name, let exposure) = open.destination, name == client else {
             throw Refusal(.forbidden, "this client serves its own exposures only")
         }
         guard let entry = self.state.withLock({ $0.entries[exposure] }) else {
-            throw Refusal(.unknownDestination, "client \(client) exposes no \(exposure)")
+            throw Refusal(.unknownDestination, "client \(client) has no exposure \(exposure)")
         }
         guard entry.health.isHealthy else {
             throw Refusal(.unhealthy, "exposure \(exposure): \(entry.health.reason ?? "its target is down")")
@@ -124,9 +123,10 @@ final class ExposureRegistry: Sendable {
         return entry.target
     }
 
-    // MARK: Checks
+    // MARK: Health checks
 
-    /// Checks every target at the interval, unless that is zero, until cancelled; `changed` is called when a verdict did.
+    /// Checks every target at each interval (zero disables checks) until cancelled. Calls `changed` when a target's health
+    /// flips.
     func run(interval: @escaping @Sendable () -> Duration, group: any EventLoopGroup, changed: @Sendable () -> Void) async {
         while !Task.isCancelled {
             if interval() == .zero {
@@ -136,7 +136,7 @@ final class ExposureRegistry: Sendable {
                 continue
             }
             if await self.checkAll(group: group) { changed() }
-            // A reload may have made it shorter.
+            // Sleep in steps, because a reload may shorten the interval.
             let begin = ContinuousClock.now
             while !Task.isCancelled, ContinuousClock.now - begin < interval() {
                 try? await Task.sleep(for: min(interval() - (ContinuousClock.now - begin), .seconds(1)))

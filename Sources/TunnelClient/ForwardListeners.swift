@@ -8,7 +8,6 @@ import TunnelWire
 
 /// The client's forwards: listeners whose connections become streams to a service. Bound to its event loop.
 final class ForwardListeners {
-    /// One listener as it stands.
     struct Entry {
         let listen: HostPort
         let service: String
@@ -23,7 +22,7 @@ final class ForwardListeners {
     private let opener: StreamOpener
     private var table: [HostPort: Entry] = [:]
     private var isClosed = false
-    /// Listening sockets of the process before.
+    /// Listening sockets of the previous process.
     private let inherited: InheritedSockets?
 
     /// - Parameter opener: finds the session for a new stream.
@@ -38,14 +37,14 @@ final class ForwardListeners {
         self.opener = opener
     }
 
-    /// What there is, in the order of addresses.
+    /// Sorted by address.
     var entries: [Entry] {
         self.table.keys.sorted { $0.description < $1.description }.compactMap { self.table[$0] }
     }
 
     // MARK: Listening
 
-    /// Listens on what `forwards` says and on nothing else. Completes with the problems, one line each.
+    /// Makes the listeners match `forwards`. Completes with one line per failure.
     func apply(_ forwards: [ForwardSettings]) -> EventLoopFuture<[String]> {
         let wanted = Dictionary(
             forwards.flatMap { forward in forward.listen.map { ($0, forward.service) } }, uniquingKeysWith: { first, _ in first })
@@ -59,7 +58,7 @@ final class ForwardListeners {
         return EventLoopFuture.whenAllSucceed(attempts, on: loop).map { $0.compactMap { $0 } }
     }
 
-    /// Stops listening, for good.
+    /// Stops listening permanently.
     func close() {
         self.isClosed = true
         for entry in self.entries {
@@ -68,7 +67,7 @@ final class ForwardListeners {
         self.table = [:]
     }
 
-    /// Listens no more, but what comes now waits in the kernel for the next process.
+    /// Stops accepting. New connections queue in the kernel for the next process.
     func freeze() -> [HandoffListener] {
         let listeners = self.entries.compactMap { entry in
             entry.listener?.duplicate().map { HandoffListener(.forward("\(entry.listen)"), $0) }
@@ -83,7 +82,7 @@ final class ForwardListeners {
         let done = loop.makePromise(of: String?.self)
         let lookup = NameResolver.ofTargets.resolve(host: address.host.description, port: address.port, on: loop)
         lookup.assumeIsolated().whenComplete {
-            // A reload may have had another wish meanwhile.
+            // A reload may have changed the forward during the lookup.
             guard !self.isClosed, self.table[address]?.service == service else { return done.succeed(nil) }
             guard let place = try? $0.get().first else {
                 return done.succeed(self.failed(address, "the name cannot be resolved", "correct it"))
@@ -124,7 +123,7 @@ final class ForwardListeners {
 
     // MARK: Connections
 
-    /// A connection to a forward, an intercepted one, or one that another process had accepted.
+    /// Opens a stream for a connection that was forwarded, intercepted or inherited.
     func accepted(_ socket: StreamSocket, _ open: Open) {
         self.opener.open(open, for: socket) { refusal in
             self.refusals.note(refusal, destination: open.destination, source: open.source, client: self.client)

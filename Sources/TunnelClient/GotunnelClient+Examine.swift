@@ -5,11 +5,11 @@ import Settings
 extension GotunnelClient {
     package var heldAddresses: [String] { self.settings.withLock { $0.listeners.map(\.address.description) } }
 
-    /// Throws what would keep a client from starting with these settings, as far as files say it. Leaves nothing behind, so a client
-    /// that runs can have its successor ask.
+    /// Throws if the credentials or the state directory would keep a client from starting. Leaves nothing behind, so it is
+    /// safe as a preflight check beside a running client.
     package static func examine(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
         _ = try ClientCredentials.Proof(settings, configEnvironment)
-        // Once it has an id, a client needs no room on its disk.
+        // Once it has an installation id, a client needs no free disk space.
         guard try InstallationID.load(directory: settings.stateDirectory) == nil else {
             return try StateLock.tryOpening(directory: settings.stateDirectory)
         }

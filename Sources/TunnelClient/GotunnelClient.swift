@@ -13,7 +13,7 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// A running client: one event loop with its session, forwards and exposures, until it is told to stop.
+/// A running client: one event loop with its sessions, forwards and exposures.
 package final class GotunnelClient: Service {
     let settings: Mutex<ClientSettings>
     let startedAt = Timestamp.now()
@@ -29,17 +29,16 @@ package final class GotunnelClient: Service {
     private let worker: NIOLoopBound<ClientWorker>
     private let party: LocalParty
     private let lock: StateLock
-    /// What this process was given at its start.
     private let inherited: InheritedState?
     private let ending = AsyncStream.makeStream(of: String.self)
     private let draining = Atomic<Bool>(false)
     private let running = Atomic<Bool>(false)
     private let reloads = ReloadTurns()
 
-    /// How long streams may go on after the client was told to stop.
+    /// How long streams may continue after a shutdown begins.
     private static let drainTime = Duration.seconds(5)
 
-    /// Reads secrets and makes everything; nothing listens or dials yet.
+    /// Reads the secrets and builds the client. Does not listen or dial yet.
     package static func make(
         _ loaded: LoadedSettings<ClientSettings>, configEnvironment: ConfigEnvironment, inheritedState: InheritedState? = nil,
         logger: Logger
@@ -106,19 +105,19 @@ package final class GotunnelClient: Service {
         self.lock = lock
     }
 
-    /// How this process took over from the one before.
+    /// The handoff from the previous process, if any.
     var handoff: IncomingHandoff? { self.inherited?.handoff }
     var name: String { self.party.name }
     var instance: WireID { self.party.instance }
     var log: Logger { self.logger }
-    /// Its forwards listen.
+    /// True once the forwards are listening.
     var isRunning: Bool { self.running.load(ordering: .relaxed) }
     var eventLoop: any EventLoop { self.worker.eventLoop }
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
-    /// Serves until a graceful shutdown begins, or until it is clear that no server will ever take this client.
+    /// Serves until a graceful shutdown begins, or until every server has refused this client.
     package func run() async throws {
         let interception = try await self.startInterception()
         try await self.begin()
@@ -130,13 +129,13 @@ package final class GotunnelClient: Service {
         if refusal == nil { await self.drain() }
         try? await self.onLoop { $0.stop() }
         try? await Task.sleep(for: .milliseconds(50))
-        // Not before the resets have left: they are routed by these rules.
+        // Remove the rules only after the RSTs are sent, because the rules route them.
         rules.cancel()
         await rules.value
         await checks.value
         self.logger.notice("client has stopped")
         if let refusal {
-            self.logger.error("every server refuses this client", metadata: .event(.serversRefuse).with("reason", refusal))
+            self.logger.error("all servers refused this client", metadata: .event(.serversRefuse).with("reason", refusal))
             throw StartupError("no server can be used: \(refusal)", .refused)
         }
     }
@@ -157,10 +156,11 @@ package final class GotunnelClient: Service {
             worker.value.onRefusal = { continuation.yield($0) }
             return worker.value.forwards.apply(forwards)
         }.get()
-        // Whoever took connections over does not give them up for one port that a reload could not have either.
+        // After a handoff, a port that cannot be bound is not worth dropping the inherited connections; a reload would
+        // tolerate it too.
         if let problem = problems.first, self.handoff == nil { throw StartupError(problem, .unavailable) }
-        for problem in problems { self.logger.error("a forward does not listen", metadata: ["reason": "\(problem)"]) }
-        // What the configuration no longer asks for.
+        for problem in problems { self.logger.error("forward cannot listen", metadata: ["reason": "\(problem)"]) }
+        // Close inherited listeners that are no longer configured.
         self.inherited?.sockets.closeRest()
         let learned = self.rememberedServers()
         try await self.onLoop { $0.links.start(learned: learned) }
@@ -170,11 +170,11 @@ package final class GotunnelClient: Service {
             "client is running", metadata: ["name": "\(name)", "servers": "\(servers)", "version": "\(Version.current)"])
     }
 
-    /// What earlier lives of this client were told of its servers. A file that cannot be used is only a loss of hints.
+    /// The servers that earlier runs learned. The file is only a cache, so an unusable one is not fatal.
     private func rememberedServers() -> [LearnedServers] {
         let directory = self.settings.withLock { $0.stateDirectory }
         let (learned, problem) = LearnedServersFile(directory: directory).load(at: Timestamp.now().wholeSeconds)
-        if let problem { self.logger.warning("servers learned earlier cannot be used", metadata: ["reason": "\(problem)"]) }
+        if let problem { self.logger.warning("cannot load the learned servers", metadata: ["reason": "\(problem)"]) }
         return learned
     }
 
@@ -184,7 +184,7 @@ package final class GotunnelClient: Service {
             changed: { self.worker.eventLoop.execute { self.worker.value.register() } })
     }
 
-    /// Nil when told to stop, a reason when refused everywhere.
+    /// Returns nil on shutdown, or the reason when every server has refused this client.
     private func untilEnd() async -> String? {
         await withGracefulShutdownHandler {
             for await reason in self.ending.stream { return reason }
@@ -194,7 +194,7 @@ package final class GotunnelClient: Service {
         }
     }
 
-    /// No new streams; those there are may end by themselves for a moment.
+    /// Stops accepting streams and gives open ones a few seconds to finish.
     package func drain() async {
         try? await self.onLoop { $0.drain(deadline: Self.drainTime) }
         let end = ContinuousClock.now + Self.drainTime
@@ -212,7 +212,7 @@ package final class GotunnelClient: Service {
 
     // MARK: Reload
 
-    /// Reads the configuration again and puts in force what can change while running. A bad file changes nothing.
+    /// Reloads the configuration and applies what can change at run time. An invalid file changes nothing.
     package func reload() async throws -> [String] { try await self.reloads.run { try await self.readAgain() } }
 
     private func readAgain() async throws -> [String] {

@@ -8,12 +8,12 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// Many clients in one process, each with a name, an installation and an address of its own, that hold links as real ones
-/// do and carry nothing: a load for servers.
+/// A load generator for servers: many clients in one process, each with its own name, installation id and address. They hold
+/// real links but carry no streams.
 package final class LightClients: Sendable {
-    /// How the links of all clients stand.
+    /// The link counts of all clients.
     package struct Snapshot: Sendable, Equatable {
-        /// How many clients have so many links up; the index is the number of links.
+        /// The number of clients, indexed by how many links they have up.
         package var byLinks: [Int] = []
         /// How many links each server holds.
         package var byServer: [String: Int] = [:]
@@ -35,11 +35,11 @@ package final class LightClients: Sendable {
         self.loops = loops
     }
 
-    /// Makes the clients and lets them dial.
+    /// Creates the clients and starts dialling.
     /// - Parameters:
-    ///   - settings: for each; the name is a prefix for `-1`, `-2` ….
-    ///   - dialsAtATime: how many are under way on each event loop, as ``DialLimiter`` has it; nil: all that want to.
-    ///   - source: where the connections of the client with this number, from 1 on, come from; nil: the kernel chooses.
+    ///   - settings: shared by all; the name gets the suffix `-1`, `-2`, ….
+    ///   - dialsAtATime: concurrent dials per event loop; nil for no limit.
+    ///   - source: the source address for a client number, from 1; nil lets the kernel choose.
     package static func start(
         _ count: Int, settings: ClientSettings, configEnvironment: ConfigEnvironment, logger: Logger, threads: Int = 1,
         dialsAtATime: Int? = nil,
@@ -86,7 +86,6 @@ package final class LightClients: Sendable {
         }
     }
 
-    /// How the links stand now.
     package func snapshot() async throws -> Snapshot {
         var whole = Snapshot()
         for loop in self.loops {
@@ -109,7 +108,7 @@ package final class LightClients: Sendable {
         return snapshot
     }
 
-    /// Says good-bye everywhere.
+    /// Closes every session.
     package func stop() async throws {
         for loop in self.loops {
             try await loop.eventLoop.submit { for client in loop.value.clients { client.stop() } }.get()

@@ -1,72 +1,69 @@
 import Support
 import TunnelSession
 
-/// When to dial the server of a session again after its link broke, and when to give up on the session, sans-IO.
+/// Decides when to redial a session's server after its link broke, and when to give the session up. Sans-IO.
 ///
 /// ```
 /// up ── link lost ──→ resuming ── resumed ──→ up
 ///                        └── any of the rules ──→ over
 /// ```
 struct ResumePlan: Sendable {
-    /// What came of a dial that was to resume a session.
+    /// Why a dial to resume the session failed.
     enum Failure: Sendable, Equatable {
-        /// Nobody listens there.
         case connectionRefused
-        /// Another instance answers there; nothing is proved until it has authenticated itself.
+        /// A different instance answered. That proves nothing until it has authenticated.
         case otherInstance
-        /// The right instance does not know the session.
+        /// The expected instance does not know the session.
         case unknownSession
-        /// Anything that may pass.
+        /// Any transient failure.
         case other
     }
 
-    /// What to do now.
     enum Step: Sendable, Equatable {
-        /// Dial again, for the same session, after this long.
+        /// Redial for the same session after this delay.
         case resume(after: Duration)
         /// The session is over.
         case abandon
-        /// Dial for a new session beside the old one; when it stands, the old one is over.
+        /// Dial for a new session. The old one ends only once that is established.
         case replace
     }
 
     private var backoff = Backoff()
     private var refusals = 0
     private var linkedAt: Instant?
-    /// How many links in a row did not last.
+    /// Consecutive short-lived links.
     private var shortLived = 0
 
-    /// A link that lasted less counts as one that did not; one that lasted long ends the count.
+    /// A link is short-lived below `short`; one that reaches `long` resets the count.
     private static let short = Duration.seconds(1)
     private static let long = Duration.seconds(10)
-    /// The pause before the next dial grows by this with each link that did not last, up to a second.
+    /// Each short-lived link adds this to the redial delay, up to a second.
     private static let pauseStep = Duration.milliseconds(10)
 
-    /// Two refused connections this far apart mean that the process is gone and not coming back by itself.
+    /// Two refused connections this far apart mean that the server process is gone.
     private static let secondLook = Duration.milliseconds(200)
 
-    /// Between two dials of a server that does not answer. Short, and not growing: all this is bounded by the session's
-    /// window, and a network that comes back within it should find somebody who dials just then.
+    /// The maximum delay between dials of an unresponsive server. Short, because the resume window bounds the attempts, and a
+    /// network that recovers within it should be noticed at once.
     private static let longestWait = Duration.milliseconds(250)
-    /// An attempt to connect takes at least this long, or so many round trips. The kernel repeats an unanswered SYN after
-    /// 1, 3 and 7 s: one that waited for those would miss a network that comes back in between.
+    /// The connect timeout is at least this, or `timeoutRoundTrips` round trips. The kernel retransmits a SYN after 1, 3 and
+    /// 7 s, and waiting for that would miss a network that recovers in between.
     private static let shortestPatience = Duration.milliseconds(500)
     private static let tripsOfPatience = 4
 
-    /// How long an attempt to connect may take.
     static func patience(roundTrip: Duration?) -> Duration {
         max(Self.shortestPatience, (roundTrip ?? .zero) * Self.tripsOfPatience)
     }
 
-    /// A link carries the session.
+    /// Called when a link is attached to the session.
     mutating func connected(now: Instant) {
         self.backoff.reset()
         self.refusals = 0
         self.linkedAt = now
     }
 
-    /// The link is gone. How long to wait before the first dial: not at all, unless links break as fast as they are made.
-    /// A handshake costs both ends too much to be repeated without pause for ever.
+    /// Returns the delay before the first redial: zero, unless links keep breaking right after they connect. Handshakes are
+    /// too expensive to repeat in a tight loop.
     mutating func lost(now: Instant) -> Duration {
         let lasted = self.linkedAt.map { now - $0 } ?? .zero
         if lasted >= Self.long { self.shortLived = 0 }

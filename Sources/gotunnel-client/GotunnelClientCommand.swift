@@ -10,10 +10,10 @@ import TunnelWire
 struct GotunnelClientCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gotunnel-client",
-        abstract: "Dials a tunnel server: forwards to its services, exposes local programs.",
+        abstract: "Connects to tunnel servers, forwards to their services, exposes local ports.",
         discussion: """
             Without --config the configuration is $GOTUNNEL_CONFIG, ./config.yaml or
-            /etc/gotunnel/config.yaml, the first that there is.
+            /etc/gotunnel/config.yaml, whichever exists first.
 
             SIGHUP reloads the configuration, SIGTERM stops.
             `gotunnelctl config example client` prints a configuration to start from.
@@ -23,10 +23,10 @@ struct GotunnelClientCommand: AsyncParsableCommand {
     @Option(name: .shortAndLong, help: ArgumentHelp("The configuration file.", valueName: "file"))
     var config: String?
 
-    @Flag(help: "Only say whether the configuration is valid.")
+    @Flag(help: "Validate the configuration and exit.")
     var check = false
 
-    /// How the process before asks, whose connections depend on it.
+    /// The preflight check that a running process uses before a live upgrade.
     @Flag(help: .hidden)
     var checkStart = false
 

@@ -10,10 +10,10 @@ import TunnelWire
 struct GotunnelServerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gotunnel-server",
-        abstract: "Accepts tunnel clients and offers them services of this network.",
+        abstract: "Accepts tunnel clients and offers them services on this network.",
         discussion: """
             Without --config the configuration is $GOTUNNEL_CONFIG, ./config.yaml or
-            /etc/gotunnel/config.yaml, the first that there is.
+            /etc/gotunnel/config.yaml, whichever exists first.
 
             SIGHUP reloads the configuration, SIGTERM drains and stops.
             `gotunnelctl config example server` prints a configuration to start from.
@@ -23,10 +23,10 @@ struct GotunnelServerCommand: AsyncParsableCommand {
     @Option(name: .shortAndLong, help: ArgumentHelp("The configuration file.", valueName: "file"))
     var config: String?
 
-    @Flag(help: "Only say whether the configuration is valid.")
+    @Flag(help: "Validate the configuration and exit.")
     var check = false
 
-    /// How the process before asks, whose connections depend on it.
+    /// The preflight check that a running process uses before a live upgrade.
     @Flag(help: .hidden)
     var checkStart = false
 

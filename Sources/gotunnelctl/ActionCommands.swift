@@ -5,16 +5,16 @@ import Support
 /// `gotunnelctl drain`.
 struct Drain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Take no new work and let the old finish.",
+        abstract: "Stop accepting new streams and let open ones finish.",
         discussion: """
-            The process stays; undrain takes it back. What is left after drain_timeout of
-            the configuration is reset, with or without --wait.
+            The process keeps running; undrain reverses it. Streams that are still open
+            after drain_timeout are reset, with or without --wait.
             """)
 
     @OptionGroup var connection: Connection
 
     @Flag(
-        help: "Wait until no other server drains, then drain, and return when nothing is left or the time is over.")
+        help: "Wait until no other server is draining, then drain, and return when done or on timeout.")
     var wait = false
 
     func run() async throws {
@@ -24,7 +24,7 @@ struct Drain: AsyncParsableCommand {
 
 /// `gotunnelctl undrain`.
 struct Undrain: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Take new work again after a drain.")
+    static let configuration = CommandConfiguration(abstract: "Accept new streams again after a drain.")
 
     @OptionGroup var connection: Connection
 
@@ -36,8 +36,8 @@ struct Undrain: AsyncParsableCommand {
 /// `gotunnelctl reload`.
 struct Reload: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Read the configuration again, as SIGHUP does.",
-        discussion: "Says what changed and what needs a restart. A wrong file changes nothing and exits 78.")
+        abstract: "Reload the configuration, as SIGHUP does.",
+        discussion: "Prints what changed and what needs a restart. An invalid file changes nothing and exits 78.")
 
     @OptionGroup var connection: Connection
 
@@ -49,8 +49,8 @@ struct Reload: AsyncParsableCommand {
 /// `gotunnelctl evict`.
 struct Evict: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "End the session of a client, and with it its streams.",
-        discussion: "The client may come back at once; to keep it out, remove its token and reload.")
+        abstract: "End a client's session and reset its streams.",
+        discussion: "The client may reconnect at once; to keep it out, remove its token and reload.")
 
     @OptionGroup var connection: Connection
 
@@ -64,14 +64,14 @@ struct Evict: AsyncParsableCommand {
 
 /// `gotunnelctl move`.
 struct Move: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Ask a client to open its new streams at another server.")
+    static let configuration = CommandConfiguration(abstract: "Ask a client to open new streams through another server.")
 
     @OptionGroup var connection: Connection
 
     @Argument(help: "The client's name.")
     var client: String
 
-    @Argument(help: "The name of the server that is to have it.")
+    @Argument(help: "The name of the server to move it to.")
     var peer: String
 
     func run() async throws {
@@ -83,7 +83,7 @@ struct Move: AsyncParsableCommand {
 struct Release: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Free a mapped port that is reserved for an absent client.",
-        discussion: "A fixed port is kept for its client until it has been unused for 7 days. Any one server will do.")
+        discussion: "A fixed port stays reserved until it has been unused for 7 days. Run this on any server.")
 
     @OptionGroup var connection: Connection
 

@@ -3,9 +3,9 @@ import ArgumentParser
 /// `gotunnelctl cluster`.
 struct ClusterCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Found a cluster, change its voters, hand over the lead.",
+        commandName: "cluster", abstract: "Bootstrap a cluster, change voters, transfer leadership.",
         discussion: """
-            Servers whose configurations name the same peers found their cluster by themselves, once all of them are there. \
+            Servers with the same list of peers bootstrap their cluster automatically once all of them are up. \
             Voters are changed one at a time; a majority of them has to be up.
             """,
         subcommands: [Initialise.self, Add.self, Remove.self, Transfer.self])
@@ -13,10 +13,10 @@ struct ClusterCommands: AsyncParsableCommand {
     /// `gotunnelctl cluster init`.
     struct Initialise: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "init", abstract: "Found the cluster with the servers that are linked now.",
+            commandName: "init", abstract: "Bootstrap the cluster from the servers connected now.",
             discussion: """
-                Only where some of the configured peers are not there yet, only on one server, and only once: servers that found \
-                two clusters cannot be joined afterwards. The others are added when they come.
+                Needed only if some configured peers are not up yet. Run it once, on one server: two clusters that were \
+                bootstrapped separately cannot be merged. The other peers are added when they connect.
                 """)
 
         @OptionGroup var connection: Connection
@@ -29,10 +29,10 @@ struct ClusterCommands: AsyncParsableCommand {
     /// `gotunnelctl cluster add`.
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Give a server a vote.",
+            abstract: "Make a server a voter.",
             discussion: """
-                The server must be linked with the leader (gotunnelctl peers). A voter that lost its state directory is given its \
-                vote again this way.
+                The server must be connected to the leader (see gotunnelctl peers). This also readmits a voter that lost its \
+                state directory.
                 """)
 
         @OptionGroup var connection: Connection
@@ -48,8 +48,8 @@ struct ClusterCommands: AsyncParsableCommand {
     /// `gotunnelctl cluster remove`.
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take a server's vote away.",
-            discussion: "It may go on serving clients; one that is gone for good no longer counts for a majority.")
+            abstract: "Remove a server from the voters.",
+            discussion: "It can keep serving clients, but no longer counts towards the majority.")
 
         @OptionGroup var connection: Connection
 
@@ -64,11 +64,11 @@ struct ClusterCommands: AsyncParsableCommand {
     /// `gotunnelctl cluster transfer`.
     struct Transfer: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Hand the lead to another voter.", discussion: "Nothing waits for a leader but new mapped ports.")
+            abstract: "Transfer leadership to another voter.", discussion: "Only new mapped ports wait for a leader.")
 
         @OptionGroup var connection: Connection
 
-        @Argument(help: "The name of the server that is to lead; any voter if left out.")
+        @Argument(help: "The new leader's name; by default any voter.")
         var server: String?
 
         func run() async throws {

@@ -10,8 +10,8 @@ import TunnelServer
 /// `gotunnelctl config check`. It runs the daemons' own checks, so that it cannot accept what they refuse.
 struct ConfigCheck: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "check", abstract: "Say whether a configuration would start, and if not, why.",
-        discussion: "Exits 78 when something is wrong.")
+        commandName: "check", abstract: "Validate a configuration and report its problems.",
+        discussion: "Exits 78 if it is invalid.")
 
     @Argument(
         help: ArgumentHelp(
@@ -20,7 +20,7 @@ struct ConfigCheck: ParsableCommand {
         completion: .file(extensions: ["yaml", "yml"]))
     var file: String?
 
-    @Flag(help: "For a file of another machine: do not look at the files and addresses that it names.")
+    @Flag(help: "Do not check the files and addresses that it names, as for another machine's file.")
     var withoutFiles = false
 
     func run() throws {
@@ -59,10 +59,10 @@ struct ConfigCheck: ParsableCommand {
     ) throws {
         do {
             try files()
-            // The default one is systemd's to make, or depends on where the daemon is started.
+            // The default directory is created by systemd, or depends on where the daemon is started.
             if state != configEnvironment.stateDirectory(for: role) { try StateFile.tryWriting(into: state) }
         } catch let problem as IdentityProblem where problem.kind == .system && configEnvironment.userID != 0 {
-            // The service may run as another user, whose state is closed to this one.
+            // The service may run as another user, whose state this user cannot read.
             Console.remark(
                 "\(shown): \(role.rawValue).state_dir: not checked as this user: \(PrintableText.clean(problem.description))")
         }

@@ -27,7 +27,7 @@ struct ConfigSource: ParsableArguments {
         }
     }
 
-    /// This process's surroundings, with what systemd gives the service that reads `file`.
+    /// This process's environment, plus what systemd sets for the service that reads `file`.
     static func configEnvironment(of file: String) -> ConfigEnvironment {
         PackageLayout.configEnvironment(of: URL(filePath: file).standardizedFileURL.path, from: configEnvironment)
     }
@@ -43,9 +43,9 @@ struct Config: AsyncParsableCommand {
 
     /// `gotunnelctl config example`.
     struct Example: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Print a configuration to start from, with comments.")
+        static let configuration = CommandConfiguration(abstract: "Print a commented example configuration.")
 
-        @Argument(help: "What it is for.")
+        @Argument(help: "The kind of configuration.")
         var kind: ConfigExamples.Kind
 
         func run() {
@@ -56,7 +56,7 @@ struct Config: AsyncParsableCommand {
     /// `gotunnelctl config migrate`.
     struct Migrate: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Rewrite a configuration of the original gotunnel.",
+            abstract: "Convert a configuration from the original gotunnel.",
             discussion: "The new file goes to standard output (it holds the token if the old one did), remarks to standard error."
         )
 
@@ -73,7 +73,7 @@ struct Config: AsyncParsableCommand {
             let outcome = try ConfigMigration.migrate(text: text, name: file, in: ConfigSource.configEnvironment)
             if let output {
                 guard !FileManager.default.fileExists(atPath: output) else {
-                    throw Failure("\(PrintableText.clean(output)) exists already; choose another name", exitCode: 64)
+                    throw Failure("\(PrintableText.clean(output)) already exists; choose another name", exitCode: 64)
                 }
                 try StateFile.write(Array(outcome.yaml.utf8), to: output, mode: 0o600)
             } else {

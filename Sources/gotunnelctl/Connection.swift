@@ -14,7 +14,7 @@ struct Connection: ParsableArguments {
         AdminClient(socket: socket ?? Self.defaultSocket(in: .current(environment: ProcessInfo.processInfo.environment)))
     }
 
-    /// `--socket X status` as `status --socket X`: the parser knows an option only after the command that has it.
+    /// Rewrites `--socket X status` as `status --socket X`: the parser accepts an option only after its subcommand.
     static func movingLeadingOptions(_ arguments: [String]) -> [String] {
         var rest = arguments[...]
         while let word = rest.first, word == "--socket" || word == "--json" || word.hasPrefix("--socket=") {
@@ -36,6 +36,6 @@ struct Connection: ParsableArguments {
 
 /// The options of every command that shows something.
 struct Output: ParsableArguments {
-    @Flag(help: "The answer as JSON, as the admin API gives it.")
+    @Flag(help: "Print JSON, as the admin API returns it.")
     var json = false
 }

@@ -4,27 +4,27 @@ import Glibc
 import Musl
 #endif
 
-/// Standard output and standard error, written at once and without buffering between them.
+/// Unbuffered writes to standard output and standard error.
 enum Console {
     static func write(_ text: String) {
         write(Array(text.utf8))
     }
 
-    /// Ends the program when that fails: half a file must not pass for a whole one.
+    /// Exits on failure, so that truncated output is not mistaken for complete.
     static func write(_ bytes: [UInt8]) {
         guard !write(bytes, to: STDOUT_FILENO) else { return }
-        remark("standard output cannot be written: \(String(cString: strerror(errno)))")
+        remark("cannot write to standard output: \(String(cString: strerror(errno)))")
         exit(74)
     }
 
-    /// A remark on standard error, so that standard output stays what it is asked for.
+    /// Writes a line to standard error, keeping standard output clean for the result.
     static func remark(_ text: String) {
         write(Array((text + "\n").utf8), to: STDERR_FILENO)
     }
 
     static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
 
-    /// Columns of the terminal that standard output is, 80 if it does not say; `nil` for a pipe or a file.
+    /// The terminal's width, 80 if unknown; `nil` for a pipe or a file.
     static var width: Int? {
         guard isTerminal else { return nil }
         var size = winsize()

@@ -2,9 +2,9 @@ import AdminClient
 import Identity
 import Settings
 
-/// What ends a command: a message for standard error, and an exit code of sysexits.h.
+/// A command's failure: a message for standard error and an exit code from sysexits.h.
 struct Failure: Error {
-    /// The whole line, or lines; an error of a configuration starts with its place and so stays without the program's name.
+    /// One or more lines. A configuration error starts with its location instead of the program's name.
     let message: String
     let exitCode: Int32
 
@@ -18,8 +18,7 @@ struct Failure: Error {
         exitCode = 78
     }
 
-    /// The failure that an error of the modules beneath means; `nil` for those of the argument parser, which speak for
-    /// themselves.
+    /// Maps an error from the libraries; `nil` for the argument parser's errors, which it prints itself.
     init?(_ error: any Error) {
         switch error {
         case let error as Failure: self = error

@@ -9,7 +9,7 @@ import Musl
 @main
 enum Main {
     static func main() async {
-        // A reader that has seen enough (`gotunnelctl streams | head`) ends this program quietly.
+        // Exit quietly when the reader closes the pipe (`gotunnelctl streams | head`).
         signal(SIGPIPE, SIG_DFL)
         do {
             var command = try GotunnelCtl.parseAsRoot(Connection.movingLeadingOptions(Array(CommandLine.arguments.dropFirst())))

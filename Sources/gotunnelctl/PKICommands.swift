@@ -13,9 +13,9 @@ struct PKI: AsyncParsableCommand {
 
     /// `gotunnelctl pki init`.
     struct Init: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Make an authority: ca.crt and ca.key, mode 0600.")
+        static let configuration = CommandConfiguration(abstract: "Create a CA: ca.crt and ca.key, mode 0600.")
 
-        @Argument(help: ArgumentHelp("Where to keep it; made with mode 0700.", valueName: "dir"), completion: .directory)
+        @Argument(help: ArgumentHelp("The CA's directory; created with mode 0700.", valueName: "dir"), completion: .directory)
         var directory: String
 
         @Option(help: ArgumentHelp("The cluster's name; part of every certificate.", valueName: "name"))
@@ -39,10 +39,10 @@ struct PKI: AsyncParsableCommand {
                 """)
 
         @Option(
-            name: .customLong("dir"), help: ArgumentHelp("The authority's directory.", valueName: "dir"), completion: .directory)
+            name: .customLong("dir"), help: ArgumentHelp("The CA's directory.", valueName: "dir"), completion: .directory)
         var directory: String
 
-        @Option(help: "Whose certificate it is.")
+        @Option(help: "The role of the certificate's holder.")
         var role: CertificateRole
 
         @Option(help: ArgumentHelp("The name of the server or client (RFC 1123).", valueName: "name"))
@@ -50,7 +50,7 @@ struct PKI: AsyncParsableCommand {
 
         @Option(
             name: .customLong("host"),
-            help: ArgumentHelp("A host name or address that the certificate also names; may be given again.", valueName: "host"))
+            help: ArgumentHelp("An additional host name or IP address for the certificate; repeatable.", valueName: "host"))
         var hosts: [String] = []
 
         @Option(help: ArgumentHelp("How long it is valid.", valueName: "days"))
@@ -64,7 +64,7 @@ struct PKI: AsyncParsableCommand {
             let issued = try PKIDirectory(directory)
                 .issue(role: role, name: name.lowercased(), hostNames: hosts, at: Date(), validDays: days)
             Console.write("\(PrintableText.clean(issued.certificate))\n\(PrintableText.clean(issued.key))\n")
-            // A certificate ends with its authority, which may be sooner than was asked for.
+            // A certificate expires with its CA, which may be sooner than requested.
             Console.remark("valid until \(issued.expires.formatted(.iso8601))")
             Console.remark("serial \(issued.serial); to revoke it, add that to tls.deny_serials and reload")
         }

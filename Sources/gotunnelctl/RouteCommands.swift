@@ -4,7 +4,7 @@ import ArgumentParser
 /// `gotunnelctl routes`.
 struct Routes: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Where the apiserver's connections go; on a client, what is intercepted.")
+        abstract: "List egress routes; on a client, intercepted addresses.")
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
@@ -19,8 +19,8 @@ struct Routes: AsyncParsableCommand {
 /// `gotunnelctl open-test`.
 struct OpenTest: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "open-test", abstract: "Open a connection as the apiserver would, and say where it went or why not.",
-        discussion: "Nothing is sent on it. Exits 69 if it cannot be opened.")
+        commandName: "open-test", abstract: "Test a connection as the apiserver would open it.",
+        discussion: "Prints the route taken and sends no data. Exits 69 if it cannot be opened.")
 
     @OptionGroup var connection: Connection
 

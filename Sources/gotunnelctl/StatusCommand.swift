@@ -6,7 +6,7 @@ import Support
 /// `gotunnelctl status`.
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "The process at a glance: readiness, links, services, clients.",
+        abstract: "Show readiness, links, services and clients.",
         usage: """
             gotunnelctl status [--socket <path>] [--json]
                                [--watch] [--interval <seconds>]
@@ -15,10 +15,10 @@ struct Status: AsyncParsableCommand {
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
 
-    @Flag(help: "Show it again and again until interrupted.")
+    @Flag(help: "Refresh until interrupted.")
     var watch = false
 
-    @Option(help: ArgumentHelp("Seconds between two looks of --watch.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("Seconds between refreshes with --watch.", valueName: "seconds"))
     var interval = 2.0
 
     func validate() throws {
@@ -33,7 +33,7 @@ struct Status: AsyncParsableCommand {
             do {
                 try await show(connection.client)
             } catch let error as AdminClientError {
-                // Whoever watches a restart wants to see the end of it.
+                // Keep watching across a restart.
                 Console.write(clear + error.description + "\n")
             }
             try await Task.sleep(for: .seconds(interval))
@@ -53,7 +53,7 @@ struct Status: AsyncParsableCommand {
 
 /// `gotunnelctl leader`.
 struct Leader: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Who leads the cluster.")
+    static let configuration = CommandConfiguration(abstract: "Show the cluster's leader and voters.")
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output

@@ -10,9 +10,9 @@ import Glibc
 /// `gotunnelctl stop`.
 struct Stop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "End the process, after a drain.",
+        abstract: "Drain and stop the process.",
         discussion: """
-            Returns when the process has ended. Run by a service's ExecStop=, it sees
+            Returns when the process has exited. As a service's ExecStop=, it detects
             whether the service is being restarted; then systemd keeps the connections for
             the next process (FileDescriptorStoreMax=), and nothing is drained.
             """)
@@ -24,7 +24,7 @@ struct Stop: AsyncParsableCommand {
 
     func run() async throws {
         let client = self.connection.client
-        // To ExecStop= systemd says whom it stops.
+        // systemd passes the main PID to ExecStop=.
         let named = ProcessInfo.processInfo.environment["MAINPID"].flatMap { pid_t($0) }
         let process = try await self.patiently(named) { try await client.status().process.pid }
         let store = (self.unit ?? ServiceUnit.own).flatMap { ServiceUnit(name: $0).storeForRestart }
@@ -32,7 +32,7 @@ struct Stop: AsyncParsableCommand {
         while Self.isAlive(process) { try await Task.sleep(for: .milliseconds(20)) }
     }
 
-    /// While the process is being upgraded it cannot be stopped, or does not answer; afterwards it is the new program that ends.
+    /// Retries while an upgrade makes the process refuse or not answer. The new program is then the one that stops.
     private func patiently<Answer>(_ process: pid_t?, _ ask: () async throws -> Answer) async throws -> Answer {
         let end = ContinuousClock.now + Self.patience
         while true {
@@ -45,10 +45,10 @@ struct Stop: AsyncParsableCommand {
         }
     }
 
-    /// For an upgrade to be over. The units give a client 30 s for all of it, of which it may need five to drain.
+    /// The wait for an upgrade to finish. The units give a client 30 s to stop, of which the drain may need five.
     private static let patience = Duration.seconds(20)
 
-    /// One that has ended is gone, also while whoever started it has not taken note (a zombie).
+    /// A zombie counts as exited.
     private static func isAlive(_ process: pid_t) -> Bool {
         guard kill(process, 0) == 0 || errno == EPERM else { return false }
         let words = (try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8))?.split(separator: ")").last
@@ -60,7 +60,7 @@ struct Stop: AsyncParsableCommand {
 struct ServiceUnit {
     let name: String
 
-    /// Connections that systemd compares with each other when it takes them: above this it is busy for too long.
+    /// systemd compares each stored descriptor with all others; beyond this it is busy for too long.
     private static let mostConnections = 2_000
 
     /// The service that this process belongs to.
@@ -69,7 +69,7 @@ struct ServiceUnit {
         return text.split(whereSeparator: { "/\n".contains($0) }).map(String.init).last { $0.hasSuffix(".service") }
     }
 
-    /// What systemd would keep, when the service is being restarted; nil when it is not, or keeps nothing.
+    /// The capacity of the file descriptor store if the service is being restarted; nil if it is not, or has no store.
     var storeForRestart: StopRequest? {
         let jobs = Self.systemctl(["list-jobs", "--no-legend", "--plain", "--no-pager"]) ?? ""
         let isRestart = jobs.split(separator: "\n").contains { line in

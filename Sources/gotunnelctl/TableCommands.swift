@@ -4,7 +4,7 @@ import ArgumentParser
 
 /// `gotunnelctl peers`.
 struct Peers: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "The other servers of the cluster.")
+    static let configuration = CommandConfiguration(abstract: "List the other servers of the cluster.")
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
@@ -18,7 +18,7 @@ struct Peers: AsyncParsableCommand {
 
 /// `gotunnelctl clients`.
 struct Clients: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "The clients with a session.")
+    static let configuration = CommandConfiguration(abstract: "List the clients that have a session.")
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
@@ -32,7 +32,7 @@ struct Clients: AsyncParsableCommand {
 
 /// `gotunnelctl exposures`.
 struct Exposures: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "What of the clients' networks can be reached, and where.")
+    static let configuration = CommandConfiguration(abstract: "List the clients' exposures and their mapped ports.")
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
@@ -46,7 +46,7 @@ struct Exposures: AsyncParsableCommand {
 
 /// `gotunnelctl streams`.
 struct Streams: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "The open streams.")
+    static let configuration = CommandConfiguration(abstract: "List the open streams.")
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output

@@ -8,12 +8,12 @@ import Support
 /// `gotunnelctl token`.
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Make and list the tokens that clients prove.", subcommands: [New.self, List.self])
+        commandName: "token", abstract: "Generate and list client tokens.", subcommands: [New.self, List.self])
 
     /// `gotunnelctl token new`.
     struct New: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make a token.",
+            abstract: "Generate a token.",
             usage: """
                 gotunnelctl token new [--client <name> ...] [--id <id>]
                                       [--output <file>] [--append <file>]
@@ -28,11 +28,11 @@ struct TokenCommand: AsyncParsableCommand {
         @Option(
             name: .customLong("client"),
             help: ArgumentHelp(
-                "A client's name, or a pattern such as k8s-*, that the token is bound to; may be given again.", valueName: "name")
+                "A client's name, or a pattern such as k8s-*, that the token is bound to; repeatable.", valueName: "name")
         )
         var clients: [String] = []
 
-        @Option(help: ArgumentHelp("What the configuration calls it; by default the client's name.", valueName: "id"))
+        @Option(help: ArgumentHelp("Its id in the configuration; by default the client's name.", valueName: "id"))
         var id: String?
 
         @Option(help: ArgumentHelp("Write the token to this file, which must not exist.", valueName: "file"), completion: .file())
@@ -40,7 +40,7 @@ struct TokenCommand: AsyncParsableCommand {
 
         @Option(
             help: ArgumentHelp(
-                "Also add the token and its clients to this tokens_file, made if it is missing.", valueName: "file"),
+                "Also add the token and its clients to this tokens_file, created if missing.", valueName: "file"),
             completion: .file())
         var append: String?
 
@@ -52,7 +52,7 @@ struct TokenCommand: AsyncParsableCommand {
                 throw ValidationError("\"\(PrintableText.clean(name, limit: 80))\" is not a client's name or pattern.")
             }
             if let id, Names.label(id) == nil {
-                throw ValidationError("An id consists of lower-case letters, digits and inner '-', 63 at most.")
+                throw ValidationError("An id consists of up to 63 lower-case letters, digits and inner hyphens.")
             }
         }
 
@@ -60,12 +60,12 @@ struct TokenCommand: AsyncParsableCommand {
             var random = SystemRandomNumberGenerator()
             let taken = try append.map(Self.ids) ?? []
             var token = Token.generate(using: &random)
-            // An id has 32 bits: of 10 000 tokens, two would share one in every hundredth fleet.
+            // An id has 32 bits: one in a hundred fleets of 10 000 tokens would have a collision.
             while taken.contains(token.id) { token = Token.generate(using: &random) }
             if let output {
                 guard !FileManager.default.fileExists(atPath: output) else {
                     throw Failure(
-                        "\(PrintableText.clean(output)) exists already; remove it first if it is no longer needed", exitCode: 64)
+                        "\(PrintableText.clean(output)) already exists; remove it first if it is no longer needed", exitCode: 64)
                 }
                 try StateFile.write(Array("\(token.reveal())\n".utf8), to: output, mode: 0o600)
                 Console.remark("wrote \(PrintableText.clean(output)) (mode 0600), token id \(token.id)")
@@ -83,7 +83,7 @@ struct TokenCommand: AsyncParsableCommand {
             return Set(try entries.map { try Token($0.source.read(in: configEnvironment).reveal(), allowWeak: true).id })
         }
 
-        /// Appends in place, which keeps the file's owner and mode and lets several run at a time.
+        /// Appends in place, which keeps the file's owner and mode and is safe for concurrent runs.
         private static func add(_ line: String, to path: String) throws {
             let descriptor = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
             defer { if descriptor >= 0 { close(descriptor) } }
@@ -92,14 +92,14 @@ struct TokenCommand: AsyncParsableCommand {
             if size > 0 { _ = pread(descriptor, &last, 1, size - 1) }
             let bytes = Array(((last == UInt8(ascii: "\n") ? "" : "\n") + line).utf8)
             guard descriptor >= 0, write(descriptor, bytes, bytes.count) == bytes.count, fsync(descriptor) == 0 else {
-                throw Failure("\(PrintableText.clean(path)) cannot be written: \(String(cString: strerror(errno)))", exitCode: 74)
+                throw Failure("cannot write \(PrintableText.clean(path)): \(String(cString: strerror(errno)))", exitCode: 74)
             }
         }
 
         private func advice() -> [String] {
             if let append { return ["in the server's configuration:", "  tokens_file: \(Self.quoted(Self.configured(append)))"] }
             guard !clients.isEmpty else {
-                return ["shared: whoever holds it can pose as any client; --client NAME binds a token to one"]
+                return ["shared: its holder can impersonate any client; --client NAME binds a token to one"]
             }
             let name = id ?? clients.first.flatMap(Self.label) ?? "clients"
             let bound = clients.map { "\"\(PrintableText.clean($0))\"" }.joined(separator: ", ")
@@ -110,19 +110,19 @@ struct TokenCommand: AsyncParsableCommand {
             ]
         }
 
-        /// What to call the token of a client or a pattern: `ip-10-0-0-7.internal` becomes `ip-10-0-0-7-internal`.
+        /// The default id for a client or pattern: `ip-10-0-0-7.internal` becomes `ip-10-0-0-7-internal`.
         private static func label(_ client: String) -> String? {
             Names.label(String(client.replacing("*", with: "").replacing(".", with: "-").trimmingSuffix("-")))
         }
 
-        /// A text as JSON writes it, which YAML reads as well.
+        /// A JSON string, which is also valid YAML.
         private static func quoted(_ text: String) -> String {
             let encoder = JSONEncoder()
             encoder.outputFormatting = .withoutEscapingSlashes
             return (try? encoder.encode(text)).map { String(decoding: $0, as: UTF8.self) } ?? "\"\(PrintableText.clean(text))\""
         }
 
-        /// How a configuration names the file: the units show a service what lies in this folder under another name.
+        /// The path as the service sees it: the units load this directory as credentials, under other names.
         private static func configured(_ path: String) -> String {
             let folder = "/etc/gotunnel/secrets/"
             let name = path.dropFirst(folder.count)
@@ -133,15 +133,15 @@ struct TokenCommand: AsyncParsableCommand {
     /// `gotunnelctl token list`.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "The tokens of a server's configuration, without their secrets.")
+            abstract: "List a server's configured tokens, without their secrets.")
 
         @OptionGroup var source: ConfigSource
         @OptionGroup var output: Output
 
         private struct Row: Encodable {
-            /// What the wire and the log call it.
+            /// The id on the wire and in logs.
             var tokenId: String
-            /// What the configuration calls it.
+            /// The id in the configuration.
             @OrNull var id: String?
             /// Empty: shared.
             var clients: [String]

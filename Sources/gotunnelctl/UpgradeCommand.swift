@@ -5,17 +5,17 @@ import ArgumentParser
 /// `gotunnelctl upgrade`.
 struct Upgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Put the installed program in the place of the running one.",
+        abstract: "Upgrade the running process to the installed program.",
         discussion: """
-            The process keeps its connections, its streams and its id; their bytes wait
-            for a moment. A program that would not start with the present configuration is
-            refused, and nothing changes. One that reads no handoff of this version takes
-            over after the streams have been drained.
+            The process keeps its connections, its streams and its PID; traffic pauses
+            briefly. If the new program would not start with the current configuration, the
+            upgrade is refused and nothing changes. If it cannot read this version's
+            handoff, the streams are drained first.
             """)
 
     @OptionGroup var connection: Connection
 
-    /// How long nothing may answer before the upgrade counts as failed.
+    /// How long the admin API may be unreachable before the upgrade counts as failed.
     private static let patience = Duration.seconds(30)
 
     func run() async throws {
@@ -24,13 +24,13 @@ struct Upgrade: AsyncParsableCommand {
         report(try await client.upgrade())
         let after = try await self.successor(of: before, client)
         guard after.pid == before.pid else {
-            throw Failure("the process ended instead of going on, and was started again; see its log", exitCode: 70)
+            throw Failure("the process exited during the upgrade and was restarted; see its log", exitCode: 70)
         }
-        guard let handoff = after.handoff else { return Console.write("the new program runs; it began anew\n") }
+        guard let handoff = after.handoff else { return Console.write("the new program is running; it started without a handoff\n") }
         Console.write(
-            "the new program runs: \(handoff.carried) connections went on, \(handoff.lost) were reset, all waited "
+            "the new program is running: \(handoff.carried) connections preserved, \(handoff.lost) reset, paused for "
                 + "\(Int(handoff.pauseSeconds * 1_000)) ms\n")
-        if handoff.lost > 0 { throw Failure("connections were lost; see the log of the process", exitCode: 70) }
+        if handoff.lost > 0 { throw Failure("connections were lost; see the process's log", exitCode: 70) }
     }
 
     /// Waits for the new program to answer.
@@ -43,6 +43,6 @@ struct Upgrade: AsyncParsableCommand {
             }
             try await Task.sleep(for: .milliseconds(50))
         }
-        throw Failure("the new program does not answer here; see its log, and whether admin.socket has changed", exitCode: 69)
+        throw Failure("the new program does not respond on this socket; check its log, and whether admin.socket has changed", exitCode: 69)
     }
 }

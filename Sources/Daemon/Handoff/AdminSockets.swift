@@ -3,12 +3,12 @@ import NIOCore
 import Settings
 import TunnelTransport
 
-/// The admin API's listeners, inherited or new, with what the next process has to know of them.
+/// The admin API's listeners, inherited or new, with their roles for the next handoff.
 struct AdminSockets: Sendable {
     private(set) var listeners: [AdminListener] = []
     private var roles: [(role: SocketRole, isActivated: Bool)] = []
 
-    /// - Parameter onFailure: told why there cannot be a listener; rethrows that, or has the others do without.
+    /// - Parameter onFailure: called when a listener cannot be opened; rethrow to fail, or return to continue without it.
     init(_ settings: AdminSettings, inherited: InheritedSockets, onFailure: (any Error) throws -> Void) throws {
         do { try self.open(settings.socket, inherited) } catch { try onFailure(error) }
         guard let address = settings.address else { return }
@@ -33,7 +33,7 @@ struct AdminSockets: Sendable {
         self.roles.append((.adminTCP, false))
     }
 
-    /// Whether the process before listened at another path. That is over then, and its file goes.
+    /// Whether the previous process listened at another path. If so, closes that socket and removes its file.
     private static func isElsewhere(_ socket: InheritedSockets.Entry, than path: String) throws -> Bool {
         guard !socket.isActivated, let old = ListeningSocket.address(of: socket.descriptor)?.pathname, old != path else {
             return false
@@ -42,7 +42,7 @@ struct AdminSockets: Sendable {
         return true
     }
 
-    /// For the next process.
+    /// Duplicates the descriptors for the next process.
     func duplicates() -> [HandoffListener] {
         zip(self.listeners, self.roles).compactMap { listener, entry in
             listener.duplicate().map { HandoffListener(entry.role, $0, isActivated: entry.isActivated) }

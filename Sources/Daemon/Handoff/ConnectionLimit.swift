@@ -5,24 +5,24 @@ import TunnelTransport
 import Glibc
 #endif
 
-/// Frozen connections of which not all may be carried.
+/// A set of frozen connections that can be trimmed to a limit.
 package protocol LimitedConnections {
     var all: [FrozenConnection] { get }
     mutating func drop(where isLost: (FrozenSocket) -> Bool)
 }
 
 extension LimitedConnections {
-    /// The descriptors of what is carried.
+    /// The file descriptors to hand over.
     package var connections: [CInt] { self.all.compactMap { $0.socket?.descriptor }.filter { $0 >= 0 } }
 }
 
-/// Keeps a handoff within what its carrier takes.
+/// Keeps a handoff within the capacity of systemd's file descriptor store.
 package enum ConnectionLimit {
-    /// Resets what is more than `limit` connections: first those that are no streams yet, then the youngest streams, and with one
-    /// end of a relay the other.
+    /// Resets the connections beyond `limit`: first those that have no stream yet, then the youngest streams. Both ends of a
+    /// relay are reset together.
     ///
-    /// - Parameter limit: nil: there is none.
-    /// - Returns: how many were reset.
+    /// - Parameter limit: nil for no limit.
+    /// - Returns: the number of connections reset.
     package static func apply(_ limit: Int?, to frozen: inout some LimitedConnections) -> Int {
         guard let limit else { return 0 }
         let all = frozen.all.filter { $0.socket != nil }
@@ -38,11 +38,10 @@ package enum ConnectionLimit {
         return all.count - kept.count
     }
 
-    /// Says so, if some were reset.
     package static func complain(lost: Int, kept: Int, _ logger: Logger) {
         guard lost > 0 else { return }
         logger.error(
-            "more connections than the service manager keeps; the rest is reset",
+            "too many connections for the file descriptor store; the excess was reset",
             metadata: .event(.handoffFailed).merging(["kept": "\(kept)", "reset": "\(lost)"]) { $1 })
     }
 }

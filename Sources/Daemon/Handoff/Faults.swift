@@ -4,30 +4,30 @@ import TunnelSession
 import Glibc
 #endif
 
-/// What tests break on purpose; nothing in a release. Chosen by `$GOTUNNEL_FAULT`: names with commas between.
+/// Fault injection for tests, compiled out of release builds. `$GOTUNNEL_FAULT` is a comma-separated list of names.
 package enum Faults {
     package enum Name: String, Sendable {
-        /// The process dies when everything is frozen and nothing is handed over.
+        /// The process dies after freezing, before it hands anything over.
         case crashInFreeze = "crash-in-freeze"
-        /// The next one dies in the middle of taking over.
+        /// The new process dies while thawing.
         case crashInThaw = "crash-in-thaw"
-        /// A byte of the file is another one.
+        /// One byte of the handoff file is corrupted.
         case damageHandoff = "damage-handoff"
-        /// No connection is there.
+        /// All connections are missing from the handoff.
         case loseSockets = "lose-all-sockets"
-        /// The next program reads another format.
+        /// The new program reports an incompatible handoff format.
         case otherFormat = "other-format"
-        /// A second session is never asked for a stream that the first one does not accept in time.
+        /// Opens are never hedged on a second session.
         case hedgingOff = "hedging-off"
-        /// A resumed session leaves out a byte.
+        /// A resumed session skips a byte.
         case resumeOffByOne = "resume-off-by-one"
         /// A resumed session sends a byte twice.
         case resumeRepeats = "resume-repeats"
-        /// One vote is enough to lead.
+        /// One vote wins an election.
         case twoLeaders = "two-leaders"
-        /// A link that is silent is never taken for dead.
+        /// A silent link never times out.
         case heartbeatOff = "heartbeat-off"
-        /// The service manager is told of life whatever hangs.
+        /// The watchdog is fed even when a component hangs.
         case watchdogAlwaysFed = "watchdog-always-fed"
     }
 
@@ -56,7 +56,7 @@ package enum Faults {
 }
 
 extension Faults {
-    /// Breaks what sessions do, where that was chosen.
+    /// Applies the enabled session faults.
     package static func apply(to configuration: inout SessionConfiguration) {
         #if FAULTS
         if Self.isOn(.heartbeatOff) { configuration.heartbeatTimeout = .seconds(86_400) }

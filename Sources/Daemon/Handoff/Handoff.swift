@@ -3,16 +3,15 @@ import NIOCore
 import TunnelTransport
 import TunnelWire
 
-/// What a process leaves to the one that takes its place: a file, and open sockets that the file speaks of.
+/// What a process passes to its successor: a state file, and the open sockets that the file refers to.
 package struct Handoff: Sendable {
     package var file: HandoffFile
-    /// Connections of streams.
+    /// The sockets of streams.
     package var connections: [CInt]
-    /// Listening sockets.
     package var listeners: [HandoffListener]
-    /// Streams that go on.
+    /// The number of streams handed over.
     package var carried: Int
-    /// Streams that were reset.
+    /// The number of streams reset.
     package var lost: Int
 
     package init(file: HandoffFile, connections: [CInt], listeners: [HandoffListener], carried: Int, lost: Int) {
@@ -24,11 +23,11 @@ package struct Handoff: Sendable {
     }
 }
 
-/// A listening socket that goes on.
+/// A listening socket that is handed over.
 package struct HandoffListener: Sendable {
     package var role: SocketRole
     package var descriptor: CInt
-    /// A socket unit owns it, and gives it to every process of the service.
+    /// A socket unit owns it, and systemd passes it to every process of the service.
     package var isActivated: Bool
 
     package init(_ role: SocketRole, _ descriptor: CInt, isActivated: Bool = false) {
@@ -38,7 +37,7 @@ package struct HandoffListener: Sendable {
     }
 }
 
-/// The first record of a handoff: what any daemon says of itself.
+/// The first record of a handoff, common to server and client.
 package struct HandoffHeader: Codable, Sendable, Equatable {
     package struct Listener: Codable, Sendable, Equatable {
         package var role: String
@@ -52,12 +51,12 @@ package struct HandoffHeader: Codable, Sendable, Equatable {
 
     /// `gotunnel-server` or `gotunnel-client`.
     package var program: String
-    /// Of the configuration.
+    /// The configured name.
     package var name: String
-    /// 32 hexadecimal digits: the process is the same one for its peers.
+    /// 32 hex digits. Kept, so that peers see the same process.
     package var instance: String
     package var listeners: [Listener]
-    /// When everything stopped, in nanoseconds of CLOCK_BOOTTIME.
+    /// When the process froze, in nanoseconds of CLOCK_BOOTTIME.
     package var frozenAt: Int64
     package var carried: Int
     package var lost: Int
@@ -88,7 +87,7 @@ extension HandoffKind {
 }
 
 extension HandoffOutput {
-    /// A record that holds a JSON document: what is small and may grow.
+    /// Appends a JSON record. Suits small state that may gain fields.
     package mutating func append(_ kind: HandoffKind, _ document: some Encodable) throws {
         try self.append(HandoffRecord(kind, ByteBuffer(bytes: try JSONEncoder().encode(document))))
     }

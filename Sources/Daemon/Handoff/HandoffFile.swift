@@ -5,17 +5,17 @@ import NIOCore
 import Glibc
 #endif
 
-/// The memory file in which one process leaves to the next what it knows (memfd_create(2)). It has no name in any directory and
-/// ends with its last descriptor.
+/// The anonymous memory file (memfd_create(2)) that carries state to the next process. It disappears with its last
+/// descriptor.
 package struct HandoffFile: Sendable {
     package let descriptor: CInt
 
     private static let piece = 1 << 20
 
-    /// One that another process has written.
+    /// Wraps a file that another process wrote.
     package init(descriptor: CInt) { self.descriptor = descriptor }
 
-    /// A new one, close-on-exec.
+    /// Creates an empty file, close-on-exec.
     package static func make() throws -> HandoffFile {
         let descriptor = memfd_create("gotunnel-handoff", 1)
         guard descriptor >= 0 else { throw SystemCallFailure("memfd_create", errno) }
@@ -36,7 +36,7 @@ package struct HandoffFile: Sendable {
         guard lseek(self.descriptor, 0, SEEK_SET) == 0 else { throw SystemCallFailure("lseek", errno) }
     }
 
-    /// The next piece, nil at the end.
+    /// The next chunk; nil at end of file.
     package func read() throws -> ByteBuffer? {
         var buffer = ByteBufferAllocator().buffer(capacity: Self.piece)
         let count = buffer.withUnsafeMutableWritableBytes { Glibc.read(self.descriptor, $0.baseAddress, Self.piece) }
@@ -48,7 +48,6 @@ package struct HandoffFile: Sendable {
     package func close() { Glibc.close(self.descriptor) }
 }
 
-/// A call of the system that failed.
 package struct SystemCallFailure: Error, CustomStringConvertible {
     package let description: String
 

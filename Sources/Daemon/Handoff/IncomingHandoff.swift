@@ -12,31 +12,29 @@ import TunnelWire
 import Glibc
 #endif
 
-/// What an earlier process left to this one.
+/// The handoff received from the previous process.
 package struct IncomingHandoff: Sendable {
-    /// How it came here.
     package enum Carrier: String, Sendable {
-        /// This process was that process: exec in place.
+        /// Inherited across execve(2).
         case exec
-        /// systemd kept it.
+        /// Kept in systemd's file descriptor store.
         case store
     }
 
     package let carrier: Carrier
     package let header: HandoffHeader
     package let sockets: SocketPool
-    /// What became of it.
     package let outcome = HandoffOutcome()
     private let file: HandoffFile
 
-    /// The variable that names the file's descriptor.
+    /// The environment variable that holds the file's descriptor number.
     static let variable = "GOTUNNEL_HANDOFF"
-    /// Under which names systemd keeps the file, the connections and the listeners. They are sent once a descriptor.
+    /// Names in systemd's file descriptor store. Short, because `LISTEN_FDNAMES` repeats them for each descriptor.
     static let fileName = "h"
     static let connectionName = "s"
     static let listenerName = "l"
 
-    /// Opens a handoff and looks through all of it: damage is found before anything of it is believed.
+    /// Opens a handoff and verifies all of it, so that corruption is found before any record is used.
     init(_ carrier: Carrier, _ file: HandoffFile, _ sockets: SocketPool, program: String, known: Set<HandoffKind>) throws {
         self.carrier = carrier
         self.file = file
@@ -47,12 +45,12 @@ package struct IncomingHandoff: Sendable {
         }
         self.header = try first.document(HandoffHeader.self)
         guard self.header.program == program else {
-            throw WireError(.unexpected, "the handoff is one of \(PrintableText.clean(self.header.program, limit: 40))")
+            throw WireError(.unexpected, "the handoff was written by \(PrintableText.clean(self.header.program, limit: 40))")
         }
         try input.check()
     }
 
-    /// Reads it from the beginning; the header comes first.
+    /// Reads from the beginning; the header comes first.
     package func input(_ known: Set<HandoffKind>) throws -> HandoffInput { try Self.input(self.file, known) }
 
     private static func input(_ file: HandoffFile, _ known: Set<HandoffKind>) throws -> HandoffInput {
@@ -60,16 +58,16 @@ package struct IncomingHandoff: Sendable {
         return HandoffInput(known: known.union([.header])) { try file.read() }
     }
 
-    /// Everything that is to go on goes on: what is left is reset, and nobody reads the file again.
+    /// Called after thawing: closes the file, resets the sockets that were not claimed, and logs the result.
     func finish(_ logger: Logger) {
         self.file.close()
         let left = self.sockets.closeRest()
-        // What the process before left out is missing here, and counted again.
+        // Streams that the previous process dropped are missing here too. Do not count them twice.
         let lost = max(self.header.lost, self.outcome.lost)
         let carried = max(0, self.header.carried + self.header.lost - lost)
         let pause = Duration.nanoseconds(max(0, BootTime.nanoseconds - self.header.frozenAt))
         logger.notice(
-            "taken over from the process before",
+            "took over from the previous process",
             metadata: .event(.handoffDone).merging([
                 "carrier": "\(self.carrier.rawValue)", "streams": "\(carried)", "reset": "\(lost)",
                 "sockets_left": "\(left)", "pause_seconds": "\(pause.inSeconds)",
@@ -80,22 +78,22 @@ package struct IncomingHandoff: Sendable {
     }
 }
 
-/// What became of a handoff, for status.
+/// The result of a handoff, for status.
 package final class HandoffOutcome: Sendable {
     private let state = Mutex<(lost: Int, status: HandoffStatus?)>((0, nil))
 
     init() {}
 
-    /// Nil until everything is in its place.
+    /// Nil until the handoff is complete.
     package var status: HandoffStatus? { self.state.withLock { $0.status } }
     var lost: Int { self.state.withLock { $0.lost } }
 
-    /// So many streams could not go on here.
+    /// Counts streams that could not be thawed.
     package func lose(_ count: Int) { self.state.withLock { $0.lost += count } }
     func set(_ status: HandoffStatus) { self.state.withLock { $0.status = status } }
 }
 
-/// CLOCK_BOOTTIME: the same clock in both processes.
+/// CLOCK_BOOTTIME, which is comparable between processes.
 package enum BootTime {
     package static var nanoseconds: Int64 {
         var now = timespec()
@@ -104,21 +102,21 @@ package enum BootTime {
     }
 }
 
-/// All that a process was given at its start, besides its command line and its configuration.
+/// What a process inherits at startup: the service manager's environment, listening sockets and a handoff.
 package struct InheritedState: Sendable {
     package let manager: ServiceEnvironment
     package let sockets: InheritedSockets
     package let handoff: IncomingHandoff?
-    /// Why a handoff that was there is of no use: what it spoke of has been reset.
+    /// Why a handoff was rejected. Its connections have been reset.
     package let problem: String?
 
-    /// To be called once, before anything else is opened.
+    /// Call once, before any other file descriptor is opened.
     ///
     /// - Parameters:
-    ///   - program: whose handoff is expected.
-    ///   - known: the records that it may have.
+    ///   - program: the program whose handoff is expected.
+    ///   - known: the record kinds that it may contain.
     package static func receive(program: String, known: Set<HandoffKind>) throws(SystemdError) -> InheritedState {
-        // A program that was executed in the place of another has its descriptors from that, whatever systemd had said to it.
+        // After an exec in place the descriptors come from the old program, and systemd's variables are stale.
         if getenv(IncomingHandoff.variable) != nil {
             for name in ["LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"] { unsetenv(name) }
         }
@@ -136,7 +134,7 @@ package struct InheritedState: Sendable {
         if !stored.isEmpty { Self.emptyStore(manager) }
         guard let found else {
             let lost = SocketPool(stored.map(\.descriptor)).closeRest()
-            let problem = "the service manager kept \(lost) sockets and not the file that says whose they are"
+            let problem = "the service manager kept \(lost) sockets but not the handoff file that describes them"
             return InheritedState(manager: manager, sockets: sockets, handoff: nil, problem: lost == 0 ? nil : problem)
         }
         do {
@@ -154,16 +152,16 @@ package struct InheritedState: Sendable {
         }
     }
 
-    /// Says what became of a handoff that is of no use.
+    /// Logs a rejected handoff.
     func announce(_ logger: Logger) {
         guard let problem else { return }
         logger.error(
-            "the handoff of the process before is of no use; its streams were reset",
+            "cannot use the previous process's handoff; its streams were reset",
             metadata: .event(.handoffFailed).with("reason", problem))
     }
 
-    /// What systemd kept is this process's now. Nothing may move before systemd has let go of it: a second process could be given
-    /// the same connections.
+    /// Removes our descriptors from systemd's store. No data may flow before that, or a later process could be given the same
+    /// connections.
     private static func emptyStore(_ manager: ServiceEnvironment) {
         for name in [IncomingHandoff.fileName, IncomingHandoff.connectionName, IncomingHandoff.listenerName] {
             _ = try? manager.manager.remove(name: name, timeout: .seconds(2))
@@ -180,7 +178,7 @@ package struct InheritedState: Sendable {
 
 /// The descriptors of this process.
 enum OpenDescriptors {
-    /// Every connection that is open now ends by a reset when the process ends.
+    /// Makes every open connection send RST when the process exits.
     static func resetAll() {
         for descriptor in Self.all where descriptor > 2 { ResetOnClose.set(true, descriptor) }
     }
@@ -190,10 +188,10 @@ enum OpenDescriptors {
         return (listed ?? Array(3..<65_536)).sorted()
     }
 
-    /// Another program gets none of them.
+    /// Marks all of them close-on-exec.
     static func closeOnExec() { _ = self.inherited(besides: -1) }
 
-    /// Those that the process was started with, standard ones left out. They are close-on-exec afterwards.
+    /// The inherited descriptors above standard error. Marks them close-on-exec.
     static func inherited(besides known: CInt) -> [CInt] {
         Self.all.filter { descriptor in
             guard descriptor > 2, descriptor != known else { return false }

@@ -9,13 +9,13 @@ import TunnelTransport
 import Glibc
 #endif
 
-/// What a listening socket is for. The text goes with the socket from process to process.
+/// What a listening socket is for. The raw value is part of the handoff format.
 package struct SocketRole: RawRepresentable, Hashable, Sendable {
     package let rawValue: String
 
     package init(rawValue: String) { self.rawValue = rawValue }
 
-    /// The port of clients and servers; `FileDescriptorName=link`.
+    /// The port for clients and peers; `FileDescriptorName=link`.
     package static let link = SocketRole(rawValue: "link")
     /// The admin API's Unix socket; `FileDescriptorName=admin`.
     package static let admin = SocketRole(rawValue: "admin")
@@ -25,21 +25,18 @@ package struct SocketRole: RawRepresentable, Hashable, Sendable {
     package static let egress = SocketRole(rawValue: "egress")
     /// The egress listener's TCP address.
     package static let egressTCP = SocketRole(rawValue: "egress-tcp")
-    /// A client's transparent listener, by where it listens.
+    /// A client's transparent listener, by listen address.
     package static func intercept(_ address: String) -> SocketRole { SocketRole(rawValue: "intercept-\(address)") }
-    /// Mapped ports.
     package static func port(_ number: UInt16) -> SocketRole { SocketRole(rawValue: "port-\(number)") }
-    /// A client's forward, by where it listens.
+    /// A client's forward, by listen address.
     package static func forward(_ address: String) -> SocketRole { SocketRole(rawValue: "forward-\(address)") }
 }
 
-/// Listening sockets that this process was given open: by systemd's socket units, or by the process before it. Each is taken
-/// once.
+/// Listening sockets inherited from systemd's socket units or from the previous process. Each can be taken once.
 package final class InheritedSockets: Sendable {
-    /// One socket and where it comes from.
     package struct Entry: Sendable {
         package var descriptor: CInt
-        /// A socket unit owns it: that decides about its address, and its file stays when this process ends.
+        /// A socket unit owns it: the unit sets its address, and its file stays when this process exits.
         package var isActivated: Bool
 
         package init(descriptor: CInt, isActivated: Bool) {
@@ -57,7 +54,7 @@ package final class InheritedSockets: Sendable {
         SocketRole.egress.rawValue: [.unixListener],
     ]
 
-    /// - Parameter descriptors: those of systemd, without what a handoff has taken.
+    /// - Parameter descriptors: those from systemd, except the ones that belong to a handoff.
     package init(_ descriptors: ListenDescriptors) {
         let sorted = descriptors.sorted(expecting: Self.activated)
         var entries: [SocketRole: Entry] = [:]
@@ -65,7 +62,7 @@ package final class InheritedSockets: Sendable {
         for (name, found) in sorted.found.sorted(by: { $0.key < $1.key }) {
             entries[SocketRole(rawValue: name)] = found.first.map { Entry(descriptor: $0.descriptor, isActivated: true) }
             for extra in found.dropFirst() {
-                complaints.append("systemd handed over \(extra), a second one: one address is served under that name")
+                complaints.append("systemd passed a second socket of the same name, \(extra); only the first is served")
                 close(extra.descriptor)
             }
         }
@@ -76,7 +73,7 @@ package final class InheritedSockets: Sendable {
 
     package convenience init() { self.init(ListenDescriptors()) }
 
-    /// What the process before this one listened on. A socket unit's own comes from systemd as well, and counts.
+    /// Adds a listener of the previous process. If systemd passed one for the same role, that one wins.
     package func add(_ role: SocketRole, _ entry: Entry) {
         let isNew = self.entries.withLock { entries in
             guard entries[role] == nil else { return false }
@@ -86,21 +83,21 @@ package final class InheritedSockets: Sendable {
         if !isNew { close(entry.descriptor) }
     }
 
-    /// The socket for `role`, which is the caller's own from now on.
+    /// Transfers ownership of the socket for `role` to the caller.
     package func take(_ role: SocketRole) -> Entry? { self.entries.withLock { $0.removeValue(forKey: role) } }
 
-    /// The same, if it listens where the configuration says by now; a socket unit decides about its own. One that listens elsewhere
-    /// is closed.
+    /// Like `take(_:)`, but closes a socket that is not bound to the configured address. A socket unit's address overrides
+    /// the configuration.
     package func take(_ role: SocketRole, at place: SocketAddress?) -> Entry? {
         guard let entry = self.take(role) else { return nil }
         guard !entry.isActivated, let place, let own = ListeningSocket.address(of: entry.descriptor) else { return entry }
-        // Port 0 is any.
+        // Port 0 matches any port.
         if own == place || place.port == 0 && own.ipAddress == place.ipAddress { return entry }
         close(entry.descriptor)
         return nil
     }
 
-    /// What nobody has asked for yet, for yet another process.
+    /// Takes all unclaimed sockets, to pass them to the next process.
     package func takeRest() -> [SocketRole: Entry] {
         self.entries.withLock { entries in
             defer { entries = [:] }
@@ -108,7 +105,7 @@ package final class InheritedSockets: Sendable {
         }
     }
 
-    /// Closes what nobody has taken: the configuration no longer asks for it.
+    /// Closes the unclaimed sockets, which the configuration no longer needs.
     package func closeRest() {
         for entry in self.takeRest().values { close(entry.descriptor) }
     }

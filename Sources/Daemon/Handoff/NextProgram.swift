@@ -6,18 +6,17 @@ import Support
 import Glibc
 #endif
 
-/// The program that is to take this one's place: asked whether it can, and executed.
+/// The program that replaces this one in a live upgrade: checks it, then executes it.
 struct NextProgram: Sendable {
-    /// What it is started with.
     struct Setup: Sendable {
         /// The program's name, for messages.
         var name: String
-        /// Where its file is; a package manager may have replaced it since.
+        /// Its path; a package manager may have replaced the file since startup.
         var program: String
         var arguments: [String]
         var environment: [String: String]
         var configuration: String
-        /// By which the other ends know this process.
+        /// The configured name of this process.
         var ownName: String
         /// See `DaemonService.heldAddresses`.
         var heldAddresses: [String] = []
@@ -25,16 +24,15 @@ struct NextProgram: Sendable {
 
     private let setup: Setup
 
-    /// Says to the program that is asked whom it is to follow.
+    /// Tells the preflight check the name of the running process.
     static let nameVariable = "GOTUNNEL_FOLLOWS"
-    /// How long it may take to answer.
     private static let patience = Duration.seconds(10)
-    /// What it may say, in bytes.
+    /// In bytes.
     private static let longestAnswer = 4_096
 
     init(_ setup: Setup) { self.setup = setup }
 
-    /// Which formats of a handoff it reads. Throws, for the operator, when it cannot be started or would refuse the configuration.
+    /// Returns the handoff formats that it reads. Throws if it cannot be started or rejects the configuration.
     func vet() async throws -> ClosedRange<UInt16> {
         let program = PrintableText.clean(self.setup.program)
         let check = try await self.examination()
@@ -46,7 +44,7 @@ struct NextProgram: Sendable {
         }
         let answer = try await self.ask(["--handoff-formats"])
         let numbers = answer.text.split(whereSeparator: { !$0.isNumber }).compactMap { UInt16($0) }
-        // A program that knows no such option reads no handoff at all.
+        // A program without this option reads no handoff.
         guard answer.code == 0, numbers.count == 2, numbers[0] <= numbers[1] else { return 0...0 }
         return numbers[0]...numbers[1]
     }
@@ -54,13 +52,13 @@ struct NextProgram: Sendable {
     private func examination() async throws -> (code: CInt, text: String) {
         let configuration = ["--config", self.setup.configuration]
         let answer = try await self.ask(configuration + ["--check-start"])
-        // One that does not know the question (EX_USAGE) can look at the file at least.
+        // An older program rejects the option with EX_USAGE, but can still check the file.
         return answer.code == 64 ? try await self.ask(configuration + ["--check"]) : answer
     }
 
-    /// Returns only when it fails, with the error number.
+    /// Returns only on failure, with `errno`.
     func execute(environment: [String: String]) -> CInt {
-        // A signal that comes before the new program listens must not end it.
+        // A signal that arrives before the new program installs its handlers must not kill it.
         for number in [SIGHUP, SIGTERM, SIGINT] { signal(number, SIG_IGN) }
         var none = sigset_t()
         sigemptyset(&none)
@@ -68,7 +66,7 @@ struct NextProgram: Sendable {
         return Spawn.withVectors([self.setup.program] + self.setup.arguments.dropFirst(), environment) { argv, envp in
             execve(self.setup.program, argv, envp)
             let failure = errno
-            // The file may be gone; the running image is still there.
+            // The file may be gone; fall back to the running image.
             execve("/proc/self/exe", argv, envp)
             return failure
         }
@@ -86,7 +84,7 @@ struct NextProgram: Sendable {
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         defer { close(ends[0]) }
         var environment = self.setup.environment
-        // It must not take itself for the service.
+        // The check must not act as the service.
         for name in ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_FDS", "LISTEN_PID", "LISTEN_FDNAMES"] {
             environment[name] = nil
         }
@@ -106,7 +104,7 @@ struct NextProgram: Sendable {
         return (status & 0x7F == 0 ? (status >> 8) & 0xFF : -1, text)
     }
 
-    /// What it says until it ends; one that takes too long is killed.
+    /// Reads its output until it exits. Kills it on timeout.
     private func output(of process: pid_t, _ descriptor: CInt) -> String {
         var text: [UInt8] = []
         let end = ContinuousClock.now + Self.patience
@@ -116,7 +114,7 @@ struct NextProgram: Sendable {
             var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             guard left > 0, poll(&wanted, 1, CInt(clamping: left)) != 0 else {
                 kill(process, SIGKILL)
-                return "no answer within \(Self.patience)"
+                return "timed out after \(Self.patience)"
             }
             let count = read(descriptor, &buffer, buffer.count)
             guard count > 0 else { return String(decoding: text, as: UTF8.self) }

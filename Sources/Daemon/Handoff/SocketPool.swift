@@ -5,11 +5,12 @@ import TunnelTransport
 import Glibc
 #endif
 
-/// Open sockets of an earlier process, found by their cookies. Whatever nobody takes is reset: an orderly end would be a lie.
+/// Sockets inherited from the previous process, by SO_COOKIE. Unclaimed ones are reset, so that truncated data is not
+/// mistaken for EOF.
 package final class SocketPool: Sendable {
     private let sockets: Mutex<[UInt64: CInt]>
 
-    /// - Parameter descriptors: what is no socket is left alone.
+    /// - Parameter descriptors: those that are not sockets are ignored.
     package init(_ descriptors: [CInt]) {
         let known = descriptors.compactMap { descriptor in SocketCookie.of(descriptor).map { ($0, descriptor) } }
         self.sockets = Mutex(Dictionary(known, uniquingKeysWith: { first, _ in first }))
@@ -17,17 +18,17 @@ package final class SocketPool: Sendable {
 
     package var count: Int { self.sockets.withLock { $0.count } }
 
-    /// The socket, which is the caller's own from now on; nil: it is not here.
+    /// Transfers ownership of the socket to the caller; nil if it is missing.
     package func take(_ cookie: UInt64) -> CInt? { self.sockets.withLock { $0.removeValue(forKey: cookie) } }
 
-    /// A stream's connection: it ends in order again, as connections do.
+    /// Takes a stream's socket and restores its normal close with FIN.
     package func takeStream(_ cookie: UInt64) -> CInt? {
         guard let descriptor = self.take(cookie) else { return nil }
         ResetOnClose.set(false, descriptor)
         return descriptor
     }
 
-    /// Resets the connections that are left and closes the rest. Gives how many there were.
+    /// Resets the remaining connections and closes other sockets. Returns their number.
     @discardableResult
     package func closeRest() -> Int {
         let rest = self.sockets.withLock { sockets in
@@ -42,10 +43,10 @@ package final class SocketPool: Sendable {
     }
 }
 
-/// Whether closing the last descriptor of a connection resets it. On while nobody reads and writes it: a process that dies
-/// between two others must not tell the far end that all has been said.
+/// Makes closing a connection's last descriptor send RST. On during a handoff, so that a crash does not look like EOF to the
+/// peer.
 package enum ResetOnClose {
-    /// Leaves a listening socket alone: that of a socket unit goes on to the next process, and what it accepts inherits the option.
+    /// Skips listening sockets: a socket unit's outlives this process, and accepted connections would inherit the option.
     package static func set(_ isOn: Bool, _ descriptor: CInt) {
         guard !self.isListening(descriptor) else { return }
         var value = linger(l_onoff: isOn ? 1 : 0, l_linger: 0)

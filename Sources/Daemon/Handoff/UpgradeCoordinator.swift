@@ -11,9 +11,8 @@ import TunnelWire
 import Glibc
 #endif
 
-/// Has another process go on where this one stops: the same process with another program, or the service's next one.
+/// Hands over to the next process, by exec in place (upgrade) or through systemd's file descriptor store (restart).
 final class UpgradeCoordinator: AdminLifecycle {
-    /// What becomes of the streams.
     private enum Way: Sendable {
         case exec(hasHandoff: Bool)
         case store(StopRequest)
@@ -27,11 +26,11 @@ final class UpgradeCoordinator: AdminLifecycle {
     private let parts = Mutex<(daemon: any DaemonService, admin: AdminSockets)?>(nil)
     private let isUnderWay = Atomic<Bool>(false)
 
-    /// How long the answer to the one who asked has to leave before everything stops.
+    /// Time for the admin API's response to be sent before the process freezes.
     private static let goodBye = Duration.milliseconds(50)
-    /// How long systemd may take to store everything: it compares each descriptor with all that it has.
+    /// Storing is slow: systemd compares each new descriptor with all that it already holds.
     private static let storeTimeout = Duration.seconds(20)
-    /// How long the next program may take to take over: as long as a start.
+    /// Time for the new program to take over; the same as for a start.
     private static let takeoverTimeout = Duration.seconds(60)
 
     init(_ setup: NextProgram.Setup, supervisor: Supervisor, journal: JournalWriter?, logger: Logger) {
@@ -41,7 +40,7 @@ final class UpgradeCoordinator: AdminLifecycle {
         self.logger = logger
     }
 
-    /// - Parameter shutdown: begins the orderly end of the process.
+    /// - Parameter shutdown: starts a graceful shutdown.
     func serve(_ daemon: any DaemonService, admin: AdminSockets, shutdown: @escaping @Sendable () async -> Void) {
         self.parts.withLock { $0 = (daemon, admin) }
         self.shutdown.withLock { $0 = shutdown }
@@ -51,20 +50,20 @@ final class UpgradeCoordinator: AdminLifecycle {
 
     func upgrade() async throws -> ActionResult {
         guard self.isUnderWay.compareExchange(expected: false, desired: true, ordering: .relaxed).exchanged else {
-            throw AdminError(503, "an upgrade is under way already; try again when it is over")
+            throw AdminError(503, "an upgrade is already in progress; try again when it has finished")
         }
         do {
             var setup = self.setup
             setup.heldAddresses = self.parts.withLock { $0?.daemon }?.heldAddresses ?? []
             let formats = try await NextProgram(setup).vet()
-            // That takes a while, in which somebody may have ended the process.
+            // A shutdown may have begun during the preflight check.
             guard self.parts.withLock({ $0?.daemon.phase }) != .ending else {
                 throw AdminError(409, "the process is stopping; start it again when it has stopped")
             }
             let canRead = formats.contains(HandoffFormat.newest)
             Task.detached { await self.go(.exec(hasHandoff: canRead)) }
             let text =
-                canRead ? "its connections go on" : "it does not read this version's handoff, so the streams are drained first"
+                canRead ? "connections are preserved" : "it cannot read this version's handoff, so the streams are drained first"
             return ActionResult("\(self.setup.program) takes over; \(text)")
         } catch {
             self.isUnderWay.store(false, ordering: .relaxed)
@@ -73,7 +72,7 @@ final class UpgradeCoordinator: AdminLifecycle {
     }
 
     func stop(_ request: StopRequest) async throws -> ActionResult {
-        let later = AdminError(503, "an upgrade is under way already; try again when it is over")
+        let later = AdminError(503, "an upgrade is already in progress; try again when it has finished")
         if let store = request.store, store > 0, self.supervisor.environment.manager.isPresent {
             guard self.isUnderWay.compareExchange(expected: false, desired: true, ordering: .relaxed).exchanged else {
                 throw later
@@ -81,17 +80,17 @@ final class UpgradeCoordinator: AdminLifecycle {
             Task.detached { await self.go(.store(request)) }
             return ActionResult("the service manager keeps the connections for the next process")
         }
-        // The next program would know nothing of it.
+        // The new program would not know that it has to stop.
         guard !self.isUnderWay.load(ordering: .relaxed) else { throw later }
-        guard let shutdown = self.shutdown.withLock({ $0 }) else { throw AdminError(409, "it is still starting") }
+        guard let shutdown = self.shutdown.withLock({ $0 }) else { throw AdminError(409, "the process is still starting") }
         await shutdown()
-        return ActionResult("the process drains and ends")
+        return ActionResult("the process is draining and will exit")
     }
 
-    /// Set for a program that takes over from a process which was told to end meanwhile.
+    /// Set for the new program if the process was told to stop during the handoff.
     static let endingVariable = "GOTUNNEL_ENDING"
 
-    /// To be called before the process ends by itself. What is frozen belongs to the next program, which is about to take over.
+    /// Call before exiting: waits for a handoff in progress, whose frozen state belongs to the next program.
     func finish() async {
         while self.isUnderWay.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(20)) }
     }
@@ -102,19 +101,19 @@ final class UpgradeCoordinator: AdminLifecycle {
         guard let daemon = self.parts.withLock({ $0?.daemon }), await daemon.suffer(fault) else {
             throw AdminError.notFound("no fault named \(fault)")
         }
-        return ActionResult("suffers \(fault)")
+        return ActionResult("injected \(fault)")
     }
     #endif
 
-    // MARK: The way over
+    // MARK: Handoff
 
     private func go(_ way: Way) async {
         guard let (daemon, admin) = self.parts.withLock({ $0 }) else { return }
-        self.supervisor.status("another process takes over")
+        self.supervisor.status("handing over to a new process")
         try? await Task.sleep(for: Self.goodBye)
         if case .exec(hasHandoff: false) = way {
             await daemon.drain()
-            // Nothing is left to hand over, and the process was told to end meanwhile.
+            // Told to stop during the drain, and nothing is left to hand over.
             guard daemon.phase != .ending else { return self.isUnderWay.store(false, ordering: .relaxed) }
         }
         do {
@@ -126,9 +125,9 @@ final class UpgradeCoordinator: AdminLifecycle {
             case .store: try self.leave(handoff)
             }
         } catch {
-            // Nothing here can go on: what was frozen is reset when the process ends.
+            // A frozen process cannot resume serving. Its connections are reset on exit.
             self.logger.critical(
-                "nobody takes over; the streams are reset", metadata: .event(.handoffFailed).with("reason", "\(error)"))
+                "handoff failed; all streams are reset", metadata: .event(.handoffFailed).with("reason", "\(error)"))
         }
         self.journal?.flush(timeout: .seconds(1))
         _exit(StartupError.Code.internalError.rawValue)
@@ -137,7 +136,7 @@ final class UpgradeCoordinator: AdminLifecycle {
     /// Does not return unless it fails.
     private func exec(_ handoff: Handoff, isRead: Bool, isEnding: Bool) throws {
         var environment = self.setup.environment
-        // These spoke of the descriptors and the file that this process was given.
+        // These describe what this process inherited, and would mislead the next program.
         for name in ["LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", "WATCHDOG_PID", "WATCHDOG_USEC", IncomingHandoff.variable] {
             environment[name] = nil
         }
@@ -146,16 +145,16 @@ final class UpgradeCoordinator: AdminLifecycle {
             environment[String(parts[0])] = parts.count > 1 ? String(parts[1]) : ""
         }
         environment[Self.endingVariable] = isEnding ? "1" : nil
-        // One that reads no handoff listens by itself; everything is closed for it.
+        // A program that reads no handoff binds its own listeners, so it must inherit nothing.
         if isRead { environment[IncomingHandoff.variable] = "\(handoff.file.descriptor)" } else { OpenDescriptors.closeOnExec() }
         try handoff.file.rewind()
         Faults.damage(handoff.file)
         self.logger.notice(
-            "another program takes over",
+            "executing the new program",
             metadata: ["program": "\(self.setup.program)", "streams": "\(handoff.carried)", "reset": "\(handoff.lost)"])
         self.journal?.flush(timeout: .seconds(1))
         self.supervisor.stopWatching()
-        // Of the next sign of life, which comes when the next program has taken everything over.
+        // The next notification comes only after the new program has taken over.
         self.supervisor.extendTimeout(by: Self.takeoverTimeout)
         let kept = handoff.connections + handoff.listeners.map(\.descriptor) + [handoff.file.descriptor]
         for descriptor in kept where isRead { _ = fcntl(descriptor, F_SETFD, 0) }
@@ -163,7 +162,7 @@ final class UpgradeCoordinator: AdminLifecycle {
         throw SystemCallFailure("execve \(self.setup.program)", failure)
     }
 
-    /// Leaves everything with systemd and ends.
+    /// Puts everything into systemd's file descriptor store and exits.
     private func leave(_ handoff: Handoff) throws {
         let manager = self.supervisor.environment.manager
         try handoff.file.rewind()
@@ -172,11 +171,11 @@ final class UpgradeCoordinator: AdminLifecycle {
         let listeners = handoff.listeners.filter { !$0.isActivated }.map(\.descriptor)
         try manager.store(handoff.connections, name: IncomingHandoff.connectionName, timeout: Self.storeTimeout)
         try manager.store(listeners, name: IncomingHandoff.listenerName, timeout: Self.storeTimeout)
-        // Last: without it, the rest is only closed by the next process.
+        // The file goes last: without it, the next process just closes the sockets.
         try manager.store([handoff.file.descriptor], name: IncomingHandoff.fileName, timeout: Self.storeTimeout)
         let message = "the service manager keeps the connections for the next process"
         self.logger.notice("\(message)", metadata: ["streams": "\(handoff.carried)", "reset": "\(handoff.lost)"])
-        self.supervisor.stopping("the next process takes over \(handoff.carried) streams")
+        self.supervisor.stopping("handing \(handoff.carried) streams over to the next process")
         self.journal?.flush(timeout: .seconds(1))
         self.supervisor.stopWatching()
         _exit(0)

@@ -3,9 +3,9 @@ import Observability
 import Settings
 import Systemd
 
-/// The log of a daemon: lines on standard error, or entries of the journal with fields of their own.
+/// Sets up a daemon's log: lines on standard error, or structured journal entries.
 enum DaemonLog {
-    /// To be called once. Gives the journal's writer, to be flushed before the process ends; nil where lines are written.
+    /// Call once. Returns the journal writer, which must be flushed before exit; nil when logging to standard error.
     static func bootstrap(_ settings: LogSettings) -> JournalWriter? {
         let level = settings.level.loggerLevel
         let format = LineFormat(rawValue: settings.format.rawValue) ?? .auto

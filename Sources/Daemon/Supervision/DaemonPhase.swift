@@ -1,9 +1,9 @@
-/// Where a daemon is in its life.
+/// A daemon's lifecycle state.
 package enum DaemonPhase: Sendable {
     /// Can transition to: serving, ending.
     case starting
-    /// Everything listens. Can transition to: ending.
+    /// All listeners are bound. Can transition to: ending.
     case serving
-    /// It was told to end, and lets streams finish. Final.
+    /// Shutting down and draining streams. Final.
     case ending
 }

@@ -2,10 +2,10 @@ import Logging
 import ServiceLifecycle
 import UnixSignals
 
-/// SIGHUP reads the configuration again.
+/// Reloads the configuration on SIGHUP.
 ///
-/// The service manager is not told that this takes a moment: a unit that reloads is ended without its `ExecStop=`, so a restart in that
-/// moment would lose all connections (systemd's `service_stop`).
+/// Does not send RELOADING=1: systemd stops a reloading unit without running its `ExecStop=` (see its `service_stop`), so a
+/// restart at that moment would lose all connections.
 struct ReloadOnHangUp: Service {
     let daemon: any DaemonService
     let supervisor: Supervisor
@@ -26,7 +26,7 @@ struct ReloadOnHangUp: Service {
         } catch {
             for line in String(describing: error).split(separator: "\n") {
                 self.logger.error(
-                    "reload failed; the old configuration stays", metadata: .event(.reloadFailed).with("problem", "\(line)"))
+                    "reload failed; keeping the old configuration", metadata: .event(.reloadFailed).with("problem", "\(line)"))
             }
         }
     }

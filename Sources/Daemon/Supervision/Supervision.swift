@@ -1,16 +1,16 @@
 import ServiceLifecycle
 import Systemd
 
-/// Tells the supervisor how the daemon is, from its start to its end.
+/// Reports the daemon's phase and status to the service manager.
 struct Supervision: Service {
     private let daemon: any DaemonService
     private let supervisor: Supervisor
 
-    /// How often it looks until everything listens.
+    /// The polling interval until the daemon is ready.
     private static let startInterval = Duration.milliseconds(20)
-    /// How often the line of status is looked at, and how often a drain asks for more time.
+    /// How often the status line is refreshed and a drain extends its timeout.
     private static let interval = Duration.seconds(1)
-    /// What a drain asks for: several times the interval, so that one late task ends nothing.
+    /// Several intervals long, so that one late task does not get a draining process killed.
     private static let respite = Duration.seconds(15)
 
     init(daemon: any DaemonService, supervisor: Supervisor) {
@@ -50,6 +50,6 @@ struct Supervision: Service {
         }
     }
 
-    /// The threads that asynchronous functions run on.
+    /// Probes Swift's cooperative thread pool.
     private static let taskProbe = WatchdogSource(name: "tasks") { answer in Task { answer() } }
 }

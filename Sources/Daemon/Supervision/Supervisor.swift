@@ -3,9 +3,8 @@ import Observability
 import Synchronization
 import Systemd
 
-/// The service manager as a daemon speaks to it. Where there is none, nothing happens; what cannot be said is logged once.
+/// Sends notifications to the service manager, if there is one. Repeated failures are logged once.
 package final class Supervisor: Sendable {
-    /// What the manager gave to this process at its start.
     package let environment: ServiceEnvironment
     private let logger: Logger
     private let watchdog = Mutex<Watchdog?>(nil)
@@ -16,21 +15,21 @@ package final class Supervisor: Sendable {
         self.logger = logger
     }
 
-    /// How the process answers its watchdog, nil when nobody waits for that.
+    /// Nil without a watchdog.
     package var health: Watchdog.Health? { self.watchdog.withLock { $0?.health } }
 
-    /// One line about who watches, for the log at the start.
+    /// Logs at startup whether a service manager is present.
     package func announce() {
-        guard self.environment.manager.isPresent else { return self.logger.info("no service manager waits for this process") }
+        guard self.environment.manager.isPresent else { return self.logger.info("no service manager detected") }
         let interval = self.environment.watchdog.map { "\($0.duration.inSeconds)" } ?? "off"
         self.logger.info(
-            "under a service manager",
+            "running under a service manager",
             metadata: [
                 "watchdog_seconds": "\(interval)", "descriptors": "\(self.environment.descriptors.all.count)",
             ])
     }
 
-    /// Shows at each scrape how far the process was from being killed by its watchdog.
+    /// Exports how close the process came to a watchdog timeout.
     func observe(_ metrics: TunnelMetrics) {
         guard self.environment.watchdog != nil else { return }
         let (margin, lowest) = (metrics.watchdogMargin(.now), metrics.watchdogMargin(.lowest))
@@ -41,13 +40,12 @@ package final class Supervisor: Sendable {
         }
     }
 
-    /// Everything listens.
     func ready(_ status: String) { self.say { try $0.ready(status: status) } }
     func status(_ text: String) { self.say { try $0.status(text) } }
     func stopping(_ status: String) { self.say { try $0.stopping(status: status) } }
     func extendTimeout(by time: Duration) { self.say { try $0.extendTimeout(by: time) } }
 
-    /// Gives signs of life from now on, as long as each of `probes` answers in time.
+    /// Feeds the watchdog for as long as every probe answers in time.
     func watch(_ probes: [WatchdogSource]) {
         guard let interval = self.environment.watchdog else { return }
         let watchdog = Watchdog(
@@ -57,7 +55,7 @@ package final class Supervisor: Sendable {
         self.watchdog.withLock { $0 = watchdog }
     }
 
-    /// No further signs of life from this program; another one is to take its place in this process.
+    /// Stops feeding the watchdog, before exit or exec.
     package func stopWatching() {
         self.watchdog.withLock { watchdog in
             watchdog?.stop()
@@ -74,7 +72,7 @@ package final class Supervisor: Sendable {
                 defer { isFailing = true }
                 return !isFailing
             }
-            if isNew { self.logger.warning("the service manager does not listen", metadata: ["reason": "\(error)"]) }
+            if isNew { self.logger.warning("cannot notify the service manager", metadata: ["reason": "\(error)"]) }
         }
     }
 
@@ -82,21 +80,21 @@ package final class Supervisor: Sendable {
         switch event {
         case .late(let names):
             logger.warning(
-                "parts of this process are late: no sign of life for the watchdog",
+                "components are not responding; withholding the watchdog keep-alive",
                 metadata: .event(.watchdogLate).with("parts", names.joined(separator: ", ")))
-        case .recovered: logger.notice("all parts of this process answer again")
+        case .recovered: logger.notice("all components are responding again")
         case .triggered(let names):
             logger.critical(
-                "parts of this process are stuck: the service manager is asked to end it",
+                "components are stuck; asking the service manager to kill the process",
                 metadata: .event(.watchdogTriggered).with("parts", names.joined(separator: ", ")))
         case .notifyFailed(let error):
-            logger.error("the watchdog cannot be told of life", metadata: ["reason": "\(error)"])
+            logger.error("cannot send the watchdog keep-alive", metadata: ["reason": "\(error)"])
         }
     }
 }
 
 extension Logger.Metadata {
-    /// Names an event that an operator may want to be woken for; see the table at ``JournalEvent``.
+    /// Tags a log entry with an event that operators may alert on; see ``JournalEvent``.
     package static func event(_ event: JournalEvent) -> Self { [JournalLogHandler.eventKey: "\(event.rawValue)"] }
 
     package func with(_ key: String, _ value: String) -> Self { self.merging([key: "\(value)"]) { $1 } }

@@ -12,7 +12,7 @@ struct APIClient: Sendable {
 
     private static let pageSize = 500
     private static let largestPage = 256 << 20
-    /// The apiserver ends a watch after this long, so a connection that says nothing for longer is dead.
+    /// The apiserver ends a watch after this long, so a connection that is silent for longer is dead.
     private static let watchSeconds: Int64 = 60
 
     init(_ config: Kubeconfig, group: any EventLoopGroup) throws {

@@ -2,7 +2,7 @@ import Foundation
 
 /// A request to the apiserver that failed.
 package struct APIError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// The HTTP status, or the code of a `Status` in a watch; nil when there was no answer that could be read.
+    /// The HTTP status, or the code of a `Status` in a watch; nil if there was no readable response.
     package var status: Int?
     package var message: String
     package var retryAfter: Duration?

@@ -31,11 +31,11 @@ package struct Node: Sendable, Equatable {
     package var created: String
     package var isControlPlane: Bool
     package var podCIDRs: [CIDR]
-    /// Written by the node's own kubelet, and therefore no more than claims. InternalIP addresses come first.
+    /// Written by the node's own kubelet, and therefore untrusted. InternalIP addresses come first.
     package var addresses: [Host]
     package var kubeletPort: Int
 
-    /// A kubelet decides how long its list is.
+    /// The list comes from the kubelet, so it must be bounded.
     static let maximumAddresses = 64
 
     package init(

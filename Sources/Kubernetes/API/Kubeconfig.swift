@@ -15,7 +15,7 @@ package struct Kubeconfig: Sendable, Equatable {
     package var pathPrefix: String
     /// The name that the apiserver's certificate must have, if not that of `server`.
     package var serverName: String?
-    /// PEM. Nil: the system's authorities.
+    /// PEM. Nil for the system's trust store.
     package var authority: [UInt8]?
     /// PEM.
     package var certificate: [UInt8]?
@@ -46,7 +46,7 @@ package struct Kubeconfig: Sendable, Equatable {
             key: try reader.contents(data: user.keyData, file: user.key).map(Self.secret), token: token.map(Self.secret))
         guard config.token != nil || config.certificate != nil && config.key != nil else {
             throw reader.invalid(
-                "its user has no credentials that can be used",
+                "its user has no usable credentials",
                 "give it a token, or a client certificate and key (no exec plugin)")
         }
         do { _ = try NIOSSLContext(configuration: try config.tls()) } catch {
@@ -58,7 +58,7 @@ package struct Kubeconfig: Sendable, Equatable {
     func tls() throws -> TLSConfiguration {
         var tls = TLSConfiguration.makeClientConfiguration()
         tls.minimumTLSVersion = .tlsv12
-        // The end of the process waits for this.
+        // Short, because process exit waits for it.
         tls.shutdownTimeout = .milliseconds(200)
         if let authority { tls.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(authority)) }
         if let certificate, let key {
@@ -95,15 +95,15 @@ package struct Kubeconfig: Sendable, Equatable {
 
         func read(path: String) throws(Invalid) -> [UInt8] {
             do { return try self.files.read(path, limit: Kubeconfig.largestFile).bytes } catch {
-                throw self.invalid("cannot read \(path): \(error)", "check the path and who may read it")
+                throw self.invalid("cannot read \(path): \(error)", "check the path and its permissions")
             }
         }
 
-        /// Inline data goes before a file, whose path is relative to the kubeconfig's directory, as with kubectl.
+        /// Inline data takes precedence over a file, whose path is relative to the kubeconfig's directory, as with kubectl.
         func contents(data: String?, file: String?) throws(Invalid) -> [UInt8]? {
             if let data, !data.isEmpty {
                 guard let bytes = Data(base64Encoded: data.filter { !$0.isWhitespace }) else {
-                    throw self.invalid("a key that ends in -data does not hold base64", "make the file again")
+                    throw self.invalid("a *-data key is not valid base64", "regenerate the file")
                 }
                 return Array(bytes)
             }

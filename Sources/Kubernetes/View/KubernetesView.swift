@@ -1,6 +1,6 @@
 import Settings
 
-/// What a server knows of its Kubernetes cluster. It answers questions of fact; whom to believe is the router's decision.
+/// A server's cache of its Kubernetes cluster. It only answers lookups; which claims to trust is the router's decision.
 package struct KubernetesView: Sendable {
     package var nodes = ObjectStore<NodeIndex>()
     package var services = ObjectStore<ServiceIndex>()

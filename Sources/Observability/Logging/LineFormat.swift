@@ -4,9 +4,9 @@ import Glibc
 import Musl
 #endif
 
-/// How a line of the log looks: `log_format` of the configuration, whose values are these raw values.
+/// The log line format. The raw values are those of the `log_format` key.
 package enum LineFormat: String, Sendable, CaseIterable {
-    /// What suits the place: as `journal` when standard error is the journal, else as `text`.
+    /// `journal` if standard error is the journal, otherwise `text`.
     case auto
     case text
     case json
@@ -14,7 +14,7 @@ package enum LineFormat: String, Sendable, CaseIterable {
     /// error is not the journal, `text`.
     case journal
 
-    /// The shape of a line, once it is known where the lines go.
+    /// The format with `auto` resolved.
     enum Style: Sendable, Equatable {
         case text, json, journal
     }

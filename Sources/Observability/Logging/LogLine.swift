@@ -1,16 +1,16 @@
 import Logging
 import Support
 
-/// One event as the bytes of one line, with its line feed. Pure: the time is an argument.
+/// Formats one event as a line, with its line feed. Pure: the time is an argument.
 enum LogLine {
-    /// No line is longer, so that one `write` to a pipe is never torn (PIPE_BUF is 4096 on Linux).
+    /// The maximum line length, so that a `write` to a pipe is atomic (PIPE_BUF is 4096 on Linux).
     static let limit = 4096
-    /// Longest message; messages are constants of ours or sentences about the configuration, never bare text from the wire.
+    /// Messages are constants or sentences about the configuration, never raw text from the wire.
     private static let messageLimit = 1000
-    /// Fields that hold such sentences, with the advice at their end: notes on the configuration, and what a reload changed.
+    /// Fields that hold such sentences, whose advice at the end must survive: configuration notices and reload changes.
     private static let ownSentences: Set = ["note", "change"]
 
-    /// The longest value of a field that passes uncut. Any other may come from outside.
+    /// Other fields may hold untrusted text, and get the shorter limit.
     private static func longestValue(of key: String) -> Int { ownSentences.contains(key) ? messageLimit : PrintableText.limit }
 
     static func bytes(_ style: LineFormat.Style, _ event: LogEvent, metadata: Logger.Metadata, time: Timestamp) -> [UInt8] {
@@ -58,8 +58,7 @@ enum LogLine {
         byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "=") || byte == UInt8(ascii: "\\")
     }
 
-    /// One object a line. Fields that would make the line too long are left out, and `"truncated":true` says so: half an object
-    /// is of no use.
+    /// One object per line. Fields that do not fit are omitted and `"truncated":true` is added, so the JSON stays valid.
     private static func json(_ event: LogEvent, _ metadata: Logger.Metadata, _ time: Timestamp) -> [UInt8] {
         var out = Array("{\"time\":\"".utf8)
         time.append(to: &out)
@@ -105,7 +104,7 @@ extension PrintableText {
 }
 
 extension Logger.Level {
-    /// As a line shows it, padded so that messages stand below each other.
+    /// Padded, so that messages line up.
     fileprivate var name: String {
         switch self {
         case .trace: "TRACE   "

@@ -2,7 +2,7 @@ import Logging
 import Support
 import Synchronization
 
-/// The level below which nothing is logged, shared by all loggers of the process and settable while it runs.
+/// The process-wide log level, which can change at run time.
 final class SharedLogLevel: Sendable {
     private let index: Atomic<Int>
 
@@ -20,7 +20,7 @@ final class SharedLogLevel: Sendable {
     }
 }
 
-/// A swift-log handler that makes a line of each event and hands it to a sink.
+/// A swift-log handler that formats each event as a line and passes it to a sink.
 package struct LineLogHandler: LogHandler {
     package var metadata: Logger.Metadata = [:]
     package var metadataProvider: Logger.MetadataProvider?
@@ -29,7 +29,7 @@ package struct LineLogHandler: LogHandler {
     private let shared: SharedLogLevel
     private let sink: any LogSink
     private let clock: @Sendable () -> Timestamp
-    /// Set when somebody gave this one logger a level of its own; it then no longer follows the process.
+    /// Overrides the process-wide level for this logger.
     private var ownLevel: Logger.Level?
 
     init(
@@ -81,9 +81,9 @@ package enum LogSetup {
             metadataProvider: nil)
     }
 
-    /// Makes every logger of the process one of `make`'s. Once per process, instead of the other ``bootstrap``.
+    /// Installs a custom handler for every logger. Once per process, instead of the other ``bootstrap``.
     ///
-    /// - Parameter make: gets the label, the level to follow, and what provides metadata.
+    /// - Parameter make: receives the label, a function that returns the current level, and the metadata provider.
     package static func bootstrap(
         level: Logger.Level,
         _ make: @escaping @Sendable (String, @escaping @Sendable () -> Logger.Level, Logger.MetadataProvider?) -> any LogHandler

@@ -8,16 +8,16 @@ import Musl
 
 /// Where finished lines go.
 package protocol LogSink: Sendable {
-    /// Takes one line with its line feed, at most ``LogLine/limit`` bytes. Must not fail and must not wait long: it may be called
+    /// Takes one line with its line feed, at most ``LogLine/limit`` bytes. Must not fail or block for long: it may be called
     /// on an event loop.
     func write(_ line: [UInt8])
 }
 
-/// Writes each line with one `write(2)` to a file descriptor, standard error as a rule.
+/// Writes each line with one `write(2)` to a file descriptor, usually standard error.
 ///
-/// A reader that stops (a full pipe, a stopped terminal) must not stop the tunnel. So a line is written only when `poll` says
-/// that the descriptor takes it; the first line that finds it full waits up to 20 ms, the following ones not at all, and how many
-/// were dropped is said in a line of its own as soon as it takes lines again.
+/// A stalled reader (a full pipe, a stopped terminal) must not stall the tunnel, so a line is written only when `poll`
+/// reports room. The first line that finds none waits up to 20 ms; later ones are dropped at once. The number dropped is
+/// logged when there is room again.
 package final class DescriptorSink: LogSink {
     private struct State {
         var dropped = 0
@@ -28,8 +28,8 @@ package final class DescriptorSink: LogSink {
     private let state = Mutex(State())
 
     /// - Parameters:
-    ///   - descriptor: stays the caller's; standard error by default.
-    ///   - patience: how long the first line waits for room, in milliseconds.
+    ///   - descriptor: remains owned by the caller.
+    ///   - timeout: how long the first line waits for room, in milliseconds.
     package init(descriptor: CInt = STDERR_FILENO, patience: CInt = 20) {
         self.descriptor = descriptor
         self.patience = patience
@@ -42,7 +42,7 @@ package final class DescriptorSink: LogSink {
                 return
             }
             if state.dropped > 0 {
-                writeAll(Array("log lines dropped because nobody read them: \(state.dropped)\n".utf8))
+                writeAll(Array("log lines dropped because the reader was too slow: \(state.dropped)\n".utf8))
                 state.dropped = 0
                 guard hasRoom(within: 0) else {
                     state.dropped = 1

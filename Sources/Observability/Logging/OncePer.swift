@@ -1,7 +1,7 @@
 import Support
 import Synchronization
 
-/// Lets the same thing be logged once per interval and counts the rest, so that whoever can cause a log line cannot fill the log.
+/// Rate-limits a log message to once per interval and counts the rest, so that a peer cannot flood the log.
 ///
 /// Bounded: at most `capacity` pairs of kind and source are remembered. While the table is full of recent ones, new sources share
 /// one entry per kind, so the lines in one interval never exceed `capacity` plus the number of kinds.
@@ -10,7 +10,7 @@ package final class OncePer: Sendable {
 
     private struct Key: Hashable {
         var kind: String
-        /// `nil`: the entry for all the sources that found no room.
+        /// `nil` for the overflow entry.
         var source: String?
     }
 
@@ -21,7 +21,7 @@ package final class OncePer: Sendable {
 
     private struct State {
         var entries: [Key: Entry] = [:]
-        /// No entry ends before this; saves a search through a table that is full of recent entries.
+        /// No entry expires before this. Avoids scanning a table that is full of recent entries.
         var nextSweep: Instant?
     }
 
@@ -34,11 +34,11 @@ package final class OncePer: Sendable {
         self.capacity = max(1, capacity)
     }
 
-    /// Whether to log now: `nil` means no; a number means yes, and that many were left out since the last yes.
+    /// Returns nil to suppress the message, otherwise the number suppressed since it was last logged.
     ///
     /// - Parameters:
     ///   - kind: one of a few constants.
-    ///   - source: from whom, such as an address without its port.
+    ///   - source: the origin, such as an address without its port.
     package func admit(kind: String, source: String, now: Instant = .now) -> Int? {
         state.withLock { state in
             var key = Key(kind: kind, source: String(source.prefix(PrintableText.limit)))

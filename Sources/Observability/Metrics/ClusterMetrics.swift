@@ -1,16 +1,16 @@
 import AdminModel
 
-/// The metrics of a server's part in its cluster.
+/// A server's cluster metrics.
 package struct ClusterMetrics: Sendable {
-    /// What they are set to at each scrape.
+    /// The values for one scrape.
     package struct Values: Sendable {
         /// Servers by state, this one included.
         package var members: [PeerStatus.State: Int] = [:]
         package var term: UInt64 = 0
         package var isLeader = false
-        /// Entries of the registry that are visible, those of this server included.
+        /// Visible registry entries, including this server's.
         package var registryEntries = 0
-        /// Mapped ports that were given out.
+        /// Assigned mapped ports.
         package var assignments = 0
 
         package init() {}
@@ -21,7 +21,6 @@ package struct ClusterMetrics: Sendable {
     private let isLeader: MetricsRegistry.Gauge
     private let registryEntries: MetricsRegistry.Gauge
     private let assignments: MetricsRegistry.Gauge
-    /// `gotunnel_leader_changes_total`: how often this server heard of another leader, or of none.
     package let leaderChanges: MetricsRegistry.Counter
 
     package init(registry: MetricsRegistry) {
@@ -31,13 +30,13 @@ package struct ClusterMetrics: Sendable {
                 "gotunnel_cluster_members", help: "Servers of the cluster by state.", labels: [("state", state.rawValue)])
         }
         self.members = members
-        self.term = registry.gauge("gotunnel_cluster_term", help: "The term of the cluster's election.")
-        self.isLeader = registry.gauge("gotunnel_cluster_is_leader", help: "1 while this server leads.")
+        self.term = registry.gauge("gotunnel_cluster_term", help: "Current Raft term.")
+        self.isLeader = registry.gauge("gotunnel_cluster_is_leader", help: "1 while this server is the leader.")
         self.registryEntries = registry.gauge(
             "gotunnel_registry_entries", help: "Clients, services and servers known in the cluster.")
-        self.assignments = registry.gauge("gotunnel_assignments", help: "Mapped ports that the leader has given out.")
+        self.assignments = registry.gauge("gotunnel_assignments", help: "Mapped ports assigned by the leader.")
         self.leaderChanges = registry.counter(
-            "gotunnel_leader_changes_total", help: "How often this server heard of another leader, or of none.")
+            "gotunnel_leader_changes_total", help: "Leader changes seen by this server, including loss of the leader.")
     }
 
     package func set(_ values: Values) {

@@ -17,7 +17,7 @@ package final class GaugeFamily: Sendable {
     package func set(_ series: [(labels: MetricsRegistry.Labels, value: Int)]) {
         self.shown.withLock { shown in
             let kept = Set(series.map { MetricText.labels($0.labels) })
-            // What the registry counts in place of the series beyond its bound.
+            // The registry's overflow series.
             let excess = shown.prefix(1).map { $0.map { ($0.0, "other") } }
             for labels in shown + excess where !kept.contains(MetricText.labels(labels)) {
                 self.registry.remove(self.name, labels: labels)

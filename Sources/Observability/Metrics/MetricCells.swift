@@ -62,7 +62,7 @@ extension MetricsRegistry {
             buckets = (0...self.bounds.count).map { _ in Counter() }
         }
 
-        /// Counts `value`; one that is not finite is dropped, for it would spoil the sum for good.
+        /// Drops a value that is not finite, which would corrupt the sum permanently.
         package func observe(_ value: Double) {
             guard value.isFinite else { return }
             let index = bounds.firstIndex { value <= $0 } ?? bounds.count

@@ -2,9 +2,9 @@ import Synchronization
 
 /// All metrics of a process, and their text exposition.
 ///
-/// Asking for a handle takes a lock and may allocate: do it once and keep the handle. Using a handle does neither. The number of
-/// series of one metric is bounded: what exceeds it is counted in one series whose label values are all `other`, so that no name
-/// from outside can fill the memory.
+/// Getting a handle takes a lock and may allocate: do it once and keep the handle. Using a handle does neither. Each metric
+/// has a bounded number of series; the excess is counted in one overflow series whose label values are all `other`, so
+/// untrusted names cannot exhaust memory.
 package final class MetricsRegistry: Sendable {
     /// What a metric is, as the `TYPE` line says it.
     package enum Kind: String, Sendable {
@@ -44,8 +44,8 @@ package final class MetricsRegistry: Sendable {
     private let state = Mutex(State())
 
     /// - Parameters:
-    ///   - maximumSeries: most series of one metric, the one for the excess not counted.
-    ///   - maximumFamilies: most metrics; a further one gets a handle that works and is never shown.
+    ///   - maximumSeries: per metric, not counting the overflow series.
+    ///   - maximumFamilies: a metric beyond this gets a working handle that is never exported.
     package init(maximumSeries: Int = 200, maximumFamilies: Int = 500) {
         self.maximumSeries = maximumSeries
         self.maximumFamilies = maximumFamilies
@@ -90,8 +90,7 @@ package final class MetricsRegistry: Sendable {
     /// All metrics as they are now, by name.
     func collect() -> [String: Family] {
         for collect in state.withLock({ $0.collectors }) { collect() }
-        // The handles are shared, so what is copied out under the lock is small, and rendering does not hold up anyone who asks
-        // for one.
+        // The handles are shared, so the copy under the lock is small and rendering happens outside it.
         return state.withLock { $0.families }
     }
 

@@ -4,7 +4,7 @@ import Glibc
 import Musl
 #endif
 
-/// What `/proc/self` says about this process; 0 where there is no such file.
+/// Resource usage from `/proc/self`; 0 if it is not available.
 package enum ProcessUsage {
     /// Open file descriptors, the one that reads them not counted.
     package static func openFds() -> Int {

@@ -1,10 +1,9 @@
 import AdminModel
 import Support
 
-/// The names of the metrics that this version exposes, with their handles: the one place where a name, its help and its labels
-/// are written.
+/// The daemons' metrics: the one place that defines their names, help texts and labels.
 ///
-/// All series of a metric with a fixed set of label values exist from the start, so that a rate over them has a zero to begin
+/// Every series of a metric with a fixed set of label values exists from the start, so that `rate()` has a zero to begin
 /// with.
 package struct TunnelMetrics: Sendable {
     package typealias Counter = MetricsRegistry.Counter
@@ -44,7 +43,7 @@ package struct TunnelMetrics: Sendable {
 
     package init(registry: MetricsRegistry) {
         self.registry = registry
-        streams = registry.gauge("gotunnel_streams", help: "Streams open now.")
+        streams = registry.gauge("gotunnel_streams", help: "Open streams.")
         streamOpenSeconds = registry.histogram(
             "gotunnel_stream_open_seconds", help: "Seconds from an accepted connection to its opened stream.")
         let bytesHelp = "Bytes of frames received from links (in) and sent to links (out)."
@@ -53,10 +52,10 @@ package struct TunnelMetrics: Sendable {
         sessionResumes = registry.counter("gotunnel_session_resumes_total", help: "Sessions resumed on a new link.")
         resumedBytes = registry.counter("gotunnel_resumed_bytes_total", help: "Bytes sent a second time after a resumption.")
         sessionReplayBytes = registry.gauge("gotunnel_session_replay_bytes", help: "Bytes kept for replay, over all sessions.")
-        heartbeatRTT = registry.histogram("gotunnel_heartbeat_rtt_seconds", help: "Round trips of PING and PONG in seconds.")
-        clients = registry.gauge("gotunnel_clients", help: "Clients with a session here.")
+        heartbeatRTT = registry.histogram("gotunnel_heartbeat_rtt_seconds", help: "Heartbeat round-trip time in seconds.")
+        clients = registry.gauge("gotunnel_clients", help: "Clients with a session on this server.")
         eventLoopLag = registry.histogram(
-            "gotunnel_event_loop_lag_seconds", help: "How late the timers of event loops ran, in seconds.")
+            "gotunnel_event_loop_lag_seconds", help: "Event loop timer lag in seconds.")
         openFds = registry.gauge("gotunnel_open_fds", help: "Open file descriptors of the process.")
         memory = registry.gauge("gotunnel_memory_bytes", help: "Bytes charged to the memory budget.")
         memoryBudget = registry.gauge("gotunnel_memory_budget_bytes", help: "The memory budget.")
@@ -66,25 +65,25 @@ package struct TunnelMetrics: Sendable {
         for state in LinkStatus.State.allCases { _ = links(state) }
         for result in ["accepted", "failed"] { _ = handshakes(result: result) }
         for opener in ["local", "peer"] { _ = streamsOpened(opener: opener) }
-        // Their series are made by those who count; the words for them stand here.
+        // The code that counts these creates their series; only the help texts are registered here.
         _ = streamsReset(reason: "connection_reset")
         _ = streamRefusals(code: "busy")
         _ = handshakeFailures(reason: "timeout")
         for stage in ["accept", "dial"] {
             _ = registry.counter(
                 "gotunnel_hedged_opens_total",
-                help: "Streams asked for a second time elsewhere: not accepted in time (accept), accepted but slow (dial).",
+                help: "Stream opens hedged on another session: not accepted in time (accept), or slow to connect (dial).",
                 labels: [("stage", stage)])
         }
         _ = registry.counter(
-            "gotunnel_failovers_total", help: "Streams asked for elsewhere at once: refused, or the link was lost.")
+            "gotunnel_failovers_total", help: "Stream opens retried on another session after a refusal or a lost link.")
         _ = registry.counter("gotunnel_held_opens_total", help: "Connections that were held until a session was up.")
-        _ = registry.counter("gotunnel_links_lost_total", help: "Links that broke or were closed by the other end.")
-        _ = registry.counter("gotunnel_accept_pauses_total", help: "Pauses of 100 ms that listeners made for lack of files.")
+        _ = registry.counter("gotunnel_links_lost_total", help: "Links that broke or were closed by the peer.")
+        _ = registry.counter("gotunnel_accept_pauses_total", help: "Times a listener paused for 100 ms because it ran out of file descriptors.")
         _ = registry.counter(
             "gotunnel_event_loop_idle_turns_total", help: "Always 0: event loops do not busy-poll.")
         _ = registry.counter(
-            "gotunnel_protocol_violations_total", help: "Sessions ended because the far side broke the protocol.",
+            "gotunnel_protocol_violations_total", help: "Sessions ended because the peer violated the protocol.",
             labels: [("kind", "malformed")])
     }
 
@@ -96,7 +95,7 @@ package struct TunnelMetrics: Sendable {
     /// `gotunnel_streams_opened_total{opener}`: `local` or `peer`.
     package func streamsOpened(opener: String) -> Counter {
         registry.counter(
-            "gotunnel_streams_opened_total", help: "Streams opened since the start, by who asked.", labels: [("opener", opener)])
+            "gotunnel_streams_opened_total", help: "Streams opened, by initiator.", labels: [("opener", opener)])
     }
 
     /// `gotunnel_streams_reset_total{reason}`: streams that ended with a reset.
@@ -107,7 +106,7 @@ package struct TunnelMetrics: Sendable {
     /// `gotunnel_stream_refusals_total{code}`: OPENs that were refused.
     package func streamRefusals(code: String) -> Counter {
         registry.counter(
-            "gotunnel_stream_refusals_total", help: "Streams refused here or by the other end.", labels: [("code", code)])
+            "gotunnel_stream_refusals_total", help: "Streams refused locally or by the peer.", labels: [("code", code)])
     }
 
     /// `gotunnel_handshakes_total{result}`: `accepted` or `failed`.
@@ -120,24 +119,22 @@ package struct TunnelMetrics: Sendable {
         registry.counter("gotunnel_handshake_failures_total", help: "Failed handshakes by reason.", labels: [("reason", reason)])
     }
 
-    /// Which of the watchdog's margins.
     package enum WatchdogMargin: String, Sendable { case now, lowest }
 
-    /// `gotunnel_watchdog_margin_ratio{which}`: the share of the watchdog's interval that the slowest part left; there only
-    /// under a watchdog.
+    /// `gotunnel_watchdog_margin_ratio{which}`: only exported under a watchdog.
     package func watchdogMargin(_ which: WatchdogMargin) -> Gauge {
         registry.gauge(
             "gotunnel_watchdog_margin_ratio",
-            help: "Share of the watchdog interval left when the slowest part answered: at the last beat, and the lowest yet.",
+            help: "Fraction of the watchdog interval left when the slowest component responded: latest and lowest.",
             labels: [("which", which.rawValue)])
     }
 
-    /// `gotunnel_certificate_expiry_timestamp_seconds{which}`: when the certificate that this process shows ends (`own`), or the
-    /// first of the authorities that it trusts (`authority`); there only where an authority signs certificates.
+    /// `gotunnel_certificate_expiry_timestamp_seconds{which}`: when this process's certificate (`own`) or the first of its
+    /// trusted CAs (`authority`) expires. Only exported when a CA is configured.
     package func certificateExpiry(_ which: String) -> Gauge {
         registry.gauge(
             "gotunnel_certificate_expiry_timestamp_seconds",
-            help: "When the certificate of this process (own) or of the authority that it trusts ends, in seconds since 1970.",
+            help: "Expiry of this process's certificate (own) or of its trusted CA (authority), as Unix time.",
             labels: [("which", which)])
     }
 

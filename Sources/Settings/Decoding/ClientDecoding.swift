@@ -9,7 +9,7 @@ struct ClientDecoder {
         self.context = context
     }
 
-    /// The settings; of use only when the report stayed empty.
+    /// The result is valid only if no problem was reported.
     func decode() -> ClientSettings {
         let (admin, adminAddress) = section.adminSettings(context)
         var settings = ClientSettings(
@@ -25,7 +25,7 @@ struct ClientDecoder {
         let forwards = self.forwards()
         settings.forwards = forwards.map(\.settings)
         let listeners = forwards.flatMap(\.listen) + [adminAddress].compactMap { $0 }
-        report.duplicates(listeners, what: "the address", hint: "give each listener an address or port of its own") {
+        report.duplicates(listeners, what: "the address", hint: "give each listener its own address or port") {
             $0.collides(with: $1)
         }
         settings.exposures = exposures()
@@ -70,7 +70,7 @@ struct ClientDecoder {
         let ca = tls.file("ca", "/etc/gotunnel/ca.crt", context)
         for missing in ["certificate", "key", "ca"] where !tls.has(missing) {
             report.problem(
-                tls.line, tls.keyPath(missing), "certificate, key and ca go together",
+                tls.line, tls.keyPath(missing), "certificate, key and ca must be set together",
                 "write \(missing): and the path of its PEM file")
         }
         let rules = tls.certificateRules()
@@ -132,7 +132,7 @@ struct ClientDecoder {
             if !entry.has("remote_port") {
                 report.notice(
                     entry.line, entry.keyPath("remote_port"),
-                    "nothing reaches it yet without a port; write remote_port: 20022 (or 0: the servers pick one)")
+                    "the exposure is unreachable without a port; write remote_port: 20022 (or 0: the servers pick one)")
             }
             entry.finish()
             if let name { names.append(name) }
@@ -150,17 +150,17 @@ struct ClientDecoder {
         return result
     }
 
-    // MARK: The rest
+    // MARK: Other keys
 
     private func decodePlace(into settings: inout ClientSettings) {
         let addresses = section.list("addresses", .host) ?? []
         report.duplicates(addresses, what: "the address", hint: "remove one of the two", same: ==)
         settings.addresses = addresses.map(\.value)
         settings.routes = section.list("routes", .cidr, most: Bounds.claims)?.map(\.value) ?? []
-        // Released files may have these two keys, which never had an effect.
+        // Files written for 0.1.0 may have these two keys, which never had an effect.
         if section.value("mirror_addresses", .boolean) == true {
             report.problem(
-                section.line(of: "mirror_addresses"), section.keyPath("mirror_addresses"), "interception has replaced it",
+                section.line(of: "mirror_addresses"), section.keyPath("mirror_addresses"), "this key was replaced by interception",
                 "remove it and write kubernetes: {}")
         }
         _ = section.list("mirror_allow", .cidr)
@@ -169,7 +169,7 @@ struct ClientDecoder {
         if section.isNull("server_pins") {
             report.notice(
                 section.line(of: "server_pins"), section.keyPath("server_pins"),
-                "it has no value, so no certificate is pinned; write server_pins: [] if that is meant")
+                "it has no value, so no certificate is pinned; write server_pins: [] if that is intended")
         }
         settings.serverPins = pins.map(\.value)
     }
@@ -178,13 +178,13 @@ struct ClientDecoder {
         let bounds = Duration.milliseconds(50)...Duration.seconds(3_600)
         let interval = self.duration("heartbeat_interval", bounds, example: "1s")?.value
         let timeout = self.duration("heartbeat_timeout", bounds, example: "4s")
-        // One that is not written keeps its distance from the one that is: silence is told from slowness by several beats.
+        // If only one is set, derive the other from it: telling a dead link from a slow one takes several heartbeats.
         settings.heartbeatInterval =
             interval ?? timeout.map { min(settings.heartbeatInterval, $0.value / 4) } ?? settings.heartbeatInterval
         settings.heartbeatTimeout = timeout?.value ?? max(settings.heartbeatTimeout, settings.heartbeatInterval * 3)
         if let interval, let timeout, timeout.value <= interval {
             report.problem(
-                timeout.line, timeout.path, "it is not longer than heartbeat_interval, \(DurationText.format(interval))",
+                timeout.line, timeout.path, "it must be longer than heartbeat_interval, \(DurationText.format(interval))",
                 "write heartbeat_timeout: \(DurationText.format(interval * 4))")
         }
         settings.healthCheckInterval = healthCheckInterval() ?? settings.healthCheckInterval
@@ -201,7 +201,7 @@ struct ClientDecoder {
         return self.duration(key, .milliseconds(100)...Duration.seconds(86_400), example: "10s")?.value
     }
 
-    /// A duration that the original had in whole seconds. Its language does not tell 0 from a key that is not there.
+    /// A duration that the original gotunnel took in whole seconds, where 0 meant unset.
     private func duration(_ key: String, _ bounds: ClosedRange<Duration>, example: String) -> Found<Duration>? {
         if section.isOriginal(.client), section.text(key) == "0" { return nil }
         return section.found(key, .duration(bounds, example: example, bareSeconds: true))

@@ -1,28 +1,27 @@
 import Support
 
-/// What decoding a section needs beside the section.
 struct DecodingContext {
     let role: Role
     let configEnvironment: ConfigEnvironment
-    /// Whether the files that the section names are tried, so that a missing one is reported with the line that names it.
+    /// Whether referenced files are read, so that a missing one is reported with the line that names it.
     let readsFiles: Bool
-    /// Whether it is for another process than the one that reads the file: what that one finds in its environment is not here.
+    /// Whether the section is for the other program, whose environment is not available here.
     let isForeign: Bool
-    /// Whether nothing is started after it, so that what a start would refuse or warn of has to be said here.
+    /// Whether this is only a check, which must also report what a start would reject or warn about.
     let isCheck: Bool
 }
 
-/// The bounds of durations and sizes that both sections share, and of lists that have to fit into one message.
+/// Limits on durations and sizes common to both sections, and on lists that must fit into one message.
 enum Bounds {
     /// Servers that one client may name, and peers of one server: as many as a server can announce.
     static let servers = 64
     /// Addresses that a server can announce for itself.
     static let advertised = 8
-    /// Services of one server: with the longest of names, so many fit into their announcement.
+    /// Services per server: this many fit into one announcement even with the longest names.
     static let services = 200
-    /// Exposures of one client: with the longest of names, so many fit into its registration.
+    /// Exposures per client: this many fit into one registration even with the longest names.
     static let exposures = 254
-    /// Routes of one client: so many fit into its ROUTES frame.
+    /// Routes per client: this many fit into one ROUTES frame.
     static let claims = 1_000
     /// Entries of `tokens`: with that many the file is at its size limit. `tokens_file` holds more.
     static let tokens = 10_000
@@ -39,7 +38,7 @@ extension Section {
         if let name = Names.processName(context.configEnvironment.hostName) { return name }
         report.problem(
             line, keyPath("name"),
-            "it is not given, and the host's name \(PrintableText.quoted(context.configEnvironment.hostName)) is no name",
+            "it is not set, and the host name \(PrintableText.quoted(context.configEnvironment.hostName)) is not a valid name",
             "write name: \(Names.suggestion(for: context.configEnvironment.hostName))")
         return "unnamed"
     }
@@ -50,29 +49,30 @@ extension Section {
         log.level =
             value("log_level", .word(LogLevel.self, example: "info", also: ["warn": .warning, "fatal": .critical])) ?? log.level
         log.format = value("log_format", .word(LogFormat.self, example: "auto")) ?? log.format
-        // The original took any text for a language.
+        // The original gotunnel accepted any text here.
         if node("log_lang") != nil {
-            report.notice(line(of: "log_lang"), keyPath("log_lang"), "messages are English; log_lang changes nothing")
+            report.notice(line(of: "log_lang"), keyPath("log_lang"), "messages are English; log_lang has no effect")
         }
         return log
     }
 
     /// `state_dir`, else the default of the role.
     func stateDirectory(_ context: DecodingContext) -> String {
-        // Version 0.1.0 expanded nothing. Leaving its directory would make this a new installation, without its ports and vote.
+        // Version 0.1.0 expanded nothing. Switching directories would make this a new installation, without its ports and its
+        // vote.
         if case .text(let text, _)? = node("state_dir")?.content, text.hasPrefix("~") || text.contains("$"),
             context.configEnvironment.files.exists("\(text)/installation-id")
         {
             report.notice(
                 line(of: "state_dir"), keyPath("state_dir"),
                 "a directory literally named \(PrintableText.quoted(text)) holds state and stays in use; "
-                    + "stop the process and move it to where the path is meant to lead")
+                    + "stop the process and move it to the intended path")
             return text
         }
         return value("state_dir", .path("/var/lib/gotunnel")) ?? context.configEnvironment.stateDirectory(for: context.role)
     }
 
-    /// `admin`, and its TCP address with its place.
+    /// `admin`, and its TCP address with its source location.
     func adminSettings(_ context: DecodingContext) -> (settings: AdminSettings, address: Found<HostPort>?) {
         var settings = AdminSettings(socket: context.configEnvironment.adminSocket(for: context.role))
         guard let admin = section("admin") else { return (settings, nil) }
@@ -89,7 +89,7 @@ extension Section {
         guard let parts = list("resume_window", .duration(.zero...Duration.seconds(3_600), example: "30s"), example: "[5s, 30s]")
         else { return window }
         guard parts.count == 2, parts[0].value <= parts[1].value else {
-            // Items that were wrong in themselves are in the report already.
+            // Invalid items have been reported already.
             if case .list(let items) = node("resume_window")?.content, items.count != parts.count { return window }
             report.problem(
                 line(of: "resume_window"), keyPath("resume_window"), "expected two durations, the shorter one first",
@@ -122,7 +122,7 @@ extension Section {
 
     // MARK: Files and secrets
 
-    /// The keys of `tls` that narrow down which certificates of the authority are accepted.
+    /// The keys of `tls` that restrict which of the CA's certificates are accepted.
     func certificateRules() -> CertificateRules {
         CertificateRules(
             clusters: oneOrMore("cluster", .processName)?.map(\.value) ?? [],
@@ -130,7 +130,7 @@ extension Section {
             deniedSerials: list("deny_serials", .serial, most: 10_000)?.map(\.value) ?? [])
     }
 
-    /// The path under a key; when files are read, one that cannot be is reported.
+    /// The path under a key. With `readsFiles`, reports a file that cannot be read.
     func file(_ key: String, _ example: String, isPrivate: Bool = false, _ context: DecodingContext) -> String? {
         guard let found = filePath(key, example, context) else { return nil }
         guard context.readsFiles else { return found.value }
@@ -159,15 +159,15 @@ extension Section {
         return Found(value: file, line: path.line, path: path.path)
     }
 
-    /// Most often somebody looks at a service's file by hand. Said once for a file: all its credentials lack the same.
+    /// Usually means that a service's file is being checked from a shell. Reported once per file.
     private func reportMissingCredentials(_ path: Found<String>) {
         let load = "LoadCredential=secret:/etc/gotunnel/secrets"
         let hint =
             "check it as the service sees it, with systemd-run -q --pipe --wait -p User=gotunnel -p \(load) gotunnelctl config check "
-            + "FILE (its whole path), or with --without-files; if this is the service, its unit lacks \(load)"
+            + "FILE (absolute path), or with --without-files; if this is the service, its unit lacks \(load)"
         guard !report.problems.contains(where: { $0.hint == hint }) else { return }
         report.problem(
-            path.line, path.path, "it names a credential of a service, and $CREDENTIALS_DIRECTORY is not set here", hint)
+            path.line, path.path, "it names a systemd credential, but $CREDENTIALS_DIRECTORY is not set here", hint)
     }
 
     /// The secret of one of two keys, such as `token` and `token_file`; nil when neither is there (or both are: reported).
@@ -188,18 +188,18 @@ extension Section {
         return inline ?? file
     }
 
-    /// Says what comes of a weak token.
+    /// Reports a weak token.
     func noteStrength(of source: Found<SecretSource>, weakAllowed: Bool, _ context: DecodingContext) {
         guard context.isWeak(source.value) else { return }
         let hint =
-            "put one here from openssl rand -hex 32 or gotunnelctl token new (the same on both ends), or write allow_weak_token: true"
+            "generate one with openssl rand -hex 32 or gotunnelctl token new (the same on both ends), or write allow_weak_token: true"
         if weakAllowed {
             report.notice(
-                source.line, source.path, "this token is weak, and allow_weak_token lets it pass: anyone who can guess it is in")
+                source.line, source.path, "this token is weak, but allow_weak_token permits it: anyone who guesses it can connect")
         } else if context.isCheck {
             report.problem(source.line, source.path, "this token is weak", hint)
         } else {
-            report.notice(source.line, source.path, "this token is weak, and a weak token is refused at start: \(hint)")
+            report.notice(source.line, source.path, "this token is weak, and will be rejected at startup: \(hint)")
         }
     }
 }

@@ -29,7 +29,8 @@ extension ServerDecoder {
         return (EgressSettings(listeners: listeners, direct: direct), address)
     }
 
-    /// Whoever may use the egress listener reaches every kubelet and pod, and the cluster's CA signs each kubelet's certificate too.
+    /// The egress listener reaches every kubelet and pod. The cluster's CA also signs kubelet certificates, so the client's
+    /// name must be checked too.
     private func requireMutualTLS(_ listeners: EgressSettings.Listeners, _ section: Section) {
         let tls = section.node("tls")?.keys ?? []
         if !Set(["certificate", "key", "client_ca"]).isSubset(of: tls) {
@@ -58,7 +59,7 @@ extension ClientDecoder {
         node.podCIDRs = section.list("pod_cidrs", .cidr)?.map(\.value) ?? []
         if section.value("pod_network", .boolean) == true {
             report.problem(
-                section.line(of: "pod_network"), section.keyPath("pod_network"), "not built yet", "write pod_network: false")
+                section.line(of: "pod_network"), section.keyPath("pod_network"), "not implemented", "write pod_network: false")
         }
         section.finish()
         return node
@@ -76,7 +77,7 @@ extension Rule where Value == String {
 }
 
 extension Rule where Value == UInt32 {
-    fileprivate static let packetMark = Rule("a packet mark of 32 bits that is not 0", example: "0x1000") { text in
+    fileprivate static let packetMark = Rule("a non-zero 32-bit packet mark", example: "0x1000") { text in
         let mark = text.hasPrefix("0x") ? UInt32(text.dropFirst(2), radix: 16) : UInt32(text)
         return mark == 0 ? nil : mark
     }

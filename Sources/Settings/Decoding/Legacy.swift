@@ -1,6 +1,6 @@
 /// The original gotunnel's `local_ports` and `remote_port`, as exposures.
 struct LegacyPorts {
-    /// The mapped port of the original when `remote_port` was not set (or 0, which its language does not tell apart).
+    /// The original's mapped port when `remote_port` was unset or 0.
     static let defaultRemotePort = 10_022
 
     let section: Section
@@ -28,9 +28,9 @@ struct LegacyPorts {
     }
 }
 
-/// What this version does differently with a file of the original gotunnel: one line each, at start.
+/// Startup notices about how this version treats a file of the original gotunnel differently.
 struct LegacyNotices {
-    /// The keys that the original had. A section without any other is taken for one of its files.
+    /// The original's keys. A section with no others is treated as one of its files.
     static let serverKeys: Set<String> = ["addr", "token", "log_level", "log_lang"]
     static let clientKeys: Set<String> = [
         "name", "token", "server_addr", "local_ports", "remote_port", "heartbeat_interval", "heartbeat_timeout",
@@ -48,24 +48,24 @@ struct LegacyNotices {
     func server() {
         guard section.isOriginal(.server) else { return }
         report.notice(
-            section.line, section.path, "both ends must be this version: clients of the original gotunnel are not understood")
+            section.line, section.path, "both ends must be this version: clients of the original gotunnel are not supported")
         report.notice(
             section.line, section.path,
-            "mapped ports listen on 127.0.0.1, where the original took every address; exposures: {bind: \"0.0.0.0\"} brings that back"
+            "mapped ports listen on 127.0.0.1, not on every address as in the original; exposures: {bind: \"0.0.0.0\"} restores that"
         )
     }
 
     func client(_ settings: ClientSettings) {
         if section.isOriginal(.client) {
             report.notice(
-                section.line, section.path, "both ends must be this version: a server of the original gotunnel is not understood")
+                section.line, section.path, "both ends must be this version: a server of the original gotunnel is not supported")
             defaults(settings)
             defaultPort()
         }
         localPorts()
     }
 
-    /// Of what the file leaves out, what is shorter now.
+    /// Notes the unset keys whose defaults are shorter than the original's.
     private func defaults(_ settings: ClientSettings) {
         let originals: [(key: String, now: Duration, then: Duration)] = [
             ("heartbeat_interval", settings.heartbeatInterval, .seconds(10)),
@@ -86,7 +86,7 @@ struct LegacyNotices {
         report.notice(
             section.line(of: "local_ports"), section.keyPath("local_ports"),
             "without a port here the original mapped port 22 of this machine to remote_port (\(LegacyPorts.defaultRemotePort) if unset); "
-                + "now nothing is exposed: write local_ports: [22] to have that back")
+                + "now nothing is exposed: write local_ports: [22] to restore that")
     }
 
     private func localPorts() {
@@ -98,7 +98,7 @@ struct LegacyNotices {
         let path = section.keyPath("local_ports")
         report.notice(
             line, path,
-            "the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; the original took every address")
+            "the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; the original listened on every address")
         if ports.count > 1 {
             let further = ports.dropFirst().prefix(8).map { "port-\($0)" }.joined(separator: ", ")
             report.notice(
@@ -108,20 +108,20 @@ struct LegacyNotices {
         if ports.contains(6_443) {
             report.notice(
                 line, path,
-                "6443 here is this machine's own port, shown to the server; if its programs are to reach the controllers' kube-apiserver, "
+                "6443 exposes this machine's own port to the server; to let local programs reach the controllers' kube-apiserver, "
                     + "write forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}] instead")
         }
     }
 }
 
 extension Section {
-    /// Whether it may be the original gotunnel's: it has no key that came later.
+    /// Whether it could be from the original gotunnel: it has no newer key.
     func isOriginal(_ role: Role) -> Bool {
         keys.allSatisfy((role == .server ? LegacyNotices.serverKeys : LegacyNotices.clientKeys).contains)
     }
 }
 
-/// Where keys that stand in the wrong section belong.
+/// Finds the section that a misplaced key belongs in.
 enum SettingsKeys {
     private static let server: Set<String> = [
         "addr", "tokens", "tokens_file", "advertise", "clients", "cluster", "services", "egress", "drain_timeout",
@@ -137,7 +137,7 @@ enum SettingsKeys {
         "dial_timeout", "replay_buffer", "low_latency", "resume_window", "limits", "congestion_control",
     ]
 
-    /// The section of a key, for a message; nil for a key that none has.
+    /// Nil for an unknown key.
     static func place(of key: String) -> String? {
         if both.contains(key) { return "server: or client:" }
         if server.contains(key) { return "server:" }

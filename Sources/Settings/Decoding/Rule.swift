@@ -1,14 +1,14 @@
 import Support
 
-/// How one kind of scalar is read, and what a message about it says.
+/// How one kind of scalar is parsed and described in error messages.
 package struct Rule<Value: Sendable>: Sendable {
-    /// Why a text was refused; what is left out comes from the rule.
+    /// Why a value was rejected. Nil fields default to the rule's texts.
     package struct Complaint: Error {
         /// What is wrong; nil for "expected …, found …".
         package var wrong: String?
-        /// A value that would be right; nil for the rule's example.
+        /// A valid value to suggest; nil for the rule's example.
         package var right: String?
-        /// The whole advice; nil for "write KEY: …".
+        /// The complete hint; nil for "write KEY: …".
         package var hint: String?
 
         package init(wrong: String? = nil, right: String? = nil, hint: String? = nil) {
@@ -18,9 +18,9 @@ package struct Rule<Value: Sendable>: Sendable {
         }
     }
 
-    /// What is replaced in the text before it is read.
+    /// What is expanded before parsing.
     enum Expansion {
-        /// Nothing: an argument of a hook, in which a shell may expand the hook's own variables.
+        /// Nothing: in a hook's argument, a shell may expand the hook's own variables.
         case verbatim
         case variables
         /// Variables and `~`.
@@ -144,14 +144,14 @@ extension Rule where Value == String {
     }
 
     private static func nameComplaint(_ text: String, _ allowed: String) -> Complaint {
-        Complaint(wrong: "\(PrintableText.quoted(text)) is no name (\(allowed))", right: Names.suggestion(for: text))
+        Complaint(wrong: "\(PrintableText.quoted(text)) is not a valid name (\(allowed))", right: Names.suggestion(for: text))
     }
 
     /// A file or directory.
     package static func path(_ example: String) -> Rule {
         Rule("a path", example: example) { text, _ in
             if PrintableText.looksLikeSecret(text), !text.contains("/") {
-                return .failure(Complaint(wrong: "this looks like the secret itself, not like the path of a file"))
+                return .failure(Complaint(wrong: "this looks like the secret itself, not a file path"))
             }
             guard (1...4_096).contains(text.utf8.count), text.unicodeScalars.allSatisfy({ $0.value >= 0x20 && $0.value != 0x7f })
             else {
@@ -190,7 +190,7 @@ extension Rule where Value == Secret {
         guard (1...1_024).contains(text.utf8.count), text.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
             return .failure(
                 Complaint(
-                    wrong: "it is empty, longer than 1 KiB, or holds spaces or unprintable bytes",
+                    wrong: "it is empty, longer than 1 KiB, or contains spaces or unprintable bytes",
                     hint: "run gotunnelctl token new"))
         }
         return .success(Secret(text))
@@ -214,7 +214,7 @@ extension Rule where Value == HostPort {
             HostPort.parse(text, allowingAnyHost: allowingAnyHost, usualPort: HostPort(example)?.port ?? 17_000).mapError {
                 fault in
                 let shown = PrintableText.quoted(text)
-                // Advice repeats the text.
+                // Hints repeat the text, so give none for what may be a secret.
                 guard !PrintableText.looksLikeSecret(text) else { return Complaint(wrong: "\(shown): \(fault.wrong)") }
                 if let list = listed(text) {
                     return Complaint(
@@ -251,7 +251,7 @@ extension Rule where Value == Host {
 }
 
 extension Rule where Value == CIDR {
-    package static let cidr = Rule("a range of addresses", example: "\"10.244.0.0/16\"") { text, _ in
+    package static let cidr = Rule("a CIDR range", example: "\"10.244.0.0/16\"") { text, _ in
         if let cidr = CIDR(text) { return .success(cidr) }
         if let address = IPAddress(text) { return .failure(Complaint(right: "\"\(address)/\(address.bytes.count * 8)\"")) }
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
@@ -285,7 +285,7 @@ extension Rule where Value == NamePattern {
 
 extension Rule where Value == CertificatePin {
     package static let pin = Rule(
-        "the SHA-256 of a certificate (64 hex digits)", example: "the sha256 that the server logs at its start"
+        "the SHA-256 of a certificate (64 hex digits)", example: "the sha256 that the server logs at startup"
     ) {
         text in
         CertificatePin(text)

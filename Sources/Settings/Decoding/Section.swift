@@ -1,6 +1,6 @@
 import Support
 
-/// A value with the place it was read from, for checks that compare several.
+/// A value with its source location, for checks that compare several.
 package struct Found<Value: Sendable>: Sendable {
     package let value: Value
     package let line: Int
@@ -10,9 +10,9 @@ package struct Found<Value: Sendable>: Sendable {
 
 extension Found: Equatable where Value: Equatable {}
 
-/// Reads one mapping of the file. It remembers which keys it was asked for: `finish` reports the others as unknown.
+/// Reads one YAML mapping. It records which keys were requested, and `finish` reports the others as unknown.
 ///
-/// Every method returns nil both when the key is absent and when its value is wrong; a wrong one is in the report.
+/// Every method returns nil both for an absent key and for an invalid value; the latter is added to the report.
 package final class Section {
     package let path: String
     /// The line of the section's key.
@@ -57,7 +57,7 @@ package final class Section {
     /// Whether the file has the key, with a value or not.
     package func has(_ key: String) -> Bool { entries.contains { $0.key == key } }
 
-    /// Whether a key has a list with at least one item, good or not.
+    /// Whether a key has a list with at least one item, valid or not.
     package func hasItems(_ key: String) -> Bool {
         guard let entry = entries.last(where: { $0.key == key }), case .list(let items) = entry.value.content else {
             return false
@@ -88,7 +88,7 @@ package final class Section {
 
     // MARK: Scalars
 
-    /// The value of a key by a rule, with its place.
+    /// Parses the value of a key, with its source location.
     package func found<Value>(_ key: String, _ rule: Rule<Value>) -> Found<Value>? {
         guard let entry = entry(key) else { return nil }
         if case .nothing = entry.value.content {
@@ -98,7 +98,6 @@ package final class Section {
         return apply(rule, to: entry.value, path: keyPath(key), mendingAs: "\(key): ")
     }
 
-    /// The value of a key by a rule.
     package func value<Value>(_ key: String, _ rule: Rule<Value>) -> Value? { found(key, rule)?.value }
 
     private func apply<Value>(_ rule: Rule<Value>, to node: ConfigNode, path: String, mendingAs prefix: String) -> Found<Value>? {
@@ -117,7 +116,7 @@ package final class Section {
         case .success(let value): return Found(value: value, line: node.line, path: path)
         case .failure(let complaint):
             if let lookalike = Lookalike.first(in: expanded) {
-                report.problem(node.line, path, "the value holds \(lookalike.name)", lookalike.hint)
+                report.problem(node.line, path, "the value contains \(lookalike.name)", lookalike.hint)
                 return nil
             }
             let shown = rule.isSecret ? "something else" : expanded == text ? node.shown : PrintableText.quoted(expanded)
@@ -139,7 +138,7 @@ package final class Section {
         }
     }
 
-    /// The expanded text of a key, for a look at it before a rule reads it. Reports nothing.
+    /// The expanded text of a key, for inspection before a rule parses it. Reports nothing.
     func text(_ key: String) -> String? {
         guard case .text(let text, _)? = node(key)?.content else { return nil }
         return try? expand(text, for: .argument)
@@ -147,7 +146,7 @@ package final class Section {
 
     // MARK: Lists
 
-    /// The good items of a list; nil when the key is absent (an empty value is an empty list).
+    /// The valid items of a list; nil if the key is absent. An empty value is an empty list.
     package func list<Value>(_ key: String, _ rule: Rule<Value>, example: String? = nil, most: Int = 1_000) -> [Found<Value>]? {
         let example = example ?? asList(key, rule) ?? "[\(rule.example)]"
         guard let items = items(key, example: example, most: most) else { return nil }
@@ -156,7 +155,7 @@ package final class Section {
         }
     }
 
-    /// For advice: a scalar that stands where a list belongs, as that list.
+    /// For a hint: a scalar written where a list belongs, rewritten as that list.
     private func asList<Value>(_ key: String, _ rule: Rule<Value>) -> String? {
         guard !rule.isSecret, case .text(let text, _)? = node(key)?.content, text == PrintableText.clean(text),
             !PrintableText.looksLikeSecret(text), !text.contains(where: { $0 == "\"" || $0 == "\\" })
@@ -189,7 +188,7 @@ package final class Section {
         }
     }
 
-    // MARK: Sections within
+    // MARK: Nested sections
 
     /// The mapping under a key; nil when absent or not a mapping.
     package func section(_ key: String) -> Section? {
@@ -225,9 +224,9 @@ package final class Section {
         }
     }
 
-    // MARK: The end
+    // MARK: Unknown keys
 
-    /// Reports every key that nothing asked for. `elsewhere` names a better place for a key, if there is one.
+    /// Reports every key that was not requested. `elsewhere` names the section that a key belongs in, if any.
     package func finish(elsewhere: (String) -> String? = { _ in nil }) {
         let present = Set(entries.map(\.key))
         let candidates = known.filter { !present.contains($0) }
@@ -235,7 +234,7 @@ package final class Section {
         for entry in entries where !asked.contains(entry.key) {
             let hint: String
             if report.isFull {
-                // It is only counted from here on: guessing what 100 000 keys were meant to be would take minutes.
+                // From here on problems are only counted: spelling suggestions for 100 000 keys would take minutes.
                 hint = "remove it"
             } else if entry.key == "<<" {
                 hint = "write <<: *NAME, where &NAME marks a mapping"
@@ -244,7 +243,7 @@ package final class Section {
             } else if let place = elsewhere(entry.key) {
                 hint = "write it under \(place)"
             } else {
-                hint = "known here: \(known.sorted().joined(separator: ", "))"
+                hint = "valid keys: \(known.sorted().joined(separator: ", "))"
             }
             report.problem(entry.line, keyPath(entry.key), "unknown key", hint)
         }

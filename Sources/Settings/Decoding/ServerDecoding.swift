@@ -11,7 +11,7 @@ struct ServerDecoder {
         self.context = context
     }
 
-    /// The settings; of use only when the report stayed empty.
+    /// The result is valid only if no problem was reported.
     func decode() -> ServerSettings {
         let (admin, adminAddress) = section.adminSettings(context)
         let tls = section.section("tls").flatMap { tls in
@@ -43,7 +43,7 @@ struct ServerDecoder {
         decodeBounds(into: &settings)
         let written = address ?? Found(value: settings.address, line: section.line, path: section.keyPath("addr"))
         let listeners = [written, adminAddress, egress?.address].compactMap { $0 }
-        report.duplicates(listeners, what: "the address", hint: "give each listener a port of its own") { $0.collides(with: $1) }
+        report.duplicates(listeners, what: "the address", hint: "give each listener its own port") { $0.collides(with: $1) }
         section.finish(elsewhere: SettingsKeys.place)
         LegacyNotices(section).server()
         return settings
@@ -74,7 +74,7 @@ struct ServerDecoder {
         section.checkBudget(settings.limits.memoryBudget, holds: settings.replayBuffer)
     }
 
-    /// Without an authority these keys would deny nothing, while the operator believes that they do.
+    /// Without a CA these keys would silently deny nothing.
     private func certificateRules(_ tls: Section) -> CertificateRules {
         let rules = tls.certificateRules()
         if rules != CertificateRules(), !tls.has("client_ca") {
@@ -93,14 +93,14 @@ struct ServerDecoder {
         if tls.has("certificate") != tls.has("key") {
             let missing = tls.has("key") ? "certificate" : "key"
             report.problem(
-                tls.line, tls.keyPath(missing), "certificate and key go together",
+                tls.line, tls.keyPath(missing), "certificate and key must be set together",
                 "write \(missing): and the path of its PEM file")
         }
         tls.finish()
         return ServerTLSSettings(certificate: certificate, key: key, clientCA: clientCA)
     }
 
-    /// `clients`: most specific pattern first, so that the order in the file means nothing.
+    /// `clients`, most specific pattern first, so that the order in the file does not matter.
     private func policies(_ clients: Section) -> [ClientPolicy] {
         // Commenting out the last rule must not open everything.
         if clients.isWithoutValue {
@@ -134,7 +134,7 @@ struct ServerDecoder {
             policy.addresses = entry.list("addresses", .pattern)?.map(\.value) ?? []
             entry.finish()
             if !patterns.insert(pattern).inserted {
-                report.problem(key.line, key.path, "the same pattern stands above", "put both into one entry")
+                report.problem(key.line, key.path, "duplicate pattern", "merge the two entries")
             }
             found.append(policy)
         }

@@ -15,10 +15,10 @@ extension ServerDecoder {
             if name == nil {
                 report.problem(
                     key.line, key.path,
-                    "\(PrintableText.quoted(key.value)) is no name (letters, digits and hyphens, at most 63 bytes)",
+                    "\(PrintableText.quoted(key.value)) is not a valid name (letters, digits and hyphens, at most 63 bytes)",
                     "write \(Names.suggestion(for: key.value)):")
             } else if found.contains(where: { $0.name == name }) {
-                report.problem(key.line, key.path, "a service of this name stands above", "choose another name")
+                report.problem(key.line, key.path, "duplicate service name", "choose another name")
             }
             found.append(service(name ?? "unnamed", entry))
         }

@@ -61,10 +61,10 @@ struct TokenDecoder {
     }
 
     private static let advice =
-        "write token_file: /etc/gotunnel/token (gotunnelctl token new makes a token) or set $\(SecretSource.variable)"
+        "write token_file: /etc/gotunnel/token (gotunnelctl token new generates one) or set $\(SecretSource.variable)"
 
     private func fallback(required: Bool) -> SecretSource? {
-        // A key that is there but wrong has been reported.
+        // A key that is present but invalid has been reported already.
         if ["token", "token_file", "tokens", "tokens_file"].contains(where: section.has) { return nil }
         if context.configEnvironment.variable(SecretSource.variable) != nil { return .environment }
         if required, !context.isForeign {
@@ -79,7 +79,7 @@ struct TokenDecoder {
         for entry in listed {
             let id = entry.found("id", .label)
             if !entry.has("id") {
-                report.problem(entry.line, entry.keyPath("id"), "a token of a list needs an id", "write id: worker-1")
+                report.problem(entry.line, entry.keyPath("id"), "each entry of tokens needs an id", "write id: worker-1")
             }
             let source = entry.secretSource("token", "token_file", context)
             if source == nil, !entry.has("token"), !entry.has("token_file") {
@@ -88,7 +88,7 @@ struct TokenDecoder {
                 )
             }
             let clients = entry.list("clients", .pattern)?.map(\.value) ?? []
-            // Commenting out the last name must not make the token good for every name.
+            // Commenting out the last name must not make the token valid for every name.
             if entry.isNull("clients") {
                 report.problem(
                     entry.line(of: "clients"), entry.keyPath("clients"), "it has no value",
@@ -135,8 +135,8 @@ struct ClusterDecoder {
         if context.isCheck, !peers.contains(where: { $0.value == advertise ?? address }) {
             report.notice(
                 section.line(of: "peers"), section.keyPath("peers"),
-                "this server is not among its own peers: it founds no cluster and has no vote until it is added; "
-                    + "write server.cluster.advertise as it stands in peers, or run gotunnelctl cluster add")
+                "this server is not among its own peers: it cannot bootstrap the cluster and has no vote until it is added; "
+                    + "write server.cluster.advertise as it appears in peers, or run gotunnelctl cluster add")
         }
         var cluster = ClusterSettings(advertise: advertise, peers: peers.map(\.value), secrets: secrets())
         cluster.engine = engine()
@@ -157,12 +157,12 @@ struct ClusterDecoder {
         let given = ["secret", "secret_file", "secrets"].filter(section.has)
         if given.isEmpty {
             report.problem(
-                section.line, section.keyPath("secret_file"), "peers need a secret to know each other by",
+                section.line, section.keyPath("secret_file"), "peers need a secret to authenticate each other",
                 "write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)")
         }
         if listed?.isEmpty == true, !section.hasItems("secrets") {
             report.problem(
-                section.line(of: "secrets"), section.keyPath("secrets"), "the list is empty: peers could not know each other",
+                section.line(of: "secrets"), section.keyPath("secrets"), "the list is empty: peers could not authenticate each other",
                 "write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)")
         }
         if given.contains("secrets"), given.count > 1 {
@@ -174,7 +174,7 @@ struct ClusterDecoder {
             ?? []
         for source in sources where context.isWeak(source.value) {
             report.problem(
-                source.line, source.path, "this secret is weak", "make one with openssl rand -hex 32, the same on all servers")
+                source.line, source.path, "this secret is weak", "generate one with openssl rand -hex 32, the same on all servers")
         }
         return sources.map(\.value)
     }
@@ -190,9 +190,9 @@ struct ClusterDecoder {
         return engine
     }
 
-    /// Ignoring the key would leave the operator without what was asked for.
+    /// An error, because ignoring the key would silently run a different engine.
     private func refuseEtcd(line: Int) {
-        section.report.problem(line, section.keyPath("engine"), "not built yet", "write engine: embedded")
+        section.report.problem(line, section.keyPath("engine"), "not implemented", "write engine: embedded")
     }
 
     private func etcd(_ section: Section) -> EtcdSettings {

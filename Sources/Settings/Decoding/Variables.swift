@@ -13,7 +13,7 @@ struct Variables {
     static let credentials = "CREDENTIALS_DIRECTORY"
 
     let configEnvironment: ConfigEnvironment
-    /// The section is another process's, whose environment is not known here.
+    /// The section is for the other program, whose environment is not known here.
     let isForeign: Bool
 
     /// - Parameter isSecret: a `${` that starts no variable stays as it is, because a password may hold anything.
@@ -34,7 +34,7 @@ struct Variables {
                 rest = reference.rest
             } else if rest.hasPrefix("${"), !isSecret {
                 throw Failure(
-                    problem: "${ starts no variable here", hint: "write ${NAME} or ${NAME:-default}, or $${ for the text ${")
+                    problem: "${ does not start a valid variable", hint: "write ${NAME} or ${NAME:-default}, or $${ for the text ${")
             } else {
                 result += "$"
                 rest = rest.dropFirst()
@@ -53,14 +53,14 @@ struct Variables {
             return try directory + expand(rest, isSecret: false)
         }
         guard first.hasPrefix("~") else { return try expand(path, isSecret: false) }
-        guard first == "~" else { throw Failure(problem: "~USER is not expanded", hint: "write the whole path") }
+        guard first == "~" else { throw Failure(problem: "~USER is not expanded", hint: "write the absolute path") }
         return try value(of: "HOME", default: nil) + expand(rest, isSecret: false)
     }
 
     private func value(of name: String, default fallback: Substring?) throws(Failure) -> String {
         // An empty one counts as unset: "${DIR}/state" must not become "/state".
         if let value = configEnvironment.variable(name) ?? fallback.map(String.init) { return value }
-        // Shells know it without exporting it.
+        // Shells set it without exporting it.
         if name == "HOSTNAME" { return configEnvironment.hostName }
         let shown = PrintableText.looksLikeSecret(name) ? "a variable" : "$\(PrintableText.clean(name, limit: 64))"
         throw Failure(problem: "\(shown) is not set, or empty", hint: "set it, or write the value here", isUnset: true)

@@ -5,11 +5,11 @@ import Yams
 package struct ConfigDocument {
     /// The deepest nesting accepted; a real configuration has six levels.
     static let deepest = 32
-    /// The most parts, counted after aliases are followed.
+    /// The maximum number of nodes, counted after aliases are followed.
     static let mostNodes = 100_000
-    /// The most YAML aliases. With ten, a file can grow at most forty times while it is being composed.
+    /// With ten aliases, a file can grow at most fortyfold while it is composed.
     static let mostAliases = 10
-    /// Put before a key that repeats an earlier one, so that the library accepts the mapping and the decoder can name both.
+    /// Prefixed to a duplicate key, so that the YAML library accepts the mapping and the decoder can report both lines.
     private static let duplicateMark = "gotunnel-duplicate-key-"
 
     /// The root, or nil when the file cannot be read as YAML (the report says why).
@@ -37,8 +37,8 @@ package struct ConfigDocument {
         return String(result)
     }
 
-    /// Composes the tree. The library stops at the first repeated key with neither its path nor the second line, so the first
-    /// of such a pair is marked in the text and the whole is composed again: every repetition is found, with its path.
+    /// Composes the tree. The library stops at the first duplicate key and reports neither its path nor the second line. So
+    /// the first key of the pair is marked in the text and the file is composed again, until every duplicate is found.
     private static func compose(_ original: String, report: Report) -> Node? {
         var text = original
         for _ in 0..<Report.limit {
@@ -47,7 +47,7 @@ package struct ConfigDocument {
             } catch YamlError.duplicatedKeysInMapping(let keys, let context) {
                 let key = keys.first ?? ""
                 guard let marked = marking(key, line: context.mark.line, column: context.mark.column, in: text) else {
-                    report.problem(context.mark.line, PrintableText.quoted(key), "this key is written twice", "remove one")
+                    report.problem(context.mark.line, PrintableText.quoted(key), "duplicate key", "remove one")
                     return nil
                 }
                 text = marked
@@ -57,11 +57,11 @@ package struct ConfigDocument {
                 return nil
             }
         }
-        report.problem(1, nil, "more than \(Report.limit) keys are written twice", "remove the repetitions")
+        report.problem(1, nil, "more than \(Report.limit) duplicate keys", "remove the duplicates")
         return nil
     }
 
-    /// Templates leave empty documents before and after the one that counts.
+    /// Templates leave empty documents before and after the real one.
     private static func soleDocument(in text: String, report: Report) throws -> Node? {
         let parser = try Parser(yaml: text, resolver: .basic, constructor: .default, encoding: .utf8)
         var found: Node?
@@ -74,15 +74,15 @@ package struct ConfigDocument {
             found = node
         }
         if found == nil {
-            report.problem(1, nil, "the file holds no settings", "start from gotunnelctl config example server (or client)")
+            report.problem(1, nil, "the file contains no settings", "start from gotunnelctl config example server (or client)")
         }
         return found
     }
 
-    /// `text` with the mark put before the key at a place (from 1, columns counted in Unicode scalars); nil when the key does
-    /// not stand there as plain or quoted text.
+    /// `text` with the mark inserted before the key at a position (1-based, columns in Unicode scalars); nil if the key is
+    /// not there as plain or quoted text.
     private static func marking(_ key: String, line: Int, column: Int, in text: String) -> String? {
-        // Composing again for each repetition is for files that people write; a huge one gets its first repetition named.
+        // Recomposing for each duplicate is too slow for a huge file, which gets only its first one reported.
         guard text.utf8.count <= 64 << 10 else { return nil }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         guard line >= 1, line <= lines.count, column >= 1 else { return nil }
@@ -91,7 +91,7 @@ package struct ConfigDocument {
         let isQuoted = scalars[column - 1] == "\"" || scalars[column - 1] == "'"
         let start = isQuoted ? column : column - 1
         guard scalars[start...].starts(with: Array(key.unicodeScalars)) else { return nil }
-        // A number makes each mark unique: a key may stand there three times.
+        // The position makes each mark unique: a key may occur three times.
         var changed = String.UnicodeScalarView(scalars[..<start])
         changed.append(contentsOf: "\(duplicateMark)\(line)-\(column)-".unicodeScalars)
         changed.append(contentsOf: scalars[start...])
@@ -99,7 +99,7 @@ package struct ConfigDocument {
         return lines.joined(separator: "\n")
     }
 
-    /// The key without the mark of a repetition, and whether it bore one.
+    /// The key without its duplicate mark, and whether it had one.
     fileprivate static func unmarked(_ key: String) -> (key: String, wasMarked: Bool) {
         guard key.hasPrefix(duplicateMark) else { return (key, false) }
         var rest = key.dropFirst(duplicateMark.count)
@@ -134,7 +134,7 @@ package struct ConfigDocument {
 }
 
 extension ConfigDocument {
-    /// Converts the library's tree, counting parts so that aliases cannot multiply them without bound.
+    /// Converts the library's tree, counting nodes so that aliases cannot multiply them without bound.
     private struct Converter {
         let report: Report
         var nodes = 0
@@ -144,7 +144,7 @@ extension ConfigDocument {
             let line = node.mark?.line ?? line
             guard depth <= deepest, nodes <= mostNodes else {
                 report.problem(
-                    line, nil, "the file is nested too deeply or holds too much", "compare it with gotunnelctl config example")
+                    line, nil, "the file is nested too deeply or is too large", "compare it with gotunnelctl config example")
                 return nil
             }
             switch node {
@@ -158,7 +158,7 @@ extension ConfigDocument {
                 return ConfigNode(content: .list(items), line: line)
             case .mapping(let mapping): return convert(mapping, line: line, depth: depth)
             case .alias:
-                report.problem(line, nil, "a YAML alias that points nowhere", "write the value out")
+                report.problem(line, nil, "undefined YAML alias", "write the value out")
                 return nil
             }
         }

@@ -31,7 +31,7 @@ struct Lookalike {
         let found = lines.enumerated().compactMap { index, line in first(inSyntaxOf: line).map { (line: index + 1, what: $0) } }
         guard let first = found.first else { return }
         let more = found.count > 1 ? ", here and on \(found.count - 1) more line\(found.count > 2 ? "s" : "")" : ""
-        report.problem(first.line, nil, "the line holds \(first.what.name)", first.what.hint + more)
+        report.problem(first.line, nil, "the line contains \(first.what.name)", first.what.hint + more)
     }
 
     /// Comments, quoted text and punctuation inside a word may hold anything.

@@ -1,19 +1,17 @@
 import Support
 
-/// Something wrong with a configuration, as one line: where, what, and how to mend it.
+/// A configuration error, as one line: where, what, and how to fix it.
 package struct Problem: Error, Sendable, Equatable, CustomStringConvertible {
     /// The file as the user named it.
     package let file: String
-    /// The line, from 1; nil when the trouble is with the file as a whole.
+    /// The line, from 1; nil if the problem concerns the whole file.
     package let line: Int?
     /// The key path, such as `client.exposures[1].target`; nil when no key is to blame.
     package let key: String?
-    /// What is wrong.
     package let wrong: String
-    /// How to mend it.
+    /// How to fix it.
     package let hint: String
 
-    /// A problem of a file; `line` and `key` only where they apply.
     package init(file: String, line: Int?, key: String?, wrong: String, hint: String) {
         self.file = file
         self.line = line
@@ -28,7 +26,6 @@ package struct Problem: Error, Sendable, Equatable, CustomStringConvertible {
         return ([place] + (key.map { [$0] } ?? []) + ["\(wrong); \(hint)"]).joined(separator: ": ")
     }
 
-    /// The same as `rendered`.
     package var description: String { rendered }
 }
 
@@ -41,24 +38,21 @@ package struct Notice: Sendable, Equatable, CustomStringConvertible {
     package let line: Int
     /// The key path.
     package let key: String
-    /// What to know, in one line.
     package let text: String
 
     /// `FILE:LINE: KEY.PATH: text`.
     package var rendered: String { "\(PrintableText.clean(file)):\(line): \(key): \(text)" }
 
-    /// The same as `rendered`.
     package var description: String { rendered }
 }
 
-/// A configuration that cannot be used: every problem found in it, in the order of its lines. Exit code 78.
+/// An invalid configuration: every problem found, in line order. Exit code 78.
 package struct SettingsError: Error, Sendable, Equatable, CustomStringConvertible {
     /// At least one problem, at most `Report.limit`.
     package let problems: [Problem]
     /// How many further problems were found and left out.
     package let omitted: Int
 
-    /// An error of these problems, with the number of those left out.
     package init(_ problems: [Problem], omitted: Int = 0) {
         self.problems = problems
         self.omitted = omitted
@@ -66,17 +60,16 @@ package struct SettingsError: Error, Sendable, Equatable, CustomStringConvertibl
 
     /// One line for each problem, and one that counts those left out.
     package var lines: [String] {
-        let more = omitted > 0 ? ["\(problems.first?.file ?? "config"): \(omitted) more problems; mend these first"] : []
+        let more = omitted > 0 ? ["\(problems.first?.file ?? "config"): \(omitted) more problems; fix these first"] : []
         return problems.map(\.rendered) + more
     }
 
-    /// All lines, one below the other.
     package var description: String { lines.joined(separator: "\n") }
 }
 
-/// Collects what a file's decoding finds. A class, because every reader of a part of the file adds to the same list.
+/// Collects the problems and notices of one file. A class, because all section readers add to the same list.
 package final class Report {
-    /// The most problems kept of one file.
+    /// The maximum number of problems reported per file.
     static let limit = 20
 
     package let file: String
@@ -90,7 +83,7 @@ package final class Report {
         self.file = file
     }
 
-    /// Whether further problems are only counted. The bound is above `limit`, since problems come in another order than lines.
+    /// Whether further problems are only counted. The bound is above `limit`, because problems are not found in line order.
     var isFull: Bool { problems.count >= 1_000 }
 
     package func problem(_ line: Int, _ key: String?, _ wrong: String, _ hint: String) {
@@ -104,7 +97,7 @@ package final class Report {
         notices.append(Notice(file: file, line: line, key: key, text: text))
     }
 
-    /// Throws all that was found, in the order of lines; returns when nothing was.
+    /// Throws the problems in line order, if there are any.
     package func throwIfAnything() throws(SettingsError) {
         guard count > 0 else { return }
         let ordered = problems.enumerated().sorted { ($0.element.line ?? 0, $0.offset) < ($1.element.line ?? 0, $1.offset) }

@@ -1,8 +1,8 @@
 import Support
 import Yams
 
-/// What the YAML library says about a text that is not YAML, in the words of this module. The library's own description
-/// repeats lines of the file, which may hold a token, and so is never used.
+/// Describes a YAML syntax error. The library's own description is never used, because it quotes lines of the file, which may
+/// contain a token.
 struct SyntaxHint {
     let line: Int?
     let text: String
@@ -27,7 +27,8 @@ struct SyntaxHint {
         }
     }
 
-    /// The cause, where the line shows it. Brackets and braces are YAML's own, so an IPv6 address needs quotes, and so does a variable inside `[]` or `{}`.
+    /// A hint derived from the offending line. Brackets and braces are YAML syntax, so an IPv6 address needs quotes, and so
+    /// does a variable inside `[]` or `{}`.
     private static func lineAdvice(_ line: Substring) -> String? {
         if line.hasPrefix("```") { return "remove the Markdown code fences (```)" }
         for word in line.prefix(4_096).split(whereSeparator: { $0 == " " || $0 == "," }) {
@@ -48,11 +49,11 @@ struct SyntaxHint {
             return "indent with spaces, not tabs, and quote text that starts with @ or `"
         }
         if problem.contains("mapping values are not allowed") {
-            return "quote text that holds a colon and a space, or mend the indentation"
+            return "quote text that contains a colon and a space, or fix the indentation"
         }
         if problem.contains("could not find expected ':'") { return "write key: value, with a space after the colon" }
         if problem.contains("undefined alias") { return "quote text that starts with *" }
-        if problem.contains("did not find expected") { return "mend the indentation, quotes or brackets here or just above" }
+        if problem.contains("did not find expected") { return "fix the indentation, quotes or brackets here or just above" }
         return "compare it with gotunnelctl config example"
     }
 }

@@ -12,7 +12,7 @@ package enum Role: String, Sendable, CaseIterable {
     case client
 }
 
-/// Everything outside the file that a configuration depends on: an argument, so that the same file gives the same settings.
+/// Everything outside the file that a configuration depends on. Passed in, so that loading is deterministic.
 package struct ConfigEnvironment: Sendable {
     /// The process's environment.
     package var environment: [String: String]
@@ -22,10 +22,9 @@ package struct ConfigEnvironment: Sendable {
     package var userID: UInt32
     /// Where files are read from.
     package var files: any FileAccess
-    /// The directory that the units load credentials from, for a tool that looks at a service's file from outside.
+    /// The directory that the units load credentials from, for checking a service's file from a shell.
     var credentialStore: String?
 
-    /// ConfigEnvironment as given; `current` has the process's own.
     package init(environment: [String: String], hostName: String, userID: UInt32, files: any FileAccess) {
         self.environment = environment
         self.hostName = hostName
@@ -33,7 +32,7 @@ package struct ConfigEnvironment: Sendable {
         self.files = files
     }
 
-    /// This process's, with the environment given (an executable has read it already).
+    /// This process's, with the environment variables that the caller has already read.
     package static func current(environment: [String: String]) -> ConfigEnvironment {
         var name = [CChar](repeating: 0, count: 256)
         let hostName =

@@ -5,7 +5,7 @@ package enum ConfigLocator {
     /// Where it is looked for when nothing names it, in order.
     package static let defaults = ["config.yaml", "/etc/gotunnel/config.yaml"]
 
-    /// The path to load. One that was named is taken as it is, existing or not: a typing error must not load another file.
+    /// The path to load. An explicit path is used even if it does not exist: a typo must not load another file.
     package static func locate(argument: String?, in configEnvironment: ConfigEnvironment) throws(SettingsError) -> String {
         if let argument { return argument }
         if let named = configEnvironment.variable(variable) { return named }

@@ -6,7 +6,7 @@ import Musl
 import Darwin
 #endif
 
-/// Why a file could not be read, in words that end a sentence.
+/// Why a file could not be read.
 package enum FileError: Error, Sendable, Equatable, CustomStringConvertible {
     case missing
     case isDirectory
@@ -15,35 +15,34 @@ package enum FileError: Error, Sendable, Equatable, CustomStringConvertible {
     case permissionDenied
     /// More bytes than the limit named.
     case tooLarge(limit: Int)
-    /// Another error of the system.
     case other(errno: Int32)
 
     /// A clause such as "permission denied".
     package var description: String {
         switch self {
-        case .missing: "there is no such file"
+        case .missing: "no such file"
         case .isDirectory: "it is a directory"
         case .notAFile: "it is not a regular file"
         case .permissionDenied: "permission denied"
         case .tooLarge(let limit): "it is larger than \(ByteSize.format(limit))"
-        case .other(let number): "error \(number) of the system"
+        case .other(let number): "system error \(number)"
         }
     }
 
     /// What to do about it.
     var hint: String {
         switch self {
-        case .missing: "create it or mend the path"
+        case .missing: "create it or fix the path"
         case .isDirectory: "name the file inside it"
         case .notAFile: "name a regular file"
         case .permissionDenied: "run as its owner, or change its owner with chown"
-        case .tooLarge: "check that the path is right"
+        case .tooLarge: "check that the path is correct"
         case .other: "check the file and its disk"
         }
     }
 }
 
-/// What a file held and who may read it.
+/// A file's contents and permissions.
 package struct FileContents: Sendable, Equatable {
     /// The whole file.
     package let bytes: [UInt8]
@@ -52,15 +51,15 @@ package struct FileContents: Sendable, Equatable {
     /// Whether root owns it and has given it to a group other than its own.
     let isAssignedToGroup: Bool
 
-    /// Contents as a disk, or a test, gives them.
     package init(bytes: [UInt8], mode: UInt32, isAssignedToGroup: Bool = false) {
         self.bytes = bytes
         self.mode = mode
         self.isAssignedToGroup = isAssignedToGroup
     }
 
-    /// Whether more may read it than a secret allows. Its group may where that is clearly meant: the file is read-only, as in a
-    /// Kubernetes Secret volume with `fsGroup`, or root has assigned it. No umask makes either. `StateFile` has the same rule.
+    /// Whether it is too widely readable for a secret. Group access is allowed where it is clearly intended: the file is
+    /// read-only, as in a Kubernetes Secret volume with `fsGroup`, or root has assigned its group. No umask produces either.
+    /// `StateFile` has the same rule.
     var isReadableByOthers: Bool { mode & 0o004 != 0 || mode & 0o040 != 0 && mode & 0o222 != 0 && !isAssignedToGroup }
 }
 
@@ -74,7 +73,6 @@ package protocol FileAccess: Sendable {
 
 /// The files of this machine.
 package struct SystemFiles: FileAccess {
-    /// There is nothing to set.
     package init() {}
 
     /// Whether something is there; true as well when a directory on the way may not be entered.
@@ -85,7 +83,7 @@ package struct SystemFiles: FileAccess {
 
     /// The contents of a regular file; never waits, whatever the path names.
     package func read(_ path: String, limit: Int) throws(FileError) -> FileContents {
-        // Non-blocking: opening a pipe without a writer would wait for ever.
+        // Non-blocking: opening a FIFO without a writer would block forever.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw Self.trouble(errno) }
         defer { _ = close(descriptor) }
@@ -117,7 +115,7 @@ package struct SystemFiles: FileAccess {
         }
     }
 
-    /// The C function, apart from the method of the same name.
+    /// read(2), which the method of the same name shadows.
     private static func unsafeRead(_ descriptor: Int32, _ chunk: inout [UInt8]) -> Int {
         #if canImport(Glibc)
         Glibc.read(descriptor, &chunk, chunk.count)

@@ -8,7 +8,7 @@ package enum PackageLayout {
         names.sorted().map { "\(directory)/\($0)" }.filter { service(of: $0) != nil }
     }
 
-    /// `surroundings` with what systemd would add for the file at the absolute `path`. What is set already stays.
+    /// Adds the variables that systemd would set for the file at the absolute `path`. Existing ones win.
     package static func configEnvironment(of path: String, from configEnvironment: ConfigEnvironment) -> ConfigEnvironment {
         var result = configEnvironment
         if result.files.exists(secrets) { result.credentialStore = secrets }

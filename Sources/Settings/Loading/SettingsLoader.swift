@@ -1,6 +1,6 @@
 import Support
 
-/// Settings read from a file, with what to say about them at start.
+/// Settings read from a file, with the notices to log at startup.
 package struct LoadedSettings<Settings: Sendable>: Sendable {
     /// The section that was asked for, complete.
     package let settings: Settings
@@ -25,8 +25,8 @@ package enum SettingsLoader {
     /// The largest configuration file, in bytes.
     package static let largestFile = 1 << 20
 
-    /// The `server` section of a file. A `client` section beside it must be right too, unless it is the original gotunnel's. The
-    /// secret files that it names are tried.
+    /// Loads the `server` section and checks the secret files that it names. A `client` section in the same file must be
+    /// valid too, unless it is the original gotunnel's.
     package static func loadServer(
         path: String, in configEnvironment: ConfigEnvironment
     ) throws(SettingsError) -> LoadedSettings<ServerSettings> {
@@ -36,8 +36,8 @@ package enum SettingsLoader {
         return LoadedSettings(settings: server, notices: decoded.notices, path: path)
     }
 
-    /// The `client` section of a file. A `server` section beside it must be right too, unless it is the original gotunnel's. The
-    /// secret files that it names are tried.
+    /// Loads the `client` section and checks the secret files that it names. A `server` section in the same file must be
+    /// valid too, unless it is the original gotunnel's.
     package static func loadClient(
         path: String, in configEnvironment: ConfigEnvironment
     ) throws(SettingsError) -> LoadedSettings<ClientSettings> {
@@ -47,8 +47,8 @@ package enum SettingsLoader {
         return LoadedSettings(settings: client, notices: decoded.notices, path: path)
     }
 
-    /// Whatever sections a file has. Files that it names are tried when `readsFiles` says so (they may not be readable by, or
-    /// not even be on the machine of, whoever checks).
+    /// Validates all sections of a file. Referenced files are read only with `readsFiles`: they may be unreadable for this
+    /// user, or on another machine.
     package static func check(
         path: String, in configEnvironment: ConfigEnvironment, readsFiles: Bool = true
     ) throws(SettingsError) -> CheckedSettings {
@@ -65,8 +65,7 @@ package enum SettingsLoader {
         ).decode()
     }
 
-    /// The sections of a text that one of its processes would start with, when a file has both and only one is filled in; nil: none, or
-    /// both.
+    /// For a text with both sections: the one that is valid on its own; nil if neither or both are.
     static func halfFilled(text: String, name: String, in configEnvironment: ConfigEnvironment) -> CheckedSettings? {
         let file = ConfigFile(name: name, text: text, isOpenToOthers: false)
         let halves = Role.allCases.compactMap { role -> CheckedSettings? in
@@ -162,8 +161,8 @@ private struct FileDecoder {
         return CheckedSettings(server: server, client: client, notices: notices.filter(isWanted))
     }
 
-    /// The section of a role. One that the process does not need is passed over where it may be the original's: its template had
-    /// both, and people filled in the one that they used.
+    /// The section of a role. The other program's section is skipped if it could be the original gotunnel's, whose template
+    /// had both, with only one filled in.
     private func section(_ role: Role, of top: Section) -> Section? {
         guard let section = top.section(role.rawValue) else { return nil }
         let isNeeded = wanted == nil || wanted == role
@@ -178,13 +177,13 @@ private struct FileDecoder {
             isCheck: isCheck)
     }
 
-    /// A process says nothing about the other one's section.
+    /// Drops notices about the other program's section.
     private func isWanted(_ notice: Notice) -> Bool {
         guard let wanted else { return true }
         return notice.key == wanted.rawValue || notice.key.hasPrefix("\(wanted.rawValue).")
     }
 
-    /// Refuses a cluster secret that equals a token: who may be a client would be a peer.
+    /// Rejects a cluster secret that equals a token: any client could then join as a peer.
     private func checkSecrets(_ server: ServerSettings?, _ report: Report, line: Int) {
         guard let server, let cluster = server.cluster else { return }
         func isKnown(_ source: SecretSource) -> Bool { if case .inline = source { true } else { context(.server).readsFiles } }
@@ -192,15 +191,15 @@ private struct FileDecoder {
         let secrets = cluster.secrets.filter(isKnown).compactMap { try? $0.read(in: configEnvironment) }
         guard secrets.contains(where: tokens.contains) else { return }
         report.problem(
-            line, "server.cluster", "a cluster secret is the same as a token", "make another with openssl rand -hex 32")
+            line, "server.cluster", "a cluster secret is the same as a token", "generate another with openssl rand -hex 32")
     }
 
-    /// Says that others may read a file with a secret in it. The original asked for no better, so it is not refused.
+    /// Warns if a file with an inline secret is readable by others. Not an error, because the original gotunnel allowed it.
     private func noteOpenFile(_ server: ServerSettings?, _ client: ClientSettings?, _ report: Report, _ top: Section) {
         guard file.isOpenToOthers else { return }
         func isInline(_ source: SecretSource?) -> Bool { if case .inline = source { true } else { false } }
         let path = PrintableText.clean(file.name)
-        let text = "the file holds a secret and is readable by others than its owner; run chmod 600 \(path), or use token_file"
+        let text = "the file contains a secret and is readable by other users; run chmod 600 \(path), or use token_file"
         let serverSecrets = (server?.tokens.map(\.source) ?? []) + (server?.cluster?.secrets ?? [])
         if serverSecrets.contains(where: isInline) { report.notice(top.line(of: "server"), "server", text) }
         if isInline(client?.token) { report.notice(top.line(of: "client"), "client", text) }

@@ -9,7 +9,7 @@ package enum TokensFile {
     /// In bytes: room for 100 000 tokens and more.
     private static let largest = 16 << 20
 
-    /// Throws the first line that is wrong, by its number only: any word of it may be a token.
+    /// Reports the first invalid line by number only: any word of it may be a token.
     package static func read(
         _ path: String, in configEnvironment: ConfigEnvironment, weakAllowed: Bool
     ) throws(SecretError) -> [TokenSettings] {
@@ -24,14 +24,14 @@ package enum TokensFile {
             let place = "\(shown):\(index + 1)"
             let secret = Secret(first)
             let clients = words.dropFirst().compactMap { PrintableText.looksLikeSecret($0) ? nil : try? NamePattern($0) }
-            // A missing name is an error, so that a line that was cut short is not good for every client.
+            // A missing name is an error, so that a truncated line is not valid for every client.
             guard !clients.isEmpty, clients.count == words.count - 1 else {
                 throw SecretError(
                     wrong: "\(place) is not a token followed by client names",
                     hint: "write TOKEN NAME, with * as the name for any client")
             }
             guard secret.isStrong || weakAllowed else {
-                throw SecretError(wrong: "the token at \(place) is weak", hint: "make one with gotunnelctl token new")
+                throw SecretError(wrong: "the token at \(place) is weak", hint: "generate one with gotunnelctl token new")
             }
             // `*` alone makes a shared token, of which the server warns.
             tokens.append(

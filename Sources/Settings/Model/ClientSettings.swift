@@ -14,9 +14,9 @@ package struct ClientSettings: Sendable, Equatable {
     package var forwards: [ForwardSettings] = []
     /// What servers may reach here; those of `local_ports` first.
     package var exposures: [ExposureSettings] = []
-    /// What egress may call this node.
+    /// The names and addresses by which egress may reach this node.
     package var addresses: [Host] = []
-    /// What lies behind this node.
+    /// The networks behind this node.
     package var routes: [CIDR] = []
     /// Nil: this machine is not a Kubernetes node.
     package var kubernetes: ClientKubernetesSettings?
@@ -24,7 +24,7 @@ package struct ClientSettings: Sendable, Equatable {
     package var heartbeatInterval = Duration.seconds(1)
     /// The silence after which a link is closed. Default 4 s.
     package var heartbeatTimeout = Duration.seconds(4)
-    /// How often the targets of exposures are tried; zero: never. Default 10 s.
+    /// How often the targets of exposures are checked; zero disables checks. Default 10 s.
     package var healthCheckInterval = Duration.seconds(10)
     /// When not empty, only servers with one of these certificates are trusted.
     package var serverPins: [CertificatePin] = []
@@ -32,24 +32,21 @@ package struct ClientSettings: Sendable, Equatable {
     package var tls: ClientTLSSettings?
     /// Where the installation's id and other state are kept.
     package var stateDirectory: String
-    /// How to log.
     package var log = LogSettings()
-    /// Where the admin API listens.
     package var admin: AdminSettings
     /// The longest a dial to a server or a target may take. Default 3 s.
     package var dialTimeout = Duration.seconds(3)
     /// Bytes kept for one session until acknowledged. Default 16 MiB.
     package var replayBuffer = 16 << 20
-    /// Whether the bulk that this process sends gives way to small messages, at some cost in throughput. Default true.
+    /// Whether outgoing links are paced to keep queues short, at some cost in throughput. Default true.
     package var isLowLatency = true
-    /// Of links: `auto`, `system`, or the name of an algorithm.
+    /// For links: `auto`, `system`, or the name of an algorithm.
     package var congestionControl = "auto"
     /// How long a session waits for a new link.
     package var resumeWindow = ResumeWindow()
     /// Bytes of all sessions together. Default 512 MiB.
     package var memoryBudget = 512 << 20
 
-    /// Settings with defaults for all that a file may leave out.
     package init(name: String, token: SecretSource?, servers: [HostPort], stateDirectory: String, admin: AdminSettings) {
         self.name = name
         self.token = token
@@ -59,13 +56,10 @@ package struct ClientSettings: Sendable, Equatable {
     }
 }
 
-/// A certificate by which the client authenticates, and the authority that signed the servers'. PEM files, all three.
+/// PEM files: the client's certificate and key, and the CA that signs the servers' certificates.
 package struct ClientTLSSettings: Sendable, Equatable {
-    /// The client's certificate.
     package var certificate: String
-    /// Its private key.
     package var key: String
-    /// The authority whose servers are trusted.
     package var ca: String
     package var rules = CertificateRules()
 }
@@ -77,14 +71,13 @@ package struct ForwardSettings: Sendable, Equatable {
     /// The name of the service, lower-cased.
     package var service: String
 
-    /// A forward from these addresses to a service.
     package init(listen: [HostPort], service: String) {
         self.listen = listen
         self.service = service
     }
 }
 
-/// Something of the client's network that servers may reach.
+/// A target on the client's network that servers may reach.
 package struct ExposureSettings: Sendable, Equatable {
     /// Unique among the client's exposures, lower-cased.
     package var name: String
@@ -93,7 +86,6 @@ package struct ExposureSettings: Sendable, Equatable {
     /// The mapped port; nil: reached by name only.
     package var remotePort: Int?
 
-    /// An exposure of a target.
     package init(name: String, target: HostPort, remotePort: Int? = nil) {
         self.name = name
         self.target = target

@@ -1,6 +1,6 @@
-/// The servers that act as one.
+/// `server.cluster`.
 package struct ClusterSettings: Sendable, Equatable {
-    /// Where agreement comes from.
+    /// The consensus implementation.
     package enum Engine: String, Sendable, CaseIterable {
         case embedded, etcd
     }
@@ -9,20 +9,18 @@ package struct ClusterSettings: Sendable, Equatable {
     package var advertise: HostPort?
     /// The voters, the same on all servers, at most 64.
     package var peers: [HostPort]
-    /// The secrets that peers prove: the first is used, the others are still accepted.
+    /// The secrets that authenticate peers: the first is used, the others are still accepted.
     package var secrets: [SecretSource]
-    /// Embedded unless written.
     package var engine = Engine.embedded
     /// For `engine: etcd`.
     package var etcd: EtcdSettings?
-    /// E of the election: default 1 s.
+    /// Default 1 s.
     package var electionTimeout = Duration.seconds(1)
-    /// Commands (the program and its arguments) run on winning and losing the lead; empty: none.
+    /// The program and arguments to run on becoming leader; empty for none.
     package var onLeader: [String] = []
-    /// Run on losing the lead and at start.
+    /// The same on losing leadership, and at startup.
     package var onFollower: [String] = []
 
-    /// A cluster of the embedded engine.
     package init(advertise: HostPort?, peers: [HostPort], secrets: [SecretSource]) {
         self.advertise = advertise
         self.peers = peers
@@ -40,6 +38,6 @@ package struct EtcdSettings: Sendable, Equatable {
     package var certificate: String?
     /// Its private key.
     package var key: String?
-    /// Before every key.
+    /// The key prefix.
     package var prefix: String
 }

@@ -1,23 +1,19 @@
 import Support
 
-/// How much is logged.
 package enum LogLevel: String, Sendable, CaseIterable {
     case trace, debug, info, notice, warning, error, critical
 }
 
-/// In which form it is logged. `auto` is the journal under systemd, else text.
+/// `auto` is the journal under systemd, otherwise text.
 package enum LogFormat: String, Sendable, CaseIterable {
     case auto, text, json, journal
 }
 
 /// `log_level`, `log_format`.
 package struct LogSettings: Sendable, Equatable {
-    /// Default info.
     package var level = LogLevel.info
-    /// Default auto.
     package var format = LogFormat.auto
 
-    /// The defaults.
     package init() {}
 }
 
@@ -28,34 +24,32 @@ package struct AdminSettings: Sendable, Equatable {
     /// The TCP address of the read-only part; off when nil.
     package var address: HostPort?
 
-    /// An admin API at a socket and, if given, at an address.
     package init(socket: String, address: HostPort? = nil) {
         self.socket = socket
         self.address = address
     }
 }
 
-/// How long a session outlives its last link, in which it may be resumed.
+/// How long a session stays resumable after losing its link.
 package struct ResumeWindow: Sendable, Equatable {
     /// While another link of the client is up.
     package var withOtherLinks = Duration.seconds(5)
     /// While none is.
     package var alone = Duration.seconds(30)
 
-    /// The defaults: 5 s and 30 s.
     package init() {}
 
     /// How long a client waits for a link.
     ///
     /// - Parameters:
     ///   - hasOthers: whether it has another link.
-    ///   - isRestarting: the server keeps the session for another process of its own, and will be back.
+    ///   - isRestarting: the server is handing the session to a new process, and will be back.
     package func length(hasOthers: Bool, isRestarting: Bool) -> Duration {
         isRestarting ? max(self.withOtherLinks, self.alone) : hasOthers ? self.withOtherLinks : self.alone
     }
 }
 
-/// Which of the certificates that an authority has signed are accepted. A reload applies it to running sessions too.
+/// Which of a CA's certificates are accepted. A reload applies the rules to running sessions too.
 package struct CertificateRules: Sendable, Equatable {
     /// The cluster names that a certificate may have; empty: those of this process's own certificate and of its authorities.
     package var clusters: [String] = []

@@ -4,7 +4,6 @@ import Support
 package struct Secret: Sendable, Hashable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     private let text: String
 
-    /// Hides a text.
     package init(_ text: String) {
         self.text = text
     }
@@ -12,11 +11,9 @@ package struct Secret: Sendable, Hashable, CustomStringConvertible, CustomDebugS
     /// The text itself, for deriving keys and nothing else.
     package func reveal() -> String { text }
 
-    /// Never the text.
     package var description: String { "<secret>" }
-    /// Never the text.
     package var debugDescription: String { "<secret>" }
-    /// Nothing: a dump shows no parts.
+    /// Empty, so that `dump` shows nothing.
     package var customMirror: Mirror { Mirror(self, children: []) }
 
     /// Whether it is strong enough to authenticate with: made by `gotunnelctl token new` (`gt1_<id>_<256 bits>`), or at least 64
@@ -61,7 +58,7 @@ package enum SecretSource: Sendable, Hashable {
         }
     }
 
-    /// The bytes of a file that only its owner (or, below `$CREDENTIALS_DIRECTORY`, systemd) lets be read.
+    /// Reads a file that must be private: readable only by its owner, or below `$CREDENTIALS_DIRECTORY`.
     static func privateBytes(_ path: String, in configEnvironment: ConfigEnvironment, limit: Int) throws(SecretError) -> [UInt8] {
         let shown = PrintableText.looksLikeSecret(path) ? "a file" : PrintableText.clean(path)
         let contents: FileContents
@@ -72,7 +69,7 @@ package enum SecretSource: Sendable, Hashable {
         }
         if contents.isReadableByOthers, !isCredential(path, in: configEnvironment) {
             throw SecretError(
-                wrong: "\(shown) is readable by others than its owner",
+                wrong: "\(shown) is readable by other users",
                 hint: "run chmod 600 \(shown) (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440")
         }
         return contents.bytes
@@ -92,20 +89,18 @@ package enum SecretSource: Sendable, Hashable {
         guard !text.isEmpty else { throw SecretError(wrong: "\(place) is empty", hint: "run gotunnelctl token new") }
         guard text.allSatisfy({ (0x21...0x7e).contains($0) }) else {
             throw SecretError(
-                wrong: "\(place) holds more than one word, or bytes that are not printable",
-                hint: "keep the secret alone in it, on one line")
+                wrong: "\(place) contains more than one word, or unprintable bytes",
+                hint: "put only the secret in it, on one line")
         }
         return Secret(String(decoding: text, as: UTF8.self))
     }
 }
 
-/// Why a secret cannot be had; never holds a part of it.
+/// Why a secret cannot be read. Never contains any part of it.
 package struct SecretError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What is wrong.
     package let wrong: String
-    /// How to mend it.
+    /// How to fix it.
     package let hint: String
 
-    /// Both, in one line.
     package var description: String { "\(wrong); \(hint)" }
 }

@@ -6,31 +6,28 @@ package struct ServerSettings: Sendable, Equatable {
     package var name: String
     /// Where clients and peers connect. Default 0.0.0.0:17000.
     package var address = HostPort.everywhere
-    /// The tokens that clients prove; empty only when `tls.clientCA` is set.
+    /// The tokens that clients authenticate with; empty only if `tls.clientCA` is set.
     package var tokens: [TokenSettings]
     /// Accept tokens weaker than 256 bits.
     package var allowWeakToken = false
     /// Where the certificate, the identity and other state are kept.
     package var stateDirectory: String
-    /// How to log.
     package var log = LogSettings()
     /// What clients are told to dial, at most 8; empty: what they dialled.
     package var advertise: [HostPort] = []
     /// Nil: a self-signed certificate is made on first start.
     package var tls: ServerTLSSettings?
-    /// What clients may do, most specific pattern first; nil: every client anything within `exposures`.
+    /// Access policies, most specific pattern first; nil allows every client everything within `exposures`.
     package var clients: [ClientPolicy]?
     /// Nil: a single server.
     package var cluster: ClusterSettings?
     /// The services offered to clients, sorted by name.
     package var services: [ServiceSettings] = []
-    /// Where mapped ports listen, and which there may be.
     package var exposures = MappedPortSettings()
     /// Nil: the server knows nothing of a Kubernetes cluster.
     package var kubernetes: ServerKubernetesSettings?
     /// Nil: no egress listener.
     package var egress: EgressSettings?
-    /// Where the admin API listens.
     package var admin: AdminSettings
     /// How long a drain waits for streams to end. Default 30 s.
     package var drainTimeout = Duration.seconds(30)
@@ -38,16 +35,14 @@ package struct ServerSettings: Sendable, Equatable {
     package var dialTimeout = Duration.seconds(3)
     /// Bytes kept for one session until acknowledged. Default 16 MiB.
     package var replayBuffer = 16 << 20
-    /// Whether the bulk that this process sends gives way to small messages, at some cost in throughput. Default true.
+    /// Whether outgoing links are paced to keep queues short, at some cost in throughput. Default true.
     package var isLowLatency = true
-    /// Of links: `auto`, `system`, or the name of an algorithm.
+    /// For links: `auto`, `system`, or the name of an algorithm.
     package var congestionControl = "auto"
     /// For sessions whose client has not announced its own window.
     package var resumeWindow = ResumeWindow()
-    /// What clients can take of the server at most.
     package var limits = ServerLimits()
 
-    /// Settings with defaults for all that a file may leave out.
     package init(name: String, tokens: [TokenSettings], stateDirectory: String, admin: AdminSettings) {
         self.name = name
         self.tokens = tokens
@@ -65,7 +60,6 @@ extension HostPort {
 package struct TokenSettings: Sendable, Equatable {
     /// The id by which it can be revoked; nil for the one of `token` or `token_file`.
     package var id: String?
-    /// Where it is read from.
     package var source: SecretSource
     /// The names its holders may take; empty: any (a shared token).
     package var clients: [NamePattern]
@@ -91,7 +85,6 @@ package struct ServerTLSSettings: Sendable, Equatable {
 
 /// What the clients of a name or pattern may do.
 package struct ClientPolicy: Sendable, Equatable {
-    /// The clients that this is about.
     package var pattern: NamePattern
     /// The services they may open; nil: any.
     package var services: [NamePattern]?
@@ -110,17 +103,15 @@ package struct ClientPolicy: Sendable, Equatable {
     }
 }
 
-/// Where mapped ports listen, and which there may be.
+/// The bind address and allowed range of mapped ports.
 package struct MappedPortSettings: Sendable, Equatable {
     /// The address that mapped ports listen on. Default 127.0.0.1.
     package var bind = IPAddress.loopback
     /// As written; nil when left out.
     package var ports: [PortRange]?
 
-    /// The defaults.
     package init() {}
 
-    /// The ports that the leader picks from.
     package static let defaultRange = PortRange(unchecked: 20_000, 20_999)
 
     /// The ports that the leader picks from: those written, else `defaultRange`.
@@ -129,19 +120,18 @@ package struct MappedPortSettings: Sendable, Equatable {
 
 /// Bounds that keep one client, or all of them, from exhausting the server.
 package struct ServerLimits: Sendable, Equatable {
-    /// Clients at a time.
+    /// Concurrent clients.
     package var clients = 10_000
-    /// Streams of one client at a time.
+    /// Concurrent streams per client.
     package var streamsPerClient = 16_384
-    /// Connections to one target of a service at a time; nil: derived from the range of ephemeral ports.
+    /// Concurrent connections to one target of a service; nil derives it from the ephemeral port range.
     package var streamsPerTarget: Int?
-    /// Handshakes at a time.
+    /// Concurrent handshakes.
     package var handshakes = 512
     /// Bytes of all sessions together.
     package var memoryBudget = 512 << 20
-    /// Bytes a second, each way; 0: no bound.
+    /// Bytes per second in each direction; 0 for no limit.
     package var bandwidthPerClient = 0
 
-    /// The defaults.
     package init() {}
 }

@@ -1,6 +1,5 @@
 /// Commented examples to start from. Each loads as it stands once the secret files that it names exist.
 package enum ConfigExamples {
-    /// Which example.
     package enum Kind: String, Sendable, CaseIterable {
         case server, client, cluster
     }
@@ -15,14 +14,14 @@ package enum ConfigExamples {
     }
 
     private static let server = """
-        # gotunnel-server, alone. Durations: 500ms, 2s, 1m. Sizes: 64KiB, 16MiB. A # starts what may be left out.
+        # A single gotunnel-server. Durations: 500ms, 2s, 1m. Sizes: 64KiB, 16MiB. Commented keys are optional.
         server:
           # name: controller-1                 # default: the host's name
           addr: "0.0.0.0:17000"                # clients connect here; one firewall rule
 
           # One shared token (gotunnelctl token new --output /etc/gotunnel/token), the same on the clients,
           token_file: /etc/gotunnel/token
-          # or, better, one for each client: whoever holds it can pose as no other.
+          # or, better, one for each client: its holder cannot impersonate another client.
           # tokens:
           #   - {id: worker-1, token_file: /etc/gotunnel/worker-1.token, clients: [k8s-worker-01]}
           # tokens_file: /etc/gotunnel/tokens  # or many in one file, each on a line: TOKEN CLIENT
@@ -31,44 +30,44 @@ package enum ConfigExamples {
           log_level: info                      # trace debug info notice warning error critical
           log_format: auto                     # auto text json journal (auto: journal under systemd, else text)
 
-          # What clients may open.
+          # Services that clients may forward to.
           services:
             apiserver:
               targets: ["127.0.0.1:6443"]
               health: {type: https, path: /readyz, interval: 2s, unhealthy_after: 2, insecure: true}
 
-          # Who may do what. Left out: every client, any service, exposures in the range below.
-          # Once it is there, a client that matches no entry is refused.
+          # Access policy. Default: every client may use any service, and ports in the range below.
+          # Once it is set, a client that matches no entry is refused.
           # clients: {"k8s-*": {services: [apiserver], exposures: [kubelet, ssh], ports: ["20000-20999"]}}
 
-          # Where the ports mapped to clients listen. Clear of NodePort (30000-32767) and of ephemeral ports.
+          # Where mapped ports listen. Avoid the NodePort range (30000-32767) and ephemeral ports.
           exposures: {bind: "127.0.0.1", ports: ["20000-20999"]}
 
           admin: {addr: "127.0.0.1:17080"}     # besides the Unix socket: /healthz, /readyz, /metrics, /v1/status
           # tls: {certificate: /etc/gotunnel/server.crt, key: /etc/gotunnel/server.key, client_ca: /etc/gotunnel/ca.crt}
-          drain_timeout: 30s                   # what streams have to end in, on SIGTERM
+          drain_timeout: 30s                   # time for streams to finish after SIGTERM
           dial_timeout: 3s
-          replay_buffer: 16MiB                 # kept of each session, to resume it after its link broke
+          replay_buffer: 16MiB                 # per session, to resume it after a link failure
           low_latency: true                    # pace links to keep queues short
-          resume_window: [5s, 30s]             # clients say how long; the second value counts until they have
+          resume_window: [5s, 30s]             # clients announce their own; until then the second value applies
           limits: {clients: 10000, streams_per_client: 16384, handshakes: 512, memory_budget: 512MiB, bandwidth_per_client: 0}
 
         """
 
     private static let client = """
-        # gotunnel-client, on a worker. Durations: 500ms, 2s, 1m. Sizes: 64KiB, 16MiB. A # starts what may be left out.
+        # gotunnel-client, on a worker. Durations: 500ms, 2s, 1m. Sizes: 64KiB, 16MiB. Commented keys are optional.
         client:
           # name: k8s-worker-01                # default: the host's name
           token_file: /etc/gotunnel/token      # the server's token; or $GOTUNNEL_TOKEN
-          # The servers; those that they announce are learned. Or server_addr: one.
+          # The servers; more are learned from them. For a single one, server_addr also works.
           server_addrs: ["203.0.113.11:17000", "203.0.113.12:17000", "203.0.113.13:17000"]
-          links: 2                             # hold sessions with so many of them at a time
+          links: 2                             # how many servers to stay connected to
 
-          # What this machine's programs may reach: a listener here, a service there.
+          # Local listeners that forward to the servers' services.
           forwards:
             - {listen: "127.0.0.1:6443", service: apiserver}
 
-          # What the server's side may reach here, each by a port of the servers: no two workers may share one.
+          # Local targets exposed on ports of the servers. No two workers may share a remote_port.
           exposures:
             # "port:" in the kubelet's own configuration must be the same: it is what kube-apiserver dials.
             - {name: kubelet, target: "127.0.0.1:20101", remote_port: 20101}
@@ -78,7 +77,7 @@ package enum ConfigExamples {
           # server_pins: []                    # SHA-256 of the servers' certificates: no other server is trusted
           # tls: {certificate: /etc/gotunnel/client.crt, key: /etc/gotunnel/client.key, ca: /etc/gotunnel/ca.crt}
           heartbeat_interval: 1s
-          heartbeat_timeout: 4s                # a link silent for so long is closed; its streams wait for the next
+          heartbeat_timeout: 4s                # a link silent for this long is closed; its streams resume on the next
           resume_window: [5s, 30s]
           # state_dir: /var/lib/gotunnel       # default: $STATE_DIRECTORY, else ./state/client
           log_level: info
@@ -101,21 +100,21 @@ package enum ConfigExamples {
           advertise: ["203.0.113.11:17000"]    # what clients are told to dial; default: what they dialled
           cluster:
             advertise: "10.0.0.11:17000"       # where peers reach this server, spelled as in peers
-            # The servers that found the cluster, all of them, the same list on all. All must be up once, at the same time;
-            # later on voters are changed by gotunnelctl cluster add and remove.
+            # The servers that bootstrap the cluster, the same list on all. They must all be up together once;
+            # after that, change voters with gotunnelctl cluster add and remove.
             peers: ["10.0.0.11:17000", "10.0.0.12:17000", "10.0.0.13:17000"]
             secret_file: /etc/gotunnel/cluster-secret      # the same on all servers, never a token: gotunnelctl token new
             engine: embedded
-            election_timeout: 1s               # E: a silent leader is replaced after 1 to 2 of it, a killed one at once
+            election_timeout: 1s               # a silent leader is replaced after 1 to 2 timeouts, a killed one at once
             # on_leader: [/usr/local/bin/take-address, eth0]       # run without a shell, with GOTUNNEL_TERM in the environment
-            # on_follower: [/usr/local/bin/drop-address, eth0]     # at start and when the lead is lost
+            # on_follower: [/usr/local/bin/drop-address, eth0]     # at startup and on losing leadership
           services:
             apiserver:
               targets: ["127.0.0.1:6443"]
               health: {type: https, path: /readyz, insecure: true}
-          # The leader picks ports for workers from here, the same range on all,
+          # The leader picks dynamic ports from this range, which must be the same on all servers.
           exposures: {bind: "127.0.0.1", ports: ["21000-21999"]}
-          # and gives nobody a port below that a worker names in its own file.
+          # Workers choose fixed ports below that range, where they cannot collide with dynamic ones.
           clients: {"*": {ports: ["20000-21999"]}}
 
         """

@@ -1,15 +1,15 @@
-/// Rewrites a file of the original gotunnel in this project's form, meaning the same.
+/// Converts a configuration of the original gotunnel to an equivalent one in the current format.
 package enum ConfigMigration {
     /// A migrated file.
     package struct Outcome: Sendable, Equatable {
         /// The new file. It holds the token if the old one did: write it with mode 0600.
         package let yaml: String
-        /// What to know or to do, one line each; never with a secret in it.
+        /// Notes for the operator, one line each; they never contain a secret.
         package let remarks: [String]
     }
 
-    /// Migrates a text; `name` stands for the file in messages. A file that is not right as it stands is refused, with its
-    /// problems; one that holds keys which the original never had is given back unchanged.
+    /// Migrates a text; `name` stands for the file in messages. An invalid file throws its problems. One with keys that the
+    /// original never had is returned unchanged.
     package static func migrate(
         text: String, name: String, in configEnvironment: ConfigEnvironment
     ) throws(SettingsError) -> Outcome {
@@ -59,7 +59,7 @@ private struct MigrationWriter {
         token(settings.tokens.first?.source, section)
         log(settings.log, section)
         lines += [
-            "  # Mapped ports listen on 127.0.0.1; the original took every address. To have that back:",
+            "  # Mapped ports listen on 127.0.0.1; the original listened on every address. To restore that:",
             "  # exposures: {bind: \"0.0.0.0\"}",
             "  # What clients may open with a forward, such as the kube-apiserver of this machine:",
             "  # services:",
@@ -69,7 +69,7 @@ private struct MigrationWriter {
         ]
         remarks.append("server: mapped ports listen on 127.0.0.1 unless exposures.bind says otherwise")
         remarks.append(
-            "server: add services (commented in the new file) for what workers are to reach, such as the kube-apiserver")
+            "server: add services (commented in the new file) for what workers need to reach, such as the kube-apiserver")
     }
 
     mutating func client(_ settings: ClientSettings, _ section: Section) {
@@ -95,7 +95,7 @@ private struct MigrationWriter {
         log(settings.log, section)
         if settings.exposures.isEmpty {
             remarks.append(
-                "client: without local_ports the original mapped port 22 to remote_port; the new file exposes nothing: to have that back, "
+                "client: without local_ports the original mapped port 22 to remote_port; the new file exposes nothing: to restore that, "
                     + "add exposures: [{name: ssh, target: \"127.0.0.1:22\", remote_port: \(LegacyPorts.defaultRemotePort)}]")
         }
         if settings.exposures.count > 1 {
@@ -115,17 +115,17 @@ private struct MigrationWriter {
     private mutating func forward(_ settings: ClientSettings) {
         guard let exposure = settings.exposures.first(where: { $0.target.port == 6_443 }) else { return }
         lines += [
-            "  # \(exposure.name) shows this machine's own port 6443 to the server. If this is a worker whose programs are to reach the",
+            "  # \(exposure.name) exposes this machine's own port 6443 to the server. If this is a worker that needs to reach the",
             "  # controllers' kube-apiserver, remove it and write this instead (the server needs the service apiserver):",
             "  # forwards:",
             "  #   - {listen: \"127.0.0.1:6443\", service: apiserver}",
         ]
         remarks.append(
-            "client: local_ports: [6443] shows this machine's port 6443 to the server; to reach the controllers' kube-apiserver from here, "
-                + "take the forward to the service apiserver instead (commented in the new file)")
+            "client: local_ports: [6443] exposes this machine's port 6443 to the server; to reach the controllers' kube-apiserver from here, "
+                + "use the forward to the service apiserver instead (commented in the new file)")
     }
 
-    /// A value with a variable in it, as written: the new file must not hold what the variable is now, least of all a token.
+    /// A value that contains a variable, unexpanded: the new file must not capture its current value, least of all a token.
     private func reference(_ key: String, _ section: Section) -> String? {
         guard case .text(let text, _)? = section.node(key)?.content, text.contains("${") else { return nil }
         return text.trimming(" \t\r\n")
@@ -138,10 +138,10 @@ private struct MigrationWriter {
             lines.append("  token: \(quoted(reference("token", section) ?? secret.reveal()))")
             if !secret.isStrong {
                 remarks.append(
-                    "\(role): the token is weak and will be refused at start: make one with openssl rand -hex 32 or gotunnelctl token new, "
+                    "\(role): the token is weak and will be rejected at startup: generate one with openssl rand -hex 32 or gotunnelctl token new, "
                         + "the same on both ends")
             }
-            remarks.append("\(role): better keep the token in a file of mode 0600 and write token_file")
+            remarks.append("\(role): consider moving the token to a file with mode 0600 and using token_file")
         case .file(let path): lines.append("  token_file: \(quoted(path))")
         case .environment, nil: remarks.append("\(role): the token still comes from $\(SecretSource.variable)")
         }

@@ -1,6 +1,6 @@
 extension SettingsChange {
-    /// One line for each key that changed, saying whether it is in force now.
+    /// One line per changed key, saying whether the change was applied.
     package var lines: [String] {
-        self.live.map { "\($0): changed, in force now" } + self.needsRestart.map { "\($0): changed, needs a restart" }
+        self.live.map { "\($0): changed, applied" } + self.needsRestart.map { "\($0): changed, needs a restart" }
     }
 }

@@ -8,10 +8,9 @@ package struct SettingsChange: Sendable, Equatable {
     /// Key paths that keep their old value until a restart.
     package private(set) var needsRestart: [String] = []
 
-    /// Whether nothing changed.
     package var isEmpty: Bool { live.isEmpty && needsRestart.isEmpty }
 
-    /// Adds keys whose files have other contents, and are in force.
+    /// Adds keys whose files have new contents that were applied.
     package mutating func addContents(of keys: [String]) { live += keys.filter { !live.contains($0) } }
 
     private enum When { case live, restart }
@@ -24,7 +23,7 @@ package struct SettingsChange: Sendable, Equatable {
         }
     }
 
-    /// The peers and secrets of a cluster count from the next link on; whether there is one, and the rest of it, is for a restart.
+    /// Cluster peers and secrets apply from the next link on. Any other change to `cluster` needs a restart.
     private mutating func addCluster(_ old: ClusterSettings?, _ new: ClusterSettings?) {
         var old = old
         if let before = old?.peers, let after = new?.peers {
@@ -45,7 +44,6 @@ package struct SettingsChange: Sendable, Equatable {
         add(old.deniedSerials, new.deniedSerials, "\(key).deny_serials", .live)
     }
 
-    /// Between two servers' settings.
     package static func between(_ old: ServerSettings, _ new: ServerSettings) -> SettingsChange {
         var change = SettingsChange()
         change.add(old.name, new.name, "server.name", .restart)
@@ -84,7 +82,6 @@ package struct SettingsChange: Sendable, Equatable {
         return change
     }
 
-    /// Between two clients' settings.
     package static func between(_ old: ClientSettings, _ new: ClientSettings) -> SettingsChange {
         var change = SettingsChange()
         change.add(old.name, new.name, "client.name", .restart)
@@ -120,14 +117,14 @@ package struct SettingsChange: Sendable, Equatable {
 }
 
 extension ServerSettings {
-    /// Whether it believes the certificates of the same authority as under `other`.
+    /// Whether it trusts the same client CA as `other`.
     ///
-    /// Another authority waits for a restart. Tokens that are changed with it wait too, else clients that are to go from the one
-    /// to the other would be shut out until then.
+    /// A new CA needs a restart. Token changes made with it wait too, or clients that are moving between tokens and
+    /// certificates would be locked out until then.
     package func authenticates(like other: ServerSettings) -> Bool { tls?.clientCA == other.tls?.clientCA }
 }
 
 extension ClientSettings {
-    /// Whether it proves itself in the same way as under `other`: by a token, or by a certificate. Another way waits for a restart.
+    /// Whether it uses the same authentication method as `other`, token or certificate. Switching needs a restart.
     package func authenticates(like other: ClientSettings) -> Bool { (tls == nil) == (other.tls == nil) }
 }

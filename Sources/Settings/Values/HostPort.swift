@@ -75,12 +75,12 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
         return isAny(host) || isAny(other.host)
     }
 
-    /// Why a text is no address: what is wrong and what would be right.
+    /// Why a text is not a valid address.
     struct Fault: Error, Equatable {
         let wrong: String
-        /// The same address, written correctly, if it can be told.
+        /// The corrected address, if it can be inferred.
         var right: String?
-        /// Advice where there is no single right text.
+        /// A hint for when there is no single correction.
         var hint: String?
     }
 
@@ -127,7 +127,7 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
         return Fault(wrong: "it has more than one colon", hint: "write one address, as \"HOST:PORT\" or \"[IPV6]:PORT\"")
     }
 
-    /// - Parameter rest: what follows the scheme; of that, the address is right.
+    /// - Parameter rest: what follows the scheme.
     private static func fault(ofURL rest: Substring) -> Fault {
         let address = rest.prefix { !"/?#".contains($0) }
         return Fault(wrong: "it is a URL", right: HostPort(String(address))?.description)

@@ -71,7 +71,7 @@ package struct CertificatePin: Sendable, Hashable, CustomStringConvertible {
     /// 32 bytes.
     package let bytes: [UInt8]
 
-    /// The pin of 64 hex digits, which colons may part (as OpenSSL prints them); or nil.
+    /// Parses 64 hex digits, optionally separated by colons as OpenSSL prints them.
     package init?(_ text: String) {
         let digits = text.utf8.filter { $0 != UInt8(ascii: ":") }.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
         let colons = text.utf8.count { $0 == UInt8(ascii: ":") }

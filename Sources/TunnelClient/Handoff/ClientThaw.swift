@@ -6,9 +6,9 @@ import Settings
 import TunnelTransport
 import TunnelWire
 
-/// Puts what an earlier process left into a client that does not listen or dial yet.
+/// Restores the previous process's state into a client that does not listen or dial yet.
 struct ClientThaw {
-    /// The records of a handoff that it understands.
+    /// The handoff records that a client understands.
     static let kinds: Set<HandoffKind> = [.link, .board]
 
     let handoff: IncomingHandoff
@@ -17,19 +17,19 @@ struct ClientThaw {
     let settings: ClientSettings
     let logger: Logger
 
-    /// What cannot be understood is reset, and the client serves.
+    /// On failure the remaining connections are reset, and the client starts anyway.
     func run() async {
         do {
             try await self.readAll()
         } catch {
             self.logger.error(
-                "the handoff cannot be understood; what is left of it is reset",
+                "cannot decode the handoff; its remaining connections are reset",
                 metadata: .event(.handoffFailed).with("reason", "\(error)"))
         }
     }
 
     private func readAll() async throws {
-        // Sessions are put in their places when everything is known that they speak of.
+        // Read everything first: sessions refer to state in later records.
         var input = try self.handoff.input(Self.kinds)
         var links: [(FrozenLink, FrozenDriver)] = []
         var openings: [FrozenConnection] = []
@@ -75,7 +75,7 @@ struct ClientThaw {
         guard lost > 0 else { return }
         self.handoff.outcome.lose(lost)
         logger.error(
-            "connections are missing; their streams were reset", metadata: .event(.handoffFailed).with("streams", "\(lost)"))
+            "connections are missing from the handoff; their streams were reset", metadata: .event(.handoffFailed).with("streams", "\(lost)"))
     }
 
     private func thaw(_ opening: FrozenConnection) async {

@@ -7,20 +7,20 @@ import TunnelWire
 extension HandoffKind {
     /// A session with a server: a ``FrozenLink``, then its driver.
     static let link = HandoffKind(rawValue: 0x0402)
-    /// Connections to forwards that are no streams yet, behind a ``FrozenExposures``.
+    /// A ``FrozenExposures``, then the forwarded connections that have no stream yet.
     static let board = HandoffKind(rawValue: 0x0403)
 }
 
-/// What a client's event loop leaves to the next process. Holds descriptors and buffers of this one.
+/// The state that a client's event loop hands over. Owns file descriptors and buffers.
 struct FrozenWorker: Sendable {
     var links: [(about: FrozenLink, driver: FrozenDriver)]
     var openings: [FrozenConnection]
-    /// The version of the registration that was sent last.
+    /// The version of the last registration.
     var registration: UInt64
     var podCIDRs: [String]
 }
 
-/// A session with a server besides its streams.
+/// A session's metadata, without its streams.
 struct FrozenLink: Codable, Sendable {
     struct Service: Codable, Sendable {
         var name: String
@@ -32,7 +32,7 @@ struct FrozenLink: Codable, Sendable {
         }
     }
 
-    /// Where the server was dialled: as configured or learned, and where a name was found to lead.
+    /// The configured or learned address, and for a DNS name the IP address that was dialled.
     var entry: String
     var address: String?
     var peer: ServerIdentity
@@ -56,7 +56,7 @@ struct FrozenLink: Codable, Sendable {
         }
     }
 
-    /// Nil: it is none.
+    /// Nil if the stored text is not a valid address.
     var endpoint: Endpoint? {
         guard let entry = HostPort(self.entry) else { return nil }
         guard let address else { return Endpoint(entry: entry) }
@@ -71,9 +71,9 @@ struct FrozenLink: Codable, Sendable {
     }
 }
 
-/// What the client itself has to remember.
+/// Client-wide state in a handoff.
 struct FrozenExposures: Codable, Sendable {
-    /// The version of the registration that was sent last.
+    /// The version of the last registration.
     var registration: UInt64
     /// Of this machine's Node; absent in the handoff of a version without routing.
     var podCIDRs: [String]?

@@ -5,12 +5,11 @@ import TunnelTransport
 import TunnelWire
 
 extension GotunnelClient {
-    /// What was accepted a moment ago becomes a stream, or something that can be handed over.
+    /// Time for connections that were just accepted to reach a state that can be handed over.
     private static let settling = Duration.milliseconds(20)
-    /// How long the good-byes of links may take to leave.
+    /// Time for the links' close frames to be sent.
     private static let closeFrame = Duration.milliseconds(100)
 
-    /// The records of a handoff that a client understands.
     package static var handoffKinds: Set<HandoffKind> { ClientThaw.kinds }
 
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {

@@ -4,7 +4,7 @@ import NIOCore
 import Settings
 
 extension GotunnelClient {
-    /// Checks what interception needs and listens for it; the rules follow when a server has named the addresses.
+    /// Checks the prerequisites and binds the listeners. The rules are installed once a server announces the addresses.
     func startInterception() async throws -> Interception? {
         let settings = self.settings.withLock { $0 }
         let marker = InterceptMarker(directory: settings.stateDirectory)
@@ -16,13 +16,13 @@ extension GotunnelClient {
             let interception = try Interception(node, marker: marker, logger: self.log)
             try await self.onLoop { $0.intercepted.listen(port: node.interceptPort, hasIPv6: interception.hasIPv6) }.get()
             try await self.onLoop { $0.interception = interception }
-            // Only with the listener: if another client has that, the rules are that one's.
+            // Only after binding: if another client holds the listener, the rules are that client's.
             marker.replace(with: node, logger: self.log)
             return interception
         } catch {
-            // A process that has taken connections over does not give them up for this.
+            // After a handoff, this is not worth dropping the inherited connections.
             guard self.handoff != nil else { throw StartupError("client.kubernetes: \(error)", .configuration) }
-            self.log.error("the apiserver's addresses are not intercepted", metadata: ["reason": "\(error)"])
+            self.log.error("cannot intercept the apiserver's addresses", metadata: ["reason": "\(error)"])
             return nil
         }
     }

@@ -41,7 +41,7 @@ final class InterceptListeners {
         self.listeners = [:]
     }
 
-    /// Listens no more, but what comes now waits in the kernel for the next process.
+    /// Stops accepting. New connections queue in the kernel for the next process.
     func freeze() -> [HandoffListener] {
         defer { self.close() }
         return self.listeners.compactMap { role, listener in listener.duplicate().map { HandoffListener(role, $0) } }

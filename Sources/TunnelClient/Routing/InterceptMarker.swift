@@ -12,7 +12,7 @@ struct InterceptMarker: Sendable {
     init(directory: String) { self.path = "\(directory)/intercepting" }
 
     /// Removes the rules of an earlier process unless they fit `settings`, and records these.
-    /// - Parameter settings: nil: nothing is to be intercepted.
+    /// - Parameter settings: nil if interception is off.
     func replace(with settings: ClientKubernetesSettings?, logger: Logger) {
         let wanted = settings.map { "\($0.mark) \($0.routeTable)\n" }
         let found = (try? StateFile.read(self.path, as: .open))?.text
@@ -22,7 +22,7 @@ struct InterceptMarker: Sendable {
             (old.mark, old.routeTable) = (numbers[0], Int(numbers[1]))
             do { try KernelRules(old, hasIPv6: TransparentSocket.hasIPv6).remove() } catch {
                 logger.warning(
-                    "interception rules of an earlier process may be left",
+                    "cannot remove the previous process's interception rules",
                     metadata: ["reason": "\(error)", "mend": "nft delete table \(InterceptRules.table)"])
             }
         }

@@ -9,14 +9,15 @@ import Settings
 import Synchronization
 import TunnelTransport
 
-/// Keeps the kernel's rules equal to an `InterceptPlan`: resolves its names, and puts back what somebody else has flushed.
+/// Keeps the kernel's rules in line with an `InterceptPlan`: resolves its names, and restores rules that another program
+/// flushed.
 final class Interception: Sendable {
     let hasIPv6 = TransparentSocket.hasIPv6
     private let rules: KernelRules
     private let marker: InterceptMarker
     private let logger: Logger
     private let plan = Mutex(InterceptPlan())
-    /// Why the rules are not in force; nil when they are.
+    /// Why the rules are not installed; nil if they are.
     private let problem = Mutex<String?>(nil)
     private let lookupsDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -26,7 +27,7 @@ final class Interception: Sendable {
     /// For a name that resolves; one that does not is tried at every check.
     private static let lookupInterval = Duration.seconds(30)
 
-    /// Throws what this machine lacks. Changes nothing.
+    /// Throws if this machine lacks a prerequisite. Changes nothing.
     init(_ settings: ClientKubernetesSettings, marker: InterceptMarker, logger: Logger) throws(InterceptError) {
         self.marker = marker
         self.rules = try KernelRules(settings, hasIPv6: self.hasIPv6)
@@ -43,7 +44,7 @@ final class Interception: Sendable {
         if hasChanged { self.lookupsDue.continuation.yield() }
     }
 
-    /// Runs until it is cancelled, and then removes the rules. A process that hands over to another never gets that far.
+    /// Runs until cancelled, then removes the rules. A handoff never gets that far, so the rules survive it.
     func run(on eventLoop: any EventLoop) async {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.resolveNames(on: eventLoop) }
@@ -57,7 +58,7 @@ final class Interception: Sendable {
             try self.rules.remove()
             self.marker.clear()
         } catch {
-            self.logger.error("the interception rules cannot be removed", metadata: ["reason": "\(error)"])
+            self.logger.error("cannot remove the interception rules", metadata: ["reason": "\(error)"])
         }
     }
 
@@ -74,7 +75,7 @@ final class Interception: Sendable {
         }
     }
 
-    /// Apart from `enforce`, so that a slow resolver does not keep rules from being put back.
+    /// Separate from `enforce`, so that a slow resolver does not delay restoring the rules.
     private func resolveNames(on eventLoop: any EventLoop) async {
         var validUntil: [String: ContinuousClock.Instant] = [:]
         for await _ in self.lookupsDue.stream {
@@ -93,7 +94,7 @@ final class Interception: Sendable {
                     validUntil[name] = now + Self.lookupInterval
                 } else if !plan.hasAddresses(name), self.log.admit(kind: "name", source: name) != nil {
                     self.logger.warning(
-                        "a name of the apiserver does not resolve here",
+                        "cannot resolve a host name of the apiserver",
                         metadata: ["name": "\(name)", "mend": "add it to /etc/hosts with a controller's address"])
                 }
             }
@@ -105,7 +106,7 @@ final class Interception: Sendable {
         var rules = self.rules
         var inForce: [HostPort]?
         for await _ in self.checksDue.stream {
-            // Until the list is known, the rules of the process before stay as they are.
+            // Until the list is known, leave the previous process's rules in place.
             guard let targets = self.plan.withLock({ $0.isComplete ? $0.targets : nil }) ?? inForce else { continue }
             do {
                 let wasDamaged: Bool
@@ -116,7 +117,7 @@ final class Interception: Sendable {
                 }
                 self.problem.withLock { $0 = nil }
                 if wasDamaged, self.log.admit(kind: "restored", source: "") != nil {
-                    self.logger.warning("the interception rules were removed by something else, and are put back")
+                    self.logger.warning("the interception rules were removed by another program and have been restored")
                 }
                 if targets != inForce {
                     let list = targets.map(\.description).joined(separator: " ")
@@ -126,7 +127,7 @@ final class Interception: Sendable {
             } catch {
                 self.problem.withLock { $0 = "\(error)" }
                 guard !Task.isCancelled, self.log.admit(kind: "install", source: "") != nil else { continue }
-                self.logger.error("the interception rules cannot be installed", metadata: ["reason": "\(error)"])
+                self.logger.error("cannot install the interception rules", metadata: ["reason": "\(error)"])
             }
         }
     }

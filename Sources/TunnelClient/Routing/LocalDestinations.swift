@@ -3,8 +3,8 @@ import TunnelWire
 
 /// What a client dials when a server asks for an address: its kubelet, its own addresses and pods, and its `routes`. Pure.
 ///
-/// The server has routed by what Kubernetes objects say, which many may write. This check keeps the rest of the worker's network,
-/// and whatever listens on its loopback, out of their reach.
+/// The server routes by Kubernetes objects, which many parties can write. This check keeps the rest of the worker's network,
+/// and its loopback, out of their reach.
 struct LocalDestinations {
     var settings: ClientSettings
     /// Of this machine's Node, as the servers report it.

@@ -1,10 +1,10 @@
 import Settings
 
-/// One place to dial: a configured or learned address, and for a DNS name one of the addresses it leads to.
+/// One dial target: a configured or learned address, and for a DNS name one of its IP addresses.
 struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     /// As configured or learned.
     let entry: HostPort
-    /// Where a name was found to lead; nil for an IP address and for a name that has not been resolved yet.
+    /// The resolved address; nil if `entry` is an IP address or is not resolved yet.
     let address: HostPort?
 
     /// The endpoint of an IP address, or of a name that is not resolved yet.
@@ -13,13 +13,13 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.address = nil
     }
 
-    /// One of the addresses that a name leads to.
+    /// One resolved address of a name.
     init(entry: HostPort, address: HostPort) {
         self.entry = entry
         self.address = address
     }
 
-    /// What is dialled: two endpoints with the same target are the same place.
+    /// What is dialled. Two endpoints with the same target are duplicates.
     var target: HostPort { self.address ?? self.entry }
 
     /// The IP address and port to dial; of a name that is not resolved yet, the name.
@@ -31,7 +31,7 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         return "\(self.entry) (\(address))"
     }
 
-    /// Whether it stands for a name that has to be resolved before anything can be dialled.
+    /// Whether it is a name that must be resolved before dialling.
     var isUnresolved: Bool { self.entry.isName && self.address == nil }
 }
 

@@ -1,7 +1,7 @@
-/// Decides when a client gives a session up before its resume window is over. Pure.
+/// Decides when a client abandons a session before its resume window expires. Pure.
 ///
-/// A reset connection costs a kubelet nothing, a silent one most of a minute. But neither sign of death is enough alone: a link may
-/// stall and come back, and a server that is cut off from its peers reports all of them dead.
+/// A kubelet recovers from a reset at once, but takes most of a minute to notice a silent connection. Neither signal is
+/// enough alone: a link may stall and recover, and a partitioned server reports all its peers dead.
 enum FailFast {
     struct Link {
         var server: String

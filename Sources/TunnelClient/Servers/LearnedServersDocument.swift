@@ -1,9 +1,9 @@
 import FoundationEssentials
 import Settings
 
-/// The JSON of the file that keeps what servers announced.
+/// The JSON format of `servers.json`.
 struct LearnedServersDocument: Codable {
-    /// Why bytes are no such document: what follows the file's name in a message.
+    /// A decoding error, worded to follow the file name in a message.
     struct Fault: Error, Equatable {
         var problem: String
     }
@@ -29,7 +29,7 @@ struct LearnedServersDocument: Codable {
         }
     }
 
-    /// What every format has.
+    /// Common to all format versions.
     private struct Header: Decodable {
         var format: Int
 
@@ -48,7 +48,7 @@ struct LearnedServersDocument: Codable {
         case format, announcers
     }
 
-    /// Equal contents give equal bytes. What would exceed `maximumSize` is left out, the longest unheard first.
+    /// Deterministic. Entries beyond `maximumSize` are dropped, least recently heard first.
     static func encode(_ learned: [LearnedServers], maximumSize: Int) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
@@ -59,7 +59,7 @@ struct LearnedServersDocument: Codable {
             return size <= maximumSize
         }
         let document = Self(format: Self.currentFormat, announcers: kept.sorted { $0.name < $1.name })
-        // Text and whole numbers: there is nothing that the encoder could refuse.
+        // Encoding strings and integers cannot fail.
         guard let bytes = try? encoder.encode(document) else { return Array("{\"announcers\":[],\"format\":1}\n".utf8) }
         return Array(bytes) + [UInt8(ascii: "\n")]
     }
@@ -67,14 +67,14 @@ struct LearnedServersDocument: Codable {
     static func decode(_ bytes: [UInt8]) -> Result<[LearnedServers], Fault> {
         let decoder = JSONDecoder()
         let data = Data(bytes)
-        guard let header = try? decoder.decode(Header.self, from: data) else { return .failure(Fault(problem: "is damaged")) }
+        guard let header = try? decoder.decode(Header.self, from: data) else { return .failure(Fault(problem: "is corrupt")) }
         guard header.format == Self.currentFormat else {
-            return .failure(Fault(problem: "has format \(header.format), and this version knows format \(Self.currentFormat)"))
+            return .failure(Fault(problem: "has format \(header.format), but this version reads format \(Self.currentFormat)"))
         }
-        guard let document = try? decoder.decode(Self.self, from: data) else { return .failure(Fault(problem: "is damaged")) }
+        guard let document = try? decoder.decode(Self.self, from: data) else { return .failure(Fault(problem: "is corrupt")) }
         let learned = document.announcers.compactMap(\.learned)
         guard learned.count == document.announcers.count else {
-            return .failure(Fault(problem: "holds a name or an address that is none"))
+            return .failure(Fault(problem: "contains an invalid name or address"))
         }
         return .success(learned)
     }
@@ -89,7 +89,7 @@ extension LearnedServersDocument.Announcer {
             })
     }
 
-    /// Nil when it holds what no announcement can hold.
+    /// Nil if a field is invalid.
     var learned: LearnedServers? {
         guard Names.processName(self.name) == self.name, self.instance.utf8.count == 32,
             self.instance.utf8.allSatisfy({ (0x30...0x39).contains($0) || (0x61...0x66).contains($0) })
@@ -107,7 +107,7 @@ extension LearnedServersDocument.Announcer {
             announcement: ServerAnnouncement(version: self.version, servers: announced), heard: self.heard)
     }
 
-    /// The most bytes that it takes in the file, indentation included.
+    /// An upper bound on its encoded size, including indentation.
     fileprivate var sizeBound: Int {
         let texts = self.servers.flatMap { [$0.name] + $0.addresses } + [self.name, self.instance]
         return texts.reduce(400) { $0 + $1.utf8.count + 100 }

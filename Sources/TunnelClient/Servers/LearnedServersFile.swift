@@ -5,8 +5,8 @@ import Logging
 import Settings
 import Synchronization
 
-/// What servers announced, kept across restarts in the state directory: a client whose configured servers are all gone
-/// still finds the others. It is a cache; whatever is wrong with it, the client goes on without.
+/// Caches announced servers in the state directory, so that a restarted client whose configured servers are all gone still
+/// finds the others. Errors are never fatal.
 final class LearnedServersFile: Sendable {
     /// The largest file written, in bytes; less than what `StateFile` reads.
     static let maximumSize = 192 * 1_024
@@ -19,11 +19,11 @@ final class LearnedServersFile: Sendable {
     /// The file `servers.json` of a state directory.
     init(directory: String) { self.path = "\(directory)/servers.json" }
 
-    /// What the file holds, as far as it is credible at this time (seconds since 1970, UTC).
-    /// - Returns: nothing and no problem when there is no file; a problem is one line.
+    /// The entries that have not expired at `now` (Unix time).
+    /// - Returns: no entries and no problem if the file does not exist; a problem is one line.
     func load(at now: Int64) -> (learned: [LearnedServers], problem: String?) {
         do throws(IdentityProblem) {
-            // It holds addresses, no secrets, and who writes to it can only make this client dial in vain.
+            // No permission check: it holds no secrets, and tampering can only cause useless dials.
             guard let file = try StateFile.read(self.path, as: .open) else { return ([], nil) }
             switch LearnedServersDocument.decode(file.bytes) {
             case .success(let learned): return (learned.filter { $0.isCredible(at: now) }, nil)
@@ -35,12 +35,12 @@ final class LearnedServersFile: Sendable {
         }
     }
 
-    /// Replaces the file, all or nothing. What would make it too large is left out, the longest unheard first.
+    /// Replaces the file atomically. Entries that do not fit are dropped, least recently heard first.
     func write(_ learned: [LearnedServers]) throws(IdentityProblem) {
         try StateFile.write(LearnedServersDocument.encode(learned, maximumSize: Self.maximumSize), to: self.path, mode: 0o600)
     }
 
-    /// Writes the file beside the caller, who must not wait for a disk. Of what is asked for meanwhile, the last is written.
+    /// Writes on a background queue, so that the caller never blocks on the disk. Pending saves are coalesced.
     func save(_ learned: [LearnedServers], logger: Logger) {
         let isScheduled = self.pending.withLock { pending in
             defer { pending = learned }
@@ -56,11 +56,11 @@ final class LearnedServersFile: Sendable {
             do throws(IdentityProblem) {
                 try self.write(latest)
             } catch {
-                logger.warning("cannot remember the servers learned", metadata: ["reason": "\(error)"])
+                logger.warning("cannot save the learned servers", metadata: ["reason": "\(error)"])
             }
         }
     }
 
-    /// Returns when everything that was to be saved is written.
+    /// Blocks until pending saves are written.
     func waitUntilSaved() { self.queue.sync {} }
 }

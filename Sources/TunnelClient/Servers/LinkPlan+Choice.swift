@@ -3,40 +3,40 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// What is known of endpoints, and which comes next.
+/// Endpoint state, and the choice of the next endpoint to dial.
 extension LinkPlan {
-    /// What is known of a DNS name.
+    /// The resolution state of a DNS name.
     struct Name: Sendable {
-        /// What it led to when it was last resolved with success.
+        /// The result of the last successful lookup.
         var addresses: [HostPort] = []
-        /// Since when a lookup is under way.
+        /// When the pending lookup started.
         var lookup: Instant?
         /// When the last lookup was answered.
         var answered: Instant?
-        /// When to look for new addresses though nothing is to be dialled.
+        /// When to look for new addresses even if there is nothing to dial.
         var lookAgain = Instant.beginning
 
-        /// Whether a dial may use the addresses without asking anew.
+        /// Whether a dial may use the addresses without a new lookup.
         func isFresh(now: Instant) -> Bool { self.answered.map { now - $0 < LinkPlan.lookupFreshness } ?? false }
         /// Whether a lookup takes so long that the last known addresses are used meanwhile.
         func isSlow(now: Instant) -> Bool { self.lookup.map { now - $0 >= LinkPlan.patience } ?? false }
         func isDue(now: Instant) -> Bool { self.lookup == nil && self.lookAgain <= now }
     }
 
-    /// What is known of an endpoint.
+    /// The dial history of an endpoint.
     struct Place: Sendable {
-        /// Decides among equals; random, so that a fleet with one list spreads over its servers.
+        /// Breaks ties. Random, so that a fleet with one server list spreads over it.
         let rank: UInt64
-        /// In a row.
+        /// Consecutive failures.
         var failures = 0
         var backoff = Backoff()
-        /// Not to be dialled before.
+        /// The earliest time for the next dial.
         var due: Instant
         /// The server that answered there last.
         var server: WireID?
-        /// When to look whether it still does, while a session with that server stands elsewhere.
+        /// When to check that again, while that server is connected through another endpoint.
         var secondLook = Instant.beginning
-        /// The last answer was that this client's credentials are not accepted.
+        /// The last attempt was rejected for this client's credentials.
         var isRefused = false
 
         init(rank: UInt64, due: Instant) {
@@ -48,11 +48,11 @@ extension LinkPlan {
     /// A dial in flight.
     struct Dial: Sendable {
         let since: Instant
-        /// Dialled because somebody asked for its server, whatever other links are up.
+        /// Dialled on request for a specific server, regardless of other links.
         var isDemanded: Bool
-        /// Who answers there, by its own unproved word, and since when that is known.
+        /// The unauthenticated identity of the server that answered, and when it did.
         var met: (server: WireID, at: Instant)?
-        /// What was made of that.
+        /// The decision about that server.
         var verdict = Verdict.go
     }
 
@@ -64,7 +64,7 @@ extension LinkPlan {
         }
     }
 
-    /// The step of a server that was asked for: its addresses are tried one after the other, each once.
+    /// The next step towards a requested server. Its addresses are tried in turn, once each.
     mutating func demandedStep(now: Instant) -> Step? {
         while let entry = self.demanded.first {
             let isWaiting = self.dials.values.contains { $0.isDemanded && now - $0.since < Self.patience }
@@ -72,7 +72,7 @@ extension LinkPlan {
             let places = self.endpoints.filter { $0.entry == entry && !self.isTaken($0) && !self.demandTried.contains($0) }
             let best = places.min { self.preference($0) < self.preference($1) }
             guard let best else {
-                // On its way there already: then not as one too many.
+                // A dial is already in flight: keep it from being rejected as surplus.
                 for endpoint in self.dials.keys where endpoint.entry == entry { self.dials[endpoint]?.isDemanded = true }
                 self.demanded.removeFirst()
                 continue
@@ -80,7 +80,7 @@ extension LinkPlan {
             let needsLookup = entry.isName && self.names[entry]?.isFresh(now: now) != true
             if needsLookup { return self.lookUp(entry, now: now) }
             self.demandTried.insert(best)
-            // A name that leads nowhere.
+            // The name did not resolve.
             if best.isUnresolved { continue }
             return self.dial(best, isDemanded: true, now: now)
         }
@@ -98,11 +98,11 @@ extension LinkPlan {
         return candidates.min { self.preference($0) < self.preference($1) }
     }
 
-    /// Less comes first.
+    /// Lower sorts first.
     private func preference(_ endpoint: Endpoint) -> (Int, Int, UInt64) {
         guard let place = self.places[endpoint] else { return (3, 0, 0) }
-        // What servers only told of and nobody ever answered at comes behind what the configuration says: hearsay must
-        // not keep a client from the servers that it was given.
+        // A learned address that never answered ranks below configured ones, so that bad announcements cannot keep a client
+        // from its configured servers.
         let isHearsay = place.server == nil && !self.configured.contains(endpoint.entry)
         return (self.isAlias(endpoint) ? 2 : isHearsay ? 1 : 0, place.failures, place.rank)
     }
@@ -126,33 +126,33 @@ extension LinkPlan {
         return .dial(endpoint)
     }
 
-    /// When the endpoint may be dialled, were there need.
+    /// The earliest time at which the endpoint may be dialled.
     func due(_ endpoint: Endpoint) -> Instant {
         guard let place = self.places[endpoint] else { return .beginning }
         let due = self.isAlias(endpoint) ? max(place.secondLook, place.due) : place.due
         return max(due, place.server.flatMap { self.shunned[$0] } ?? due)
     }
 
-    /// Whether it is in use, or is the same place as one that is.
+    /// Whether it, or another endpoint with the same target, is in use.
     func isTaken(_ endpoint: Endpoint) -> Bool {
         if self.dials[endpoint] != nil || self.standing[endpoint] != nil { return true }
         let target = endpoint.target
         return self.dials.keys.contains { $0.target == target } || self.standing.keys.contains { $0.target == target }
     }
 
-    /// Whether it leads to a server with which there is a session already, or soon will be.
+    /// Whether it leads to a server that is already connected or connecting.
     func isAlias(_ endpoint: Endpoint) -> Bool {
         guard let server = self.places[endpoint]?.server else { return false }
         return self.holds(server, elsewhereThan: endpoint, at: self.lastLook)
     }
 
-    /// The other endpoints at which the server of this session was met.
+    /// The other endpoints at which this session's server has answered.
     func aliases(of endpoint: Endpoint) -> [Endpoint] {
         guard let server = self.standing[endpoint]?.server else { return [] }
         return self.endpoints.filter { $0.target != endpoint.target && self.places[$0]?.server == server }
     }
 
-    /// Whether a session with this server stands or is being made at another endpoint.
+    /// Whether a session with this server is established or being established at another endpoint.
     func holds(_ server: WireID, elsewhereThan endpoint: Endpoint, at now: Instant) -> Bool {
         self.standing.contains { $0.key != endpoint && $0.value.holds(server, at: now) }
             || self.dials.contains { $0.key != endpoint && $0.value.verdict == .go && $0.value.met?.server == server }

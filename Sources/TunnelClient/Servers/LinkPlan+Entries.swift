@@ -2,11 +2,10 @@ import Settings
 import Support
 import TunnelSession
 
-/// Which endpoints there are.
+/// Maintains the set of endpoints.
 extension LinkPlan {
-    /// Takes the known server addresses. Sessions with servers that are not among them any more go on.
-    /// - Parameter configured: how many of them, from the first on, the configuration says; nil: all. The others are
-    ///   hearsay.
+    /// Sets the known server addresses. Sessions at addresses that were removed continue.
+    /// - Parameter configured: how many leading entries come from the configuration; nil for all. The rest were learned.
     mutating func setEntries(
         _ entries: [HostPort], configured: Int? = nil, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
@@ -18,7 +17,7 @@ extension LinkPlan {
         self.reviewPlaces(now: now, using: &rng)
     }
 
-    /// A name was looked up. `addresses`: IP address and port each, as text; what is none is passed over.
+    /// Records a lookup. `addresses` are `IP:port` strings; invalid ones are skipped.
     mutating func resolved(
         _ entry: HostPort, _ addresses: [String], now: Instant, using rng: inout some RandomNumberGenerator
     ) {
@@ -29,28 +28,27 @@ extension LinkPlan {
         self.reviewPlaces(now: now, using: &rng)
     }
 
-    /// A name could not be looked up: the addresses it had stay in use.
+    /// Records a failed lookup. The previous addresses stay in use.
     mutating func resolveFailed(_ entry: HostPort, now: Instant, using rng: inout some RandomNumberGenerator) {
         self.lookupEnded(entry, now: now, using: &rng)
         self.failed(Endpoint(entry: entry), now: now, using: &rng)
     }
 
-    /// A session at this entry cannot be resumed: the lookup of its name, unless one is under way or was answered just now.
+    /// After a failed resumption: a new lookup of the entry's name, unless one is pending or fresh.
     mutating func refresh(_ entry: HostPort, now: Instant) -> Step? {
         guard let name = self.names[entry], name.lookup == nil, !name.isFresh(now: now) else { return nil }
         return self.lookUp(entry, now: now)
     }
 
-    /// Where the name of an endpoint leads, if it no longer leads to the endpoint's address. While it does, its other addresses
-    /// are other servers.
+    /// The name's current addresses, if they no longer include this endpoint's. While they do, the other addresses are other
+    /// servers.
     func successors(of endpoint: Endpoint) -> [Endpoint] {
         guard let addresses = self.names[endpoint.entry]?.addresses, !addresses.contains(endpoint.target) else { return [] }
         return addresses.map { Endpoint(entry: endpoint.entry, address: $0) }
     }
 
-    /// Somebody wants a session with this server: its addresses are dialled at once, one after the other, each once,
-    /// whatever other links are up.
-    /// - Returns: whether there is any way to it: a session with it, or an address.
+    /// Requests a session with this server. Its addresses are dialled now, in turn and once each, regardless of other links.
+    /// - Returns: whether the server is connected or has a known address.
     mutating func demand(server: String, addresses: [HostPort]) -> Bool {
         if self.standing.values.contains(where: { $0.name == server }) { return true }
         let known = Set(self.entries)
@@ -59,7 +57,7 @@ extension LinkPlan {
         return !self.demanded.isEmpty
     }
 
-    /// The server that was asked for is reached.
+    /// The requested server is connected.
     mutating func demandIsMet() {
         self.demanded = []
         self.demandTried = []
@@ -73,7 +71,7 @@ extension LinkPlan {
         self.names[entry] = name
     }
 
-    /// Keeps what is known of the endpoints there still are, and takes in new ones.
+    /// Drops the state of removed endpoints and creates it for new ones.
     private mutating func reviewPlaces(now: Instant, using rng: inout some RandomNumberGenerator) {
         let current = self.endpoints
         let known = Set(current)
@@ -81,7 +79,7 @@ extension LinkPlan {
         self.places = self.places.filter { known.contains($0.key) }
         for endpoint in current where self.places[endpoint] == nil {
             var place = Place(rank: rng.next(), due: now)
-            // A name that leads elsewhere at each lookup is no reason to dial without pauses.
+            // Inherit the backoff, or a name that resolves differently each time would be dialled in a tight loop.
             let former = gone.filter { $0.key.entry == endpoint.entry }.values.min { $0.failures < $1.failures }
             if let former { place.backoff = former.backoff }
             self.places[endpoint] = place

@@ -3,23 +3,23 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// What becomes of dials and sessions.
+/// Dial and session events.
 extension LinkPlan {
-    /// Whether to go on with a server that has said who it is.
+    /// Whether to continue a handshake once the server has identified itself.
     enum Verdict: Sendable, Equatable {
         case go
-        /// Another address of a server with which there is a session.
+        /// That server is already connected through another address.
         case alreadyConnected
-        /// No further link is wanted, or not with this server now.
+        /// No further link is wanted, or none to this server right now.
         case enough
     }
 
-    /// Why a dial came to nothing. Those that ended by the plan's own verdict need not be told apart.
+    /// Why a dial failed. Ignored for a dial that the plan itself rejected.
     enum DialFailure: Sendable, Equatable {
         case unreachable
         /// The server does not accept this client's credentials.
         case refused
-        /// The server is full or drains.
+        /// The server is full or draining.
         case busy
     }
 
@@ -38,18 +38,18 @@ extension LinkPlan {
         let name: String
         let began: Instant
         var isUp = true
-        /// False while its server drains or is suspect.
+        /// False while its server is draining or suspect.
         var isUsable = true
         /// A service that is forwarded here is down at its server.
         var lacksService = false
-        /// Nothing but a good-bye is left for it.
+        /// About to be closed as surplus.
         var isRetiring = false
         /// No streams.
         var isIdle = false
         /// New streams go there.
         var isActive = false
         var roundTrip: Duration?
-        /// Who answered when the endpoint was dialled anew beside this session, and until when that may come to something.
+        /// The server that answered a fresh dial of this endpoint, and the deadline of that handshake.
         var successor: (server: WireID, until: Instant)?
 
         /// Counts as a link.
@@ -61,25 +61,25 @@ extension LinkPlan {
         }
     }
 
-    /// How long a handshake may go on after the server has said who it is.
+    /// How long a handshake may continue after the server has identified itself.
     private static let handshakeLimit = Duration.seconds(5)
-    /// A session that stood for so long was none in vain.
+    /// A session that lasts this long counts as a success.
     static let lasting = Duration.seconds(10)
 
-    /// The session that was to be retired is in use after all.
+    /// Cancels the retirement of a session that turned out to be in use.
     mutating func keep(_ endpoint: Endpoint) { self.standing[endpoint]?.isRetiring = false }
 
-    /// A server has said who it is, and is not the one that this dial was made for.
+    /// The server that answered is not the requested one.
     mutating func isAnother(at endpoint: Endpoint, _ server: WireID, now: Instant) {
         self.dials[endpoint]?.met = (server, now)
         self.dials[endpoint]?.verdict = .enough
     }
 
-    /// Whether the endpoint is dialled because somebody asked for its server.
+    /// Whether the endpoint is being dialled for a requested server.
     func isDemanded(_ endpoint: Endpoint) -> Bool { self.dials[endpoint]?.isDemanded ?? false }
 
-    /// A server has said who it is and nothing is proved yet: is it wanted? With `.go` no other endpoint gets to the same
-    /// server until this dial has failed or its session has ended.
+    /// Decides whether to continue with a server that has identified itself but not yet authenticated. After `.go`, no other
+    /// endpoint connects to that server until this dial fails or its session ends.
     mutating func verdict(on server: WireID, at endpoint: Endpoint, now: Instant) -> Verdict {
         let isHeld = self.holds(server, elsewhereThan: endpoint, at: now)
         if self.standing[endpoint] != nil {
@@ -104,7 +104,6 @@ extension LinkPlan {
         return verdict
     }
 
-    /// A dial came to nothing.
     mutating func dialFailed(
         _ endpoint: Endpoint, _ failure: DialFailure, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
@@ -119,12 +118,12 @@ extension LinkPlan {
             self.answered(endpoint, by: dial.met?.server, secondLook: now + pause)
         case .enough:
             self.answered(endpoint, by: dial.met?.server, secondLook: .beginning)
-            // Whoever asks again is asked to wait a little, so that no mistake can make this spin.
+            // A short delay, so that a bug cannot make this spin.
             self.places[endpoint]?.due = now + Self.firstAttemptSpread
         }
     }
 
-    /// A session stands, in place of an older one at the same endpoint if there was one.
+    /// Records a new session, replacing any older one at the same endpoint.
     mutating func sessionBegan(
         _ endpoint: Endpoint, server: WireID, name: String, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
@@ -142,15 +141,14 @@ extension LinkPlan {
         self.reviewLinks(now: now, using: &rng)
     }
 
-    /// The session has another link.
+    /// The session was resumed on a new link.
     mutating func linkBack(_ endpoint: Endpoint, now: Instant) {
         self.standing[endpoint]?.isUp = true
         self.closeVacancies()
         self.reviewSurplus(now: now)
     }
 
-    /// Takes what there is to know of a session: whether its server takes new streams (it neither drains nor is suspect), whether a service
-    /// that is wanted is down there, whether it has no streams, whether new ones go there, and its smoothed round trip.
+    /// Updates a session's state; see `SessionState` for the fields.
     mutating func review(
         _ endpoint: Endpoint, isUsable: Bool, lacksService: Bool, isIdle: Bool, isActive: Bool, roundTrip: Duration?,
         now: Instant,
@@ -166,15 +164,14 @@ extension LinkPlan {
         self.reviewLinks(now: now, using: &rng)
     }
 
-    /// A session is over.
-    /// - Returns: how long its server will be left alone because another process has taken over; nil otherwise.
+    /// - Returns: how long its server is avoided if another process took the session over; otherwise nil.
     @discardableResult
     mutating func sessionEnded(
         _ endpoint: Endpoint, _ kind: SessionEndKind, now: Instant, using rng: inout some RandomNumberGenerator
     ) -> Duration? {
         guard let session = self.standing.removeValue(forKey: endpoint) else { return nil }
         defer { self.reviewLinks(now: now, using: &rng) }
-        // A session that lasted makes up for earlier failures; one that ended at once is one more.
+        // A lasting session clears earlier failures; one that ended at once counts as another.
         if now - session.began >= Self.lasting {
             self.places[endpoint]?.backoff.reset()
             self.places[endpoint]?.failures = 0
@@ -182,21 +179,20 @@ extension LinkPlan {
         // The next attempt goes to another server if there is one.
         if kind != .retired, self.places[endpoint] != nil { self.failed(endpoint, now: now, using: &rng) }
         guard kind == .takenOver else { return nil }
-        // Were two processes of one installation there for long, they would evict each other as fast as they can dial.
+        // Two processes of one installation would otherwise evict each other as fast as they can dial.
         let wait = Self.takeoverWait * Double.random(in: 0.5...1, using: &rng)
         self.shunned[session.server] = now + wait
         return wait
     }
 
-    /// Somebody's connection waits and no session is up: attempts that are far off are made soon, still not in step with
-    /// other clients.
+    /// Called when a connection is waiting and no session is up. Brings distant attempts forward, still with jitter.
     mutating func hurry(now: Instant, using rng: inout some RandomNumberGenerator) {
         guard self.hotLinks == 0 else { return }
         self.hurriedUntil = now + Self.hurryDuration
         self.bringForward(now: now, using: &rng)
     }
 
-    /// Has attempts made soon that are far off.
+    /// Reschedules distant attempts to within `hurriedWait`.
     mutating func bringForward(now: Instant, using rng: inout some RandomNumberGenerator) {
         for endpoint in self.endpoints {
             guard let due = self.places[endpoint]?.due, due > now + Self.hurriedWait else { continue }
@@ -204,7 +200,7 @@ extension LinkPlan {
         }
     }
 
-    /// An attempt at an endpoint failed: the next comes later each time.
+    /// Records a failed attempt and backs off.
     mutating func failed(_ endpoint: Endpoint, now: Instant, using rng: inout some RandomNumberGenerator) {
         guard var place = self.places[endpoint] else { return }
         place.failures += 1
@@ -224,7 +220,7 @@ extension LinkPlan {
 }
 
 extension LinkPlan.Dial {
-    /// May become a link any moment: the server answered, is wanted, and has not been silent for long since.
+    /// Likely to become a link soon: the server answered recently and is wanted.
     fileprivate func isPromising(now: Instant) -> Bool {
         guard let met = self.met, self.verdict == .go else { return false }
         return now - met.at < LinkPlan.patience

@@ -1,9 +1,9 @@
 import Support
 import TunnelSession
 
-/// How many links are missing, or too many.
+/// Tracks missing and surplus links.
 extension LinkPlan {
-    /// Opens, closes and hastens vacancies after the links may have changed.
+    /// Updates the vacancies after the links may have changed.
     mutating func reviewLinks(now: Instant, using rng: inout some RandomNumberGenerator) {
         self.closeVacancies()
         let hot = self.hotLinks
@@ -14,7 +14,7 @@ extension LinkPlan {
             self.vacancies = self.vacancies.map { vacancy in
                 min(vacancy, now + Self.firstAttemptSpread * Double.random(in: 0...1, using: &rng))
             }
-            // The last one went, perhaps by a drain: a server that is back is not to be found only when its turn comes.
+            // The last link is gone, perhaps by a drain. Retry backed-off servers soon, since they may be back.
             if let since = self.linkedSince, now - since >= Self.lasting { self.bringForward(now: now, using: &rng) }
         }
         self.linkedSince = hot > 0 ? self.linkedSince ?? now : nil
@@ -36,7 +36,7 @@ extension LinkPlan {
         if self.surplusReview == nil { self.surplusReview = now + Self.surplusPatience }
     }
 
-    /// The link to give up: one without streams that new streams do not go to, the slowest or else the youngest.
+    /// The link to retire: among the idle standby links, the slowest, then the youngest.
     mutating func surplus(now: Instant) -> Endpoint? {
         self.reviewSurplus(now: now)
         guard let review = self.surplusReview, review <= now else { return nil }

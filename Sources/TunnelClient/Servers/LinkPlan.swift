@@ -3,91 +3,84 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// Which endpoint to dial and when, so that sessions with `links` *different* servers stand; sans-IO.
+/// Decides which endpoint to dial and when, to keep sessions with `links` *different* servers. Sans-IO.
 ///
-/// Every missing link is a *vacancy*: a moment from which on it may be filled. While another link is up a vacancy opens
-/// only after a random while, for the lost link may come back, and a thousand clients that lose one server must not reach
-/// the next in one moment; without any link it opens at once. An open vacancy lets one attempt run. An attempt that was
-/// not answered within 300 ms no longer fills it: another endpoint is tried beside it, so servers that swallow everything
-/// do not delay the rest.
+/// Each missing link is a *vacancy*: the time from which it may be filled. While another link is up, a vacancy opens after a
+/// random delay, because the lost link may come back and a thousand clients that lose one server must not hit the next at
+/// once. With no link up, it opens immediately. An open vacancy allows one attempt. After 300 ms without an answer another
+/// endpoint is tried in parallel, so that a blackholed server does not delay the rest.
 ///
 /// An endpoint:
 /// ```
-/// waiting (until `due`) ── dialled ──→ in flight ── session began ──→ standing ── session ended ──→ waiting
-///                                          └────────── failed ─────────────→ waiting
+/// waiting (until `due`) ── dialled ──→ in flight ── session began ──→ connected ── session ended ──→ waiting
+///                                          └─────────── failed ─────────────→ waiting
 /// ```
-/// The driver pulls `next` until nil after every event and when `nextTimer` has come. A link that is lost is redialled by
-/// whoever holds the session; the plan hears of it, and of how that ended.
+/// The driver calls `next` until it returns nil, after every event and at `nextTimer`. The session's owner redials a lost
+/// link itself, and reports the outcome to the plan.
 struct LinkPlan: Sendable {
-    /// What to do now.
     enum Step: Sendable, Equatable {
-        /// Look the name up, then say `resolved` or `resolveFailed`.
+        /// Resolve the name, then call `resolved` or `resolveFailed`.
         case resolve(HostPort)
-        /// Dial for a new session, then say `sessionBegan` or `dialFailed`.
+        /// Dial for a new session, then call `sessionBegan` or `dialFailed`.
         case dial(Endpoint)
-        /// End this session, it is one too many; then say `sessionEnded`.
+        /// Close this surplus session, then call `sessionEnded`.
         case retire(Endpoint)
     }
 
-    /// An attempt that is older no longer counts as one that may succeed any moment.
+    /// After this long without an answer, another attempt starts in parallel.
     static let patience = Duration.milliseconds(300)
     /// A vacancy opens within this long while another link is up.
     static let replacementSpread = Duration.seconds(2)
     /// A vacancy opens within this long while no link is up.
     static let firstAttemptSpread = Duration.milliseconds(100)
-    /// How often at most to look whether an address leads elsewhere by now, or a name to more addresses; a random
-    /// quarter is added.
+    /// The minimum interval, plus up to 25% jitter, for rechecking which server an address leads to or re-resolving a name.
     static let secondLook = Duration.seconds(60)
-    /// How long one link too many is kept.
+    /// How long a surplus link is kept.
     static let surplusPatience = Duration.seconds(60)
     /// How long to wait before looking again for a link that may be retired.
     static let surplusRecheck = Duration.seconds(5)
     /// How long the answer to a lookup serves further attempts.
     static let lookupFreshness = Duration.seconds(1)
-    /// How long somebody's waiting connection hurries the attempts.
+    /// How long a waiting connection speeds up attempts.
     static let hurryDuration = Duration.seconds(5)
     /// The longest wait between two attempts at an endpoint while hurried.
     static let hurriedWait = Duration.milliseconds(500)
-    /// The longest wait for a server where another process of this installation took over; at least half of it.
+    /// The maximum time to avoid a server where another process of this installation took over; the minimum is half of it.
     static let takeoverWait = Duration.seconds(15)
-    /// The most addresses used of one name.
     static let mostAddressesOfName = 16
 
     /// How many links to hold.
     private(set) var links: Int
     /// The known entries, in the directory's order.
     var entries: [HostPort] = []
-    /// Of the entries that are names.
     var names: [HostPort: Name] = [:]
-    /// Of every known endpoint.
     var places: [Endpoint: Place] = [:]
     var dials: [Endpoint: Dial] = [:]
     var standing: [Endpoint: Standing] = [:]
     /// For each missing link, when it may be filled; sorted.
     var vacancies: [Instant]
-    /// Servers to be left alone, and until when.
+    /// Servers to avoid, and until when.
     var shunned: [WireID: Instant] = [:]
-    /// Addresses still to be tried because somebody asked for this server, and what of them was tried.
+    /// The addresses left to try for a requested server, and the endpoints already tried.
     var demanded: [HostPort] = []
     var demandTried: Set<Endpoint> = []
-    /// The entries that the configuration says.
+    /// The entries that come from the configuration.
     var configured: Set<HostPort> = []
     var hurriedUntil = Instant.beginning
-    /// When to look for a link to retire; nil while there is none too many.
+    /// When to look for a link to retire; nil without a surplus.
     var surplusReview: Instant?
     var everBegan = false
-    /// Since when there has always been a link that takes new streams.
+    /// Since when at least one usable link has been up without interruption.
     var linkedSince: Instant?
-    /// When `next` was last asked.
+    /// When `next` was last called.
     var lastLook = Instant.beginning
 
-    /// A plan that wants `links` links from the start.
     init(links: Int) {
         self.links = max(1, links)
         self.vacancies = Array(repeating: .beginning, count: self.links)
     }
 
-    /// Takes another number of links; further ones are dialled at once, those too many go as any surplus does.
+    /// Changes the number of links. Missing ones are dialled at once; extra ones are retired like any surplus.
     mutating func setLinks(_ links: Int) {
         self.links = max(1, links)
         self.closeVacancies()
@@ -98,17 +91,16 @@ struct LinkPlan: Sendable {
     /// Sessions that have a link and whose server takes new streams.
     var hotLinks: Int { self.standing.values.count(where: \.isHot) }
 
-    /// Those that count as one of `links`: beside a server where a service is down, another one is wanted.
+    /// Those that count towards `links`. A server whose forwarded service is down does not, so another one is dialled.
     var fullLinks: Int { self.standing.values.count { $0.isHot && !$0.lacksService } }
 
-    /// Every known endpoint refused this client's credentials when it was last asked, and none ever took them: trying on
-    /// makes no sense.
+    /// Every known endpoint rejected this client's credentials on its last attempt, and none ever accepted them.
     var isHopeless: Bool {
         let known = self.endpoints
         return !self.everBegan && !known.isEmpty && known.allSatisfy { self.places[$0]?.isRefused == true }
     }
 
-    /// The next thing to do at this moment; nil when there is none before `nextTimer`.
+    /// The next step due now; nil if there is none before `nextTimer`.
     mutating func next(now: Instant, using rng: inout some RandomNumberGenerator) -> Step? {
         self.lastLook = now
         self.shunned = self.shunned.filter { $0.value > now }
@@ -119,12 +111,12 @@ struct LinkPlan: Sendable {
         if let step = self.demandedStep(now: now) { return step }
         guard self.openVacancies(now: now) > self.youngAttempts(now: now) else { return nil }
         if let best = self.bestCandidate(among: self.endpoints, now: now) { return self.attempt(best, now: now) }
-        // Nothing to dial: perhaps a name leads to more servers by now.
+        // Nothing to dial: check whether a name has gained addresses.
         guard let name = self.entries.first(where: { self.names[$0]?.isDue(now: now) ?? false }) else { return nil }
         return self.lookUp(name, now: now)
     }
 
-    /// When `next` may have something to do again without any event; always later than it was last asked.
+    /// When to call `next` again if no event occurs; always after the last call.
     var nextTimer: Instant? {
         var moments = [self.surplusReview].compactMap(\.self)
         if !self.demanded.isEmpty { moments += self.dials.values.filter(\.isDemanded).map { $0.since + Self.patience } }
@@ -140,7 +132,7 @@ struct LinkPlan: Sendable {
 
     private func openVacancies(now: Instant) -> Int { self.vacancies.count { $0 <= now } }
 
-    /// Dials and lookups that may be answered any moment.
+    /// Dials and lookups younger than `attemptDelay`.
     private func youngAttempts(now: Instant) -> Int {
         self.dials.values.count { now - $0.since < Self.patience }
             + self.names.values.count { name in name.lookup.map { now - $0 < Self.patience } ?? false }
@@ -148,6 +140,6 @@ struct LinkPlan: Sendable {
 }
 
 extension Instant {
-    /// Before everything that happens.
+    /// Earlier than any event.
     static let beginning = Instant(nanoseconds: 0)
 }

@@ -4,7 +4,7 @@ import Synchronization
 import TunnelSession
 import TunnelTransport
 
-/// How many links are in which state; written by the event loop, read by whoever scrapes metrics.
+/// Link counts by state. Written on the event loop, read by metrics scrapes.
 final class LinkCounts: Sendable {
     private let counts = Mutex<[LinkStatus.State: Int]>([:])
 

@@ -8,27 +8,27 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// Who keeps connections: decides, and learns what becomes of them. Called on the event loop.
+/// Receives a connection's events and makes its policy decisions. Called on the event loop.
 protocol ServerConnectionOwner: AnyObject {
-    /// A server has said who it is, nothing is proved yet: nil to go on, else what it is told.
+    /// A server has identified itself but not yet authenticated. Return nil to continue, or the close frame to send.
     func connection(_ connection: ServerConnection, meets peer: Hello) -> Close?
-    /// The first dial came to nothing; the connection is over.
+    /// The first dial failed; the connection is finished.
     func connection(_ connection: ServerConnection, failed error: HandshakeError)
-    /// A session stands and has a link in a moment: what is sent now is the first that the server hears.
+    /// A new session is about to get its link. Anything sent now reaches the server first.
     func connection(_ connection: ServerConnection, began session: SessionDriver)
-    /// A session of another process goes on; it has no link yet.
+    /// A session was inherited from the previous process; it has no link yet.
     func connection(_ connection: ServerConnection, thawed session: SessionDriver, _ services: Services)
-    /// Another link carries the session.
+    /// The session was resumed on a new link.
     func connectionResumed(_ connection: ServerConnection)
     func connection(_ connection: ServerConnection, lostLink cause: LinkLoss)
-    /// A dial to resume the session failed; it goes on trying.
+    /// A dial to resume the session failed; retries continue.
     func connection(_ connection: ServerConnection, cannotResume error: HandshakeError)
-    /// The session is over. Unless `isReplaced`, so is the connection: another session stands in its place otherwise.
+    /// The session has ended. So has the connection, unless a new session replaces it (`isReplaced`).
     func connection(_ connection: ServerConnection, ended end: SessionEnd, isReplaced: Bool)
     func connection(_ connection: ServerConnection, asks id: StreamID, for open: Open, on session: SessionDriver)
     func connection(_ connection: ServerConnection, received message: ControlMessage)
     func connection(_ connection: ServerConnection, heartbeat: HeartbeatReport)
-    /// Where else the server of this connection was found, and where its name leads instead by now.
+    /// Other endpoints of the same server, and the new addresses of its name if that has moved.
     func otherPlaces(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint])
 }
 
@@ -37,33 +37,33 @@ protocol ServerConnectionOwner: AnyObject {
 final class ServerConnection {
     let endpoint: Endpoint
     weak var owner: (any ServerConnectionOwner)?
-    /// By which the opener knows its session.
+    /// Identifies the session to the stream opener.
     var path: PathID?
-    /// What the server announced, nil until it did.
+    /// The services that the server announced; nil until it has.
     var announced: Services?
-    /// What the server said last of the Kubernetes cluster, and of its peers.
+    /// The server's latest report on the Kubernetes cluster and on its dead peers.
     var nodeInfo: NodeInfo?
     var reportedDead: Set<String>?
-    /// What it was told last on this link.
+    /// The last such report sent on this link.
     var healthyElsewhere = HealthyElsewhere([])
-    /// By the HELLO of the last link.
+    /// From the HELLO of the latest link.
     private(set) var supportsRouting = false
     /// Heartbeats go unanswered, or the link was dropped for that and there is no new one.
     private(set) var isSilent = false
-    /// Who answered; nil until somebody has proved himself.
+    /// Nil until a server has authenticated.
     private(set) var peer: ServerIdentity?
     /// The name of the server whose session is being replaced.
     private(set) var replacedServer: String?
-    /// What status shows of it, and since when that is so, as far as it was looked at.
+    /// The state last shown in status, and when it was first observed.
     private var shown: (state: LinkStatus.State, since: Timestamp) = (.down, .now())
-    /// The server said that another process of it takes over, which may take longer than other breaks are worth waiting for.
+    /// The server announced a handoff, which is worth waiting longer for than other link losses.
     private(set) var isServerRestarting = false
     /// Why there is no link; nil while there is one.
     private(set) var downReason: String? = "dialling"
     private var isFrozen = false
-    /// Where its server is: the endpoint, until the session has followed a DNS record elsewhere.
+    /// The server's current address: `endpoint`, unless the session has followed a DNS change.
     private(set) var place: Endpoint
-    /// The server's, if an authority vouches for it.
+    /// The server's certificate, if a CA signed it.
     private(set) var certificate: VerifiedCertificate?
     private let environment: TransportEnvironment
     private let configuration: SessionConfiguration
@@ -73,15 +73,15 @@ final class ServerConnection {
     private var driver: SessionDriver?
     private var ticket: ResumeTicket?
     private var isDialing = false
-    /// Dials for the present link's successor that came to nothing.
+    /// Failed dials since the link was lost.
     private var failedResumes = 0
-    /// A new session stands; the old one is being ended.
+    /// A new session is established, and the old one is being ended.
     private var isReplacing = false
     private var isOver = false
     private var retry: Scheduled<Void>?
     private var retryAt: Instant?
 
-    /// - Parameter dialer: asked for each dial, so that new credentials count.
+    /// - Parameter dialer: called for each dial, so that reloaded credentials take effect.
     init(
         endpoint: Endpoint, configuration: SessionConfiguration,
         environment: TransportEnvironment, logger: Logger, dialer: @escaping () -> LinkDialer
@@ -107,9 +107,9 @@ final class ServerConnection {
 
     func start() { self.dialFresh(at: self.place) }
 
-    // MARK: From process to process
+    // MARK: Handoff
 
-    /// Hands the session over; nil when there is none. Says nothing to its owner.
+    /// Freezes the session; nil if there is none. Does not notify the owner.
     func freeze(closeFrame: Close) -> (about: FrozenLink, driver: FrozenDriver)? {
         self.isOver = true
         self.isFrozen = true
@@ -119,25 +119,25 @@ final class ServerConnection {
         return (FrozenLink(to: self.endpoint, peer, ticket, announced: self.announced), driver)
     }
 
-    /// Goes on with a session of another process, and dials for its link.
+    /// Adopts a session of the previous process and dials to resume it.
     func thaw(_ frozen: FrozenLink, _ ticket: ResumeTicket, _ driver: SessionDriver) {
         self.peer = frozen.peer
         self.ticket = ticket
         self.driver = driver
-        self.downReason = "another process had the link"
+        self.downReason = "reconnecting after a handoff"
         driver.delegate = self
         self.owner?.connection(self, thawed: driver, frozen.services)
         driver.resumeAfterThaw()
         self.dialResume()
     }
 
-    /// It is in this state now; gives since when.
+    /// Records the current state and returns when it was entered.
     func entered(_ state: LinkStatus.State) -> Timestamp {
         if self.shown.state != state { self.shown = (state, .now()) }
         return self.shown.since
     }
 
-    /// Says good-bye and dials no more.
+    /// Closes the session and stops dialling.
     func stop(_ code: CloseCode, _ reason: String) {
         self.isOver = true
         self.retry?.cancel()
@@ -145,9 +145,9 @@ final class ServerConnection {
         self.driver?.end(.closedHere(code, reason))
     }
 
-    /// Somebody waits for a session: an attempt that is far off is made soon, still not in step with other clients.
+    /// Called when a connection is waiting for a session. Brings a distant retry forward, still with jitter.
     func hurry() {
-        // Only what is far off: with many waiting, this is called so often that what is near would never come.
+        // Only a distant one: with many waiting connections, a near retry would be postponed forever.
         guard self.session != nil, let retryAt = self.retryAt, retryAt > self.environment.now + .milliseconds(500) else { return }
         self.after(.milliseconds(Int64.random(in: 100...500))) { $0.dialResume() }
     }
@@ -158,13 +158,13 @@ final class ServerConnection {
         guard !self.isDialing, !self.isOver else { return }
         self.isDialing = true
         let vet: (Hello) -> Close? = { [weak self] peer in
-            // A dial may outlive the session that it was made for; then another one may stand already.
+            // A dial may outlive its session, and another session may exist by then.
             guard let self, !self.isOver, let owner = self.owner else {
-                return Close(.superseded, "the dial is of no use any more")
+                return Close(.superseded, "the connection is no longer needed")
             }
-            // Elsewhere, only a new process of the same server shows that the session is over.
+            // At another address, only a new process of the same server proves that the session is gone.
             guard place == self.place || peer.installation == self.peer?.installation else {
-                return Close(.superseded, "the client looks for another server")
+                return Close(.superseded, "the client is looking for another server")
             }
             return owner.connection(self, meets: peer)
         }
@@ -182,19 +182,19 @@ final class ServerConnection {
     private func freshFailed(_ error: HandshakeError) {
         guard !self.isOver else { return }
         self.downReason = error.detail
-        // A session that was to be replaced by this dial still waits for its own link.
+        // The session that this dial would have replaced is still waiting to be resumed.
         if self.session != nil { return self.resumeFailed(error, .other) }
         self.isOver = true
         self.owner?.connection(self, failed: error)
     }
 
     private func begin(_ dialed: DialedLink) {
-        guard !self.isOver else { return dialed.discard(Close(.shutdown, "the client stops")) }
+        guard !self.isOver else { return dialed.discard(Close(.shutdown, "the client is stopping")) }
         guard let secret = SessionSecret(dialed.welcome.secret) else {
             dialed.discard(Close(.protocolViolation, "a WELCOME without a secret"))
             return self.freshFailed(.malformed(WireError(.malformed, "a WELCOME without a secret")))
         }
-        // Another instance has proved itself where the old one was: what it held is gone.
+        // A new instance has authenticated in place of the old one, whose state is gone.
         self.isReplacing = true
         self.replacedServer = self.peer?.name
         self.driver?.end(.peerGone)
@@ -205,7 +205,7 @@ final class ServerConnection {
         self.ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
         self.announced = nil
         self.linkIsUp(dialed, "connected to server")
-        // Before the link: what the server announces may have come together with its WELCOME.
+        // Before attaching the link: the server's announcements may have arrived together with its WELCOME.
         self.owner?.connection(self, began: driver)
         self.carry(dialed, on: driver)
     }
@@ -214,7 +214,7 @@ final class ServerConnection {
         guard !self.isDialing, !self.isOver, let driver = self.session, let ticket = self.ticket else { return }
         self.isDialing = true
         let patience = ResumePlan.patience(roundTrip: driver.snapshot().roundTrip)
-        // One way to the server may be cut off, and another not.
+        // One route to the server may be down while another works.
         let (aliases, moved) = self.owner?.otherPlaces(of: self) ?? ([], [])
         let places = [self.place] + moved + aliases.filter { $0 != self.place && !moved.contains($0) }
         let turn = self.failedResumes % places.count
@@ -235,23 +235,23 @@ final class ServerConnection {
                 self.carry(dialed, on: driver)
                 if self.isUp { self.owner?.connectionResumed(self) }
             case .failure(let error):
-                // An address that the name has left may be somebody else's: the new ones are tried before it is believed.
+                // The name's old address may now be another host's, so try the new ones before trusting this failure.
                 if turn == 0, self.failedResumes == 0, !moved.isEmpty {
                     self.failedResumes = 1
                     return self.resumeFailed(error, .other)
                 }
-                // Two refusals in a row at its own address say that the process is gone: the second look is there, too.
+                // Two consecutive refusals at its own address mean that the process is gone, so retry the same address.
                 if turn != 0 || !error.isConnectionRefused { self.failedResumes += 1 }
-                // The server may have been restarted as it moved, as a pod is.
+                // The server may have restarted when it moved, as a pod does.
                 if moved.contains(place), error.resumeFailure == .otherInstance { return self.dialFresh(at: place) }
-                // What answers at another address may be somebody else by now, and then says nothing about the session.
+                // Another address may be another host by now, whose answer says nothing about the session.
                 self.resumeFailed(error, turn == 0 ? error.resumeFailure : .other)
             }
         }
     }
 
-    /// The client has given the session up, and nobody could tell the server, which goes on waiting: to the programs there, its streams
-    /// look alive. It is told as soon as it can be reached, unless `deadline` comes first or `isWanted` says no.
+    /// Tells the server that the client has abandoned the session while disconnected; until then its streams look alive
+    /// there. Retries until `deadline`, or until `isWanted` returns false.
     func announceEnd(until deadline: Instant, isWanted: @escaping () -> Bool) {
         guard let driver, let ticket, isWanted(), self.environment.now < deadline else { return }
         self.dialer().dial(
@@ -259,11 +259,11 @@ final class ServerConnection {
             timeout: .nanoseconds(ResumePlan.patience(roundTrip: nil).wholeNanoseconds)
         ) { result in
             switch result {
-            case .success(let dialed): driver.decline(dialed, Close(.superseded, "the client has given the session up"))
+            case .success(let dialed): driver.decline(dialed, Close(.superseded, "the client has abandoned the session"))
             case .failure(let error):
                 var rng = SystemRandomNumberGenerator()
                 guard case .resume(let wait) = self.plan.failed(error.resumeFailure, using: &rng) else { return }
-                // Nobody else holds this connection any more.
+                // Captures `self` strongly: nothing else retains this connection.
                 self.environment.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(wait.wholeNanoseconds)) {
                     self.announceEnd(until: deadline, isWanted: isWanted)
                 }
@@ -323,9 +323,9 @@ final class ServerConnection {
 
 extension ServerConnection: SessionDelegate {
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
-        // Left unanswered, it is handed over, and the next process answers it.
+        // Left unanswered, the open is handed over and the next process answers it.
         if self.isFrozen { return }
-        guard let owner = self.owner else { return session.refuse(id, Refusal(.draining, "the client stops")) }
+        guard let owner = self.owner else { return session.refuse(id, Refusal(.draining, "the client is stopping")) }
         owner.connection(self, asks: id, for: open, on: session)
     }
 
@@ -366,7 +366,7 @@ extension HandshakeError {
         switch (self.failure, self.heard?.code) {
         case (.resume, .notMe?): .otherInstance
         case (.resume, _): .unknownSession
-        // What this side holds against whoever answered says nothing of the server that has the session.
+        // Rejecting the host that answered says nothing about the server that has the session.
         case (.authentication, _), (.forbidden, _), (.version, _): self.isRefusal ? .unknownSession : .other
         default: self.isConnectionRefused ? .connectionRefused : .other
         }

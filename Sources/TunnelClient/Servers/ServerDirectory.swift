@@ -10,7 +10,7 @@ struct ServerAnnouncement: Sendable, Equatable {
         var addresses: [HostPort]
     }
 
-    /// Grows with every change within one life of the announcer.
+    /// Increases with every change within one incarnation of the announcer.
     var version: UInt64
     /// The announcer itself first.
     var servers: [Server]
@@ -19,19 +19,19 @@ struct ServerAnnouncement: Sendable, Equatable {
     var addresses: [HostPort] { self.servers.flatMap(\.addresses) }
 }
 
-/// What one server announced last, and when it was last heard: what the client keeps on disk.
+/// One server's latest announcement and when it was last heard. Stored on disk.
 struct LearnedServers: Sendable, Equatable {
-    /// How long an announcement outlives the last word of its announcer, in seconds.
+    /// How long an announcement stays valid after its announcer was last heard, in seconds.
     static let lifetime: Int64 = 7 * 24 * 3_600
-    /// How far ahead of the clock a time may lie before it is not believed, in seconds: clocks are set back now and then.
+    /// How far in the future a timestamp may be, in seconds: clocks are sometimes set back.
     static let tolerance: Int64 = 300
 
     /// The name that the announcer authenticated with, lower-cased.
     var announcer: String
-    /// The announcer's life, as 32 hexadecimal digits; versions of different lives do not compare.
+    /// The announcer's incarnation, as 32 hex digits. Versions of different incarnations are not comparable.
     var instance: String
     var announcement: ServerAnnouncement
-    /// Seconds since 1970, UTC.
+    /// Unix time.
     var heard: Int64
 
     /// Whether it was heard neither too long ago nor in the future.
@@ -40,17 +40,15 @@ struct LearnedServers: Sendable, Equatable {
     }
 }
 
-/// The server addresses that a client knows: those of its configuration, which never expire, and those that servers
-/// announced. What a server announced stands until it announces something newer, or for a week after it was last heard.
-/// Times are seconds since 1970, UTC.
+/// The server addresses that a client knows: configured ones, which never expire, and announced ones. An announcement is
+/// valid until it is replaced, or for a week after its server was last heard. Times are Unix time.
 struct ServerDirectory: Sendable {
-    /// The most announcers kept; the one that was silent longest goes first.
+    /// At the limit, the least recently heard announcer is evicted.
     static let mostAnnouncers = 64
-    /// The most servers taken from one announcement.
+    /// Per announcement.
     static let mostServers = 64
-    /// The most addresses taken of one server.
     static let mostAddressesOfServer = 8
-    /// The most different addresses learned, all announcers together.
+    /// Distinct learned addresses, over all announcers.
     static let mostAddresses = 256
 
     /// The addresses of the configuration, in its order, each once.
@@ -67,7 +65,7 @@ struct ServerDirectory: Sendable {
     /// What was learned, by the announcer's name.
     var learned: [LearnedServers] { self.learnedByAnnouncer.values.sorted { $0.announcer < $1.announcer } }
 
-    /// Where a server is reached, by its own word first; empty when nobody named it.
+    /// A server's addresses, those from its own announcement first; empty if it is unknown.
     func addresses(ofServer name: String) -> [HostPort] {
         let name = name.lowercased()
         let own = self.learnedByAnnouncer[name].map { [$0] } ?? []
@@ -79,19 +77,19 @@ struct ServerDirectory: Sendable {
             .withoutDuplicates()
     }
 
-    /// Takes what an earlier life of this client learned, as far as it is credible.
+    /// Restores the unexpired entries of an earlier run.
     mutating func restore(_ learned: [LearnedServers], at now: Int64) {
-        // The one heard last goes last, so that it is not the first to make room.
+        // Oldest first, so that the most recent entries survive eviction.
         for entry in learned.sorted(by: { ($0.heard, $0.announcer) < ($1.heard, $1.announcer) })
         where entry.isCredible(at: now) {
             self.learn(entry.announcement, from: entry.announcer, instance: entry.instance, at: entry.heard)
         }
     }
 
-    /// Takes what a server announced, unless it announced something newer in the same life.
+    /// Records an announcement, unless the same incarnation has sent a newer one.
     /// - Parameters:
     ///   - announcer: the name that it authenticated with.
-    ///   - instance: its life, as 32 hexadecimal digits.
+    ///   - instance: its incarnation, as 32 hex digits.
     /// - Returns: whether the known addresses or their names changed.
     @discardableResult
     mutating func learn(_ announcement: ServerAnnouncement, from announcer: String, instance: String, at now: Int64) -> Bool {
@@ -109,7 +107,7 @@ struct ServerDirectory: Sendable {
         return bounded.servers != known?.announcement.servers
     }
 
-    /// A session with this server stands: what it announced stays good.
+    /// Renews the announcement of a connected server.
     mutating func heard(from announcer: String, at now: Int64) {
         self.learnedByAnnouncer[announcer.lowercased()]?.heard = now
     }
@@ -123,7 +121,7 @@ struct ServerDirectory: Sendable {
         return self.addresses != before
     }
 
-    /// Takes the addresses of a configuration that was read anew.
+    /// Applies a reload.
     mutating func replaceConfigured(_ addresses: [HostPort]) { self.configured = addresses.withoutDuplicates() }
 
     private mutating func makeRoom() {
@@ -132,7 +130,7 @@ struct ServerDirectory: Sendable {
         if let oldest { self.learnedByAnnouncer[oldest.announcer] = nil }
     }
 
-    /// The announcement within the bounds; what is new beyond the bound of all addresses is cut.
+    /// Truncates an announcement to the limits.
     private func bounded(_ announcement: ServerAnnouncement) -> ServerAnnouncement {
         var kept = Set(self.learnedByAnnouncer.values.flatMap(\.announcement.addresses))
         let servers = announcement.servers.prefix(Self.mostServers).map { server in

@@ -1,11 +1,11 @@
 import TunnelWire
 
-/// Who a server is, once it has proved that.
+/// An authenticated server's identity.
 struct ServerIdentity: Codable, Sendable {
     var name: String
     var installation: WireID
     var instance: WireID
-    /// Its program and version, for people.
+    /// Its program and version, for display.
     var software: String
 
     private enum CodingKeys: String, CodingKey {

@@ -7,17 +7,17 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// What happens to connections.
+/// Connection events.
 extension ServerLinks: ServerConnectionOwner {
     func connection(_ connection: ServerConnection, meets peer: Hello) -> Close? {
         if let wanted = self.wanted, self.plan.isDemanded(connection.endpoint), wanted != peer.name {
             self.plan.isAnother(at: connection.endpoint, peer.installation, now: self.now)
-            return Close(.superseded, "the client looks for another server")
+            return Close(.superseded, "the client is looking for another server")
         }
         return switch self.plan.verdict(on: peer.installation, at: connection.endpoint, now: self.now) {
         case .go: nil
-        case .alreadyConnected: Close(.superseded, "connected already by another address")
-        case .enough: Close(.superseded, "the client has all the links it wants")
+        case .alreadyConnected: Close(.superseded, "already connected through another address")
+        case .enough: Close(.superseded, "the client has enough links")
         }
     }
 
@@ -108,7 +108,7 @@ extension ServerLinks: ServerConnectionOwner {
         if case .closedByPeer(let close) = end, close.code == .superseded {
             let wait = self.plan.sessionEnded(connection.endpoint, .takenOver, now: self.now, using: &self.rng)
             self.logger.error(
-                "another process with this client's state directory took over; a copied installation needs a state_dir of its own",
+                "another process with this client's state directory took over; a copied installation needs its own state_dir",
                 metadata: ["retry_seconds": "\(wait?.inSeconds ?? 0)"])
         } else {
             self.plan.sessionEnded(connection.endpoint, .other, now: self.now, using: &self.rng)
@@ -118,7 +118,7 @@ extension ServerLinks: ServerConnectionOwner {
         if end == .resumeExpired { self.announceEnd(of: connection) }
     }
 
-    /// A server waits longer than a client that has other links.
+    /// Needed because a server keeps a session longer than a client that has other links.
     func announceEnd(of connection: ServerConnection) {
         let window = self.settings.resumeWindow
         let hasOthers = self.connections.contains(where: \.isUp)
@@ -152,16 +152,16 @@ extension ServerLinks: ServerConnectionOwner {
         if heartbeat.isLate { self.endSessionsOfDeadServers() }
     }
 
-    // MARK: What follows
+    // MARK: Link state
 
-    /// Another session may be had soon: who cannot be served now may wait for it.
+    /// Another session may be up soon, so hold new connections instead of refusing them.
     private func expectAnother() {
         if self.directory.addresses.count > 1 { self.opener.expectSession(for: .seconds(5)) }
     }
 
-    /// How long a session waits for its link depends on whether there is another. The server is told the longer time: when all
-    /// links break at once, nobody can tell it any more.
-    /// - Parameter upAlso: a connection whose link is about to carry its session.
+    /// A session's resume window depends on whether another link is up. The server is always told the longer one, because no
+    /// update could reach it if all links broke at once.
+    /// - Parameter upAlso: a connection whose link is about to be attached.
     func linksChanged(upAlso: ServerConnection? = nil) {
         let up = self.connections.filter { $0.isUp || $0 === upAlso }
         for connection in self.connections {
@@ -173,7 +173,7 @@ extension ServerLinks: ServerConnectionOwner {
         }
     }
 
-    /// Tells the plan whether a link counts as one that new streams can use, and whether it could be spared.
+    /// Tells the plan whether a link is usable for new streams, and whether it could be retired.
     func reviewUse(of connection: ServerConnection) {
         guard let session = connection.session, let path = connection.path else { return }
         let state = session.snapshot()
@@ -185,8 +185,8 @@ extension ServerLinks: ServerConnectionOwner {
         self.carryOut()
     }
 
-    /// Whether a service that is forwarded here is down at the other end: then another server may have it. One that is no cluster's passes
-    /// nothing on.
+    /// Whether a forwarded service is down at this server, so that a link to another is needed. A server outside a cluster
+    /// does not relay.
     private func lacksService(_ connection: ServerConnection) -> Bool {
         guard let services = connection.announced?.services else { return false }
         var forwarded = Set(self.settings.forwards.map(\.service))

@@ -6,11 +6,10 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// What servers say.
+/// Control messages from servers.
 extension ServerLinks {
-    /// A stream that a server wants to an exposure.
     func connection(_ connection: ServerConnection, asks id: StreamID, for open: Open, on session: SessionDriver) {
-        guard let delegate = self.delegate else { return session.refuse(id, Refusal(.draining, "the client stops")) }
+        guard let delegate = self.delegate else { return session.refuse(id, Refusal(.draining, "the client is stopping")) }
         delegate.session(session, asks: id, for: open)
     }
 
@@ -39,7 +38,7 @@ extension ServerLinks {
         guard let path = connection.path else { return }
         if let suppressed = self.drainLog.admit(kind: goAway.isCalledOff ? "called off" : "drains", source: "\(path.rawValue)") {
             self.logger.notice(
-                goAway.isCalledOff ? "server takes new streams again" : "server drains",
+                goAway.isCalledOff ? "server accepts new streams again" : "server is draining",
                 metadata: [
                     "server": "\(connection.peer?.name ?? "")", "reason": "\(goAway.reason)", "suppressed": "\(suppressed)",
                 ])
@@ -57,9 +56,9 @@ extension ServerLinks {
         self.entriesChanged()
     }
 
-    /// How long a server that an operator wants is looked for.
+    /// How long to search for the server named in a move.
     private static let moveTime = Duration.seconds(30)
-    /// A wish is followed at most this often; of several, the last.
+    /// At most one move is followed per interval; the latest wins.
     private static let movePause = TimeAmount.seconds(1)
 
     /// An operator wants new streams to go to another server.
@@ -85,12 +84,12 @@ extension ServerLinks {
         if let connection = self.connections.first(where: { $0.peer?.name == move.server && $0.isUp }) {
             return self.prefer(connection)
         }
-        // A server that nobody has named may be behind any address that is not in use.
+        // A server with no announced address may be behind any unused one.
         let named = self.directory.addresses(ofServer: move.server)
         let addresses = named.isEmpty ? self.directory.addresses : named
         guard self.plan.demand(server: move.server, addresses: addresses) else {
             return self.noteMove(
-                .warning, "asked to move to a server that is not known here", move.server,
+                .warning, "cannot move to an unknown server", move.server,
                 hint: "add its address to server_addrs")
         }
         self.wanted = move.server
@@ -104,7 +103,7 @@ extension ServerLinks {
         self.carryOut()
     }
 
-    /// A link carries a session with the server that an operator wants.
+    /// Completes a move if this connection reaches the requested server.
     func reachedIfWanted(_ connection: ServerConnection) {
         guard let wanted = self.wanted, wanted == connection.peer?.name else { return }
         self.wanted = nil
@@ -116,7 +115,7 @@ extension ServerLinks {
     private func prefer(_ connection: ServerConnection) {
         guard let path = connection.path, !self.opener.isPreferred(path) else { return }
         self.opener.prefer(path)
-        self.noteMove(.notice, "new streams go to another server, as asked", connection.peer?.name ?? "")
+        self.noteMove(.notice, "moved new streams to the requested server", connection.peer?.name ?? "")
         for connection in self.connections { self.reviewUse(of: connection) }
     }
 
@@ -129,7 +128,7 @@ extension ServerLinks {
 }
 
 extension ServerAnnouncement {
-    /// Addresses that are none here (a name too long for this configuration, say) are passed over.
+    /// Skips addresses that are invalid here, such as a name that is too long.
     init(_ peers: Peers) {
         self.init(
             version: peers.version,

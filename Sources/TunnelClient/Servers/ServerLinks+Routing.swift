@@ -20,7 +20,7 @@ extension ServerLinks {
         connection.session?.send(.elsewhere(message))
     }
 
-    /// All that the servers say together: one whose apiserver is down knows less than the others.
+    /// Merges the reports of all servers: one whose apiserver is down knows less than the others.
     func nodeInfoChanged() {
         guard self.settings.kubernetes != nil, !self.isStopped else { return }
         let infos = self.table.values.compactMap(\.nodeInfo)
@@ -42,7 +42,7 @@ extension ServerLinks {
                 "the other servers report this server dead, and its link is silent",
                 metadata: ["server": "\(connection.peer?.name ?? "")"])
             session.end(.peerGone)
-            // It may only be cut off, and would keep its ends of the streams.
+            // It may only be partitioned, and would keep its ends of the streams open.
             self.announceEnd(of: connection)
         }
     }

@@ -2,9 +2,9 @@ import AdminModel
 import TunnelSession
 import TunnelTransport
 
-/// What status shows.
+/// Status reporting.
 extension ServerLinks {
-    /// Every link that stands or was tried, those that stand first.
+    /// Every link that is up or was tried, those that are up first.
     var states: [LinkState] {
         let linked = self.connections.map { self.state(of: $0) }
         let failed = self.failures.keys.filter { self.table[$0] == nil }.sorted { $0.description < $1.description }
@@ -19,7 +19,7 @@ extension ServerLinks {
 
     var sessions: [SessionSnapshot] { self.connections.compactMap { $0.session?.snapshot() } }
 
-    /// The names of the servers that there is a link with.
+    /// The names of the connected servers.
     var linkedServers: [String] { self.connections.filter(\.isUp).compactMap(\.peer?.name).sorted() }
 
     /// Why no link is up; nil when one is.
@@ -28,7 +28,7 @@ extension ServerLinks {
         return self.states.compactMap(\.reason).first ?? "not connected yet"
     }
 
-    /// Notes in which state every link is, for metrics and for the time since when it is so.
+    /// Records each link's state, for metrics and for the time at which it was entered.
     func noteStates() {
         var counts: [LinkStatus.State: Int] = [:]
         for connection in self.connections { counts[self.state(of: connection).state, default: 0] += 1 }
@@ -47,10 +47,10 @@ extension ServerLinks {
             reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
         guard connection.isUp, let path = connection.path, let session = connection.session?.snapshot() else { return state }
         state.roundTrip = session.roundTrip
-        state.reason = session.isPeerDraining ? "the server drains" : nil
+        state.reason = session.isPeerDraining ? "the server is draining" : nil
         if session.isSuspect || self.opener.isSuspect(path) {
             state.state = .suspect
-            state.reason = session.isSuspect ? "two heartbeats went unanswered" : "requests for streams went unanswered"
+            state.reason = session.isSuspect ? "two heartbeats went unanswered" : "stream opens went unanswered"
         } else {
             state.state = self.opener.isActive(path) && !session.isPeerDraining ? .active : .standby
         }
@@ -62,10 +62,10 @@ extension ServerLinks {
         let up = self.connections.filter(\.isUp)
         guard !up.isEmpty else { return "no link to a server" }
         let open = up.filter { $0.session?.snapshot().isPeerDraining == false }
-        guard !open.isEmpty else { return up.count == 1 ? "the server drains" : "the servers drain" }
+        guard !open.isEmpty else { return up.count == 1 ? "the server is draining" : "the servers are draining" }
         let said = open.compactMap { $0.services?[service] }
         if said.contains(true) { return nil }
         if said.isEmpty { return "the server does not offer this service to this client" }
-        return "the server says that the service is down"
+        return "the server reports that the service is down"
     }
 }

@@ -10,23 +10,23 @@ import TunnelWire
 
 /// What the rest of the client learns from its servers. Called on the event loop.
 protocol ServerLinksDelegate: AnyObject {
-    /// A session stands; what is sent now is the first that the server hears.
+    /// A new session. Anything sent now reaches the server first.
     func sessionBegan(_ session: SessionDriver)
     func sessionEnded(server: String)
     func registered(_ registered: Registered, by server: String)
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open)
     /// - Parameters:
-    ///   - cluster: the apiserver's addresses and this node's podCIDRs; nil while no server says.
+    ///   - cluster: the apiserver's addresses and this node's podCIDRs; nil until a server reports them.
     ///   - links: the addresses at which servers are dialled.
     func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort])
-    /// Every server refused this client and none ever took it.
+    /// Every server has refused this client and none ever accepted it.
     func refusedEverywhere(_ reason: String)
 }
 
-/// The client's links: keeps sessions with as many servers as configured and tells the opener what becomes of them.
+/// Keeps sessions with the configured number of servers and reports their state to the stream opener.
 ///
-/// Which server is dialled when is decided by `LinkPlan`, which addresses there are by `ServerDirectory`; this carries it
-/// out. Bound to its event loop.
+/// `ServerDirectory` knows the addresses and `LinkPlan` decides what to dial; this class does the I/O. Bound to its event
+/// loop.
 final class ServerLinks {
     weak var delegate: (any ServerLinksDelegate)?
     let opener: StreamOpener
@@ -36,19 +36,19 @@ final class ServerLinks {
     var directory: ServerDirectory
     private(set) var settings: ClientSettings
     private(set) var table: [Endpoint: ServerConnection] = [:]
-    /// Why the last dial of an endpoint came to nothing, and since when that is so.
+    /// Why an endpoint's last dial failed, and since when it has been failing.
     var failures: [Endpoint: (reason: String, since: Timestamp)] = [:]
-    /// The server that an operator wants new streams to go to, while it is looked for.
+    /// The target of a move, while it is being searched for.
     var wanted: String?
-    /// The wish that is followed after the present pause, and the timers of pause and search.
+    /// The move to follow after the current pause, and the timers of the pause and the search.
     var nextMove: Move?
     var movePause: Scheduled<Void>?
     var moveEnd: Scheduled<Void>?
-    /// How many links are in which state, for whoever asks from another thread.
+    /// Readable from other threads.
     let counts: LinkCounts
     var rng = SystemRandomNumberGenerator()
     private(set) var dialer: LinkDialer
-    /// Where what was learned is kept; nil: nowhere.
+    /// Nil if learned servers are not persisted.
     private let file: LearnedServersFile?
     private let resolver = NameResolver.ofServers
     private var timer: Scheduled<Void>?
@@ -57,7 +57,7 @@ final class ServerLinks {
     private var isPlanning = false
     private(set) var isStopped = false
     private let failureLog = OncePer(interval: .seconds(60))
-    /// A drain and its end are worth a line each; a server that sends thousands of them is not.
+    /// Rate-limited, because a server could send thousands of drain notices.
     let drainLog = OncePer(interval: .seconds(1))
     let moveLog = OncePer(interval: .seconds(10))
     private var savePause: Scheduled<Void>?
@@ -78,16 +78,16 @@ final class ServerLinks {
         self.plan = LinkPlan(links: settings.links)
     }
 
-    /// The connections that stand or are being made, in the order of their endpoints.
+    /// Established and pending connections, sorted by endpoint.
     var connections: [ServerConnection] {
         self.table.values.sorted { $0.endpoint.description < $1.endpoint.description }
     }
 
     var now: Instant { self.environment.now }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
-    /// Begins to dial. `learned`: what earlier lives of this client were told.
+    /// Starts dialling. `learned` comes from earlier runs.
     func start(learned: [LearnedServers]) {
         self.directory.restore(learned, at: Timestamp.now().wholeSeconds)
         self.entriesChanged()
@@ -101,7 +101,7 @@ final class ServerLinks {
         }
     }
 
-    /// What a server announced stays good while there is a session with it, and for a week longer.
+    /// Renews the announcements of connected servers and expires old ones.
     private func keepDirectory() {
         let now = Timestamp.now().wholeSeconds
         for connection in self.connections where connection.isUp {
@@ -111,7 +111,7 @@ final class ServerLinks {
         if !self.directory.learned.isEmpty { self.remember() }
     }
 
-    /// Uses other settings from the next dial on.
+    /// Applies reloaded settings, from the next dial on.
     func apply(_ settings: ClientSettings, dialer: LinkDialer) {
         self.settings = settings
         self.dialer = dialer
@@ -125,12 +125,12 @@ final class ServerLinks {
         }
     }
 
-    /// Takes no new streams from servers.
+    /// Stops accepting new streams from servers.
     func drain(deadline: Duration) {
-        for connection in self.connections { connection.session?.drain(deadline: deadline, reason: "the client stops") }
+        for connection in self.connections { connection.session?.drain(deadline: deadline, reason: "the client is stopping") }
     }
 
-    /// Says good-bye to every server and dials no more.
+    /// Closes every session and stops dialling.
     func stop() {
         self.isStopped = true
         self.timer?.cancel()
@@ -139,11 +139,11 @@ final class ServerLinks {
         self.moveEnd?.cancel()
         self.savePause?.cancel()
         if self.isSaveDue { self.remember() }
-        for connection in self.connections { connection.stop(.shutdown, "the client stops") }
+        for connection in self.connections { connection.stop(.shutdown, "the client is stopping") }
         self.table = [:]
     }
 
-    /// A connection waits and no session is up.
+    /// Called when a connection is waiting and no session is up.
     func hurry() {
         for connection in self.connections { connection.hurry() }
         self.plan.hurry(now: self.now, using: &self.rng)
@@ -152,7 +152,7 @@ final class ServerLinks {
 
     // MARK: Plan
 
-    /// The directory has other addresses than before.
+    /// Called when the directory's addresses have changed.
     func entriesChanged() {
         self.plan.setEntries(
             self.directory.addresses, configured: self.directory.configured.count, now: self.now, using: &self.rng)
@@ -161,13 +161,13 @@ final class ServerLinks {
         self.carryOut()
     }
 
-    /// Of places that are not known any more nobody wants to hear.
+    /// Drops the failures of endpoints that are no longer known.
     private func forgetOldFailures() {
         let known = Set(self.plan.endpoints)
         self.failures = self.failures.filter { known.contains($0.key) }
     }
 
-    /// Does what the plan says is due.
+    /// Performs the plan's due steps.
     func carryOut() {
         guard !self.isStopped, !self.isPlanning else { return }
         self.isPlanning = true
@@ -190,7 +190,7 @@ final class ServerLinks {
         let isInUse = connection.path.map { self.opener.isActive($0) } ?? false
         let isBusy = connection.session.map { $0.streamCount > 0 || $0.hasUnconfirmedData } ?? false
         guard !isInUse, !isBusy else { return self.plan.keep(endpoint) }
-        self.logger.info("a link that is not needed is given up", metadata: ["server": "\(connection.peer?.name ?? "")"])
+        self.logger.info("closing a surplus link", metadata: ["server": "\(connection.peer?.name ?? "")"])
         connection.stop(.shutdown, "the client has other links")
         self.remove(endpoint)
         self.plan.sessionEnded(endpoint, .retired, now: self.now, using: &self.rng)
@@ -223,9 +223,9 @@ final class ServerLinks {
         return connection
     }
 
-    // MARK: From process to process
+    // MARK: Handoff
 
-    /// Hands every session over; there are none afterwards.
+    /// Freezes and removes every session.
     func freeze(closeFrame: Close) -> [(about: FrozenLink, driver: FrozenDriver)] {
         self.isStopped = true
         for timer in [self.timer, self.upkeep, self.movePause, self.moveEnd, self.savePause] { timer?.cancel() }
@@ -234,7 +234,7 @@ final class ServerLinks {
         return self.connections.compactMap { $0.freeze(closeFrame: closeFrame) }
     }
 
-    /// Goes on with a session of another process. To be called before `start`.
+    /// Adopts a session of the previous process. Call before `start`.
     func thaw(_ frozen: FrozenLink, _ ticket: ResumeTicket, _ driver: SessionDriver) {
         guard let endpoint = frozen.endpoint else { return driver.end(.closedHere(.shutdown, "its server has no address")) }
         self.makeConnection(endpoint).thaw(frozen, ticket, driver)
@@ -256,12 +256,12 @@ final class ServerLinks {
         }
     }
 
-    // MARK: What is remembered
+    // MARK: Persistence
 
-    /// Writes what servers told of other servers to disk, beside the event loop: a slow disk must not hold up streams.
+    /// Saves the learned servers off the event loop: a slow disk must not stall streams.
     private func remember() { self.file?.save(self.directory.learned, logger: self.logger) }
 
-    /// The same, at most once a second: what servers say may change as fast as they like.
+    /// The same, at most once a second, however fast announcements change.
     func rememberSoon() {
         guard self.savePause == nil else {
             self.isSaveDue = true
