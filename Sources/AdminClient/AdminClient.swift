@@ -27,7 +27,7 @@ package struct AdminClient: Sendable {
     package let timeout: Duration
 
     /// The stream list of a very busy server takes tens of megabytes.
-    private static let largestAnswer = 256 * 1024 * 1024
+    private static let maximumResponse = 256 * 1024 * 1024
 
     package init(socket: String, timeout: Duration = .seconds(20)) {
         self.socket = socket
@@ -137,13 +137,13 @@ package struct AdminClient: Sendable {
 
     private func send(_ request: HTTPClientRequest, with http: HTTPClient, timeout: Duration) async throws -> [UInt8] {
         let response = try await http.execute(request, timeout: TimeAmount(timeout))
-        let bytes = Array(try await response.body.collect(upTo: Self.largestAnswer).readableBytesView)
+        let bytes = Array(try await response.body.collect(upTo: Self.maximumResponse).readableBytesView)
         if (200..<300).contains(response.status.code) { return bytes }
         let code = Int(response.status.code)
-        let said =
+        let message =
             (try? AdminJSON.decode(ErrorBody.self, from: bytes))?.error ?? String(decoding: bytes.prefix(200), as: UTF8.self)
         throw AdminClientError(
-            description: PrintableText.lines(said.isEmpty ? "HTTP status \(code)" : said), exitCode: Self.exitCode(code),
+            description: PrintableText.lines(message.isEmpty ? "HTTP status \(code)" : message), exitCode: Self.exitCode(code),
             status: code)
     }
 
@@ -174,7 +174,8 @@ package struct AdminClient: Sendable {
         switch error {
         case let error as AdminClientError: return error
         case let error as HTTPClientError where [.deadlineExceeded, .readTimeout, .connectTimeout].contains(error):
-            return AdminClientError(description: "no response from \(PrintableText.clean(socket)) within \(timeout)", exitCode: 75)
+            return AdminClientError(
+                description: "no response from \(PrintableText.clean(socket)) within \(timeout)", exitCode: 75)
         default:
             return AdminClientError(
                 description: "\(PrintableText.clean(socket)): \(PrintableText.clean(String(describing: error)))", exitCode: 69)

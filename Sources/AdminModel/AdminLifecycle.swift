@@ -16,25 +16,26 @@ package struct StopRequest: Codable, Sendable, Equatable {
     /// How many connections to put into the service manager's file descriptor store; nil for none.
     package var store: Int?
     /// The store's total capacity; nil means `store` plus ``spare``.
-    package var places: Int?
+    package var capacity: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case store, places
+        case store
+        case capacity = "places"
     }
 
     /// Slots reserved for listeners and the handoff file.
     package static let spare = 64
     /// Clamps untrusted numbers; no process has more descriptors.
-    private static let most = 1 << 30
+    private static let maximum = 1 << 30
 
-    package init(store: Int? = nil, places: Int? = nil) {
+    package init(store: Int? = nil, capacity: Int? = nil) {
         self.store = store
-        self.places = places
+        self.capacity = capacity
     }
 
     /// How many connections fit beside `others` other descriptors; nil if there is no store.
     package func room(besides others: Int) -> Int? {
-        guard let store = self.store.map({ min(max(0, $0), Self.most) }) else { return nil }
-        return max(0, min(store, min(max(0, self.places ?? store + Self.spare), Self.most) - others))
+        guard let store = self.store.map({ min(max(0, $0), Self.maximum) }) else { return nil }
+        return max(0, min(store, min(max(0, self.capacity ?? store + Self.spare), Self.maximum) - others))
     }
 }

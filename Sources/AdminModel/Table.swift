@@ -17,7 +17,7 @@ package struct Table: Sendable {
     }
 
     /// The minimum width of a truncated column, so that it stays readable.
-    private static let narrowest = 6
+    private static let minimumWidth = 6
     private static let gap = "  "
 
     private let columns: [Column]
@@ -50,7 +50,8 @@ package struct Table: Sendable {
         }
         guard let limit else { return widths }
         var total = widths.reduce(0, +) + Self.gap.count * max(0, widths.count - 1)
-        while total > limit, let widest = widths.indices.max(by: { widths[$0] < widths[$1] }), widths[widest] > Self.narrowest {
+        while total > limit, let widest = widths.indices.max(by: { widths[$0] < widths[$1] }), widths[widest] > Self.minimumWidth
+        {
             widths[widest] -= 1
             total -= 1
         }

@@ -24,12 +24,12 @@ struct AdminRoutes {
         let router = Router(context: Context.self, options: .autoGenerateHeadEndpoints)
         router.add(middleware: PlainErrors())
         if let hostCheck { router.add(middleware: hostCheck) }
-        addReading(to: router)
+        addQueries(to: router)
         addActions(to: router)
         return router.buildResponder()
     }
 
-    private func addReading(to router: Router<Context>) {
+    private func addQueries(to router: Router<Context>) {
         let (source, registry) = (source, registry)
         router.get("/healthz") { _, _ in Self.text("ok\n") }
         router.get("/readyz") { _, _ in
@@ -43,10 +43,10 @@ struct AdminRoutes {
         get("/v1/clients", router) { try await source.clients() }
         get("/v1/exposures", router) { try await source.exposures() }
         get("/v1/routes", router) { try await source.routes() }
-        let (limit, turns) = (limits.answer, Turns())
+        let (limit, limiter) = (limits.answer, ResponseLimiter())
         router.get("/v1/streams") { _, _ in
-            let turn = try turns.take()
-            return try Self.json(try await withDeadline(limit) { try await source.streams() }, until: turn)
+            let permit = try limiter.take()
+            return try Self.json(try await withDeadline(limit) { try await source.streams() }, until: permit)
         }
     }
 
@@ -100,8 +100,8 @@ struct AdminRoutes {
         }
         post("/v1/stop", router) { request, _ in
             guard let lifecycle else { throw missing }
-            let wish = try await body(StopRequest.self, of: request) ?? StopRequest()
-            return try await withDeadline(limit) { try await lifecycle.stop(wish) }
+            let options = try await body(StopRequest.self, of: request) ?? StopRequest()
+            return try await withDeadline(limit) { try await lifecycle.stop(options) }
         }
         #if FAULTS
         post("/v1/faults/:name", router) { _, context in
@@ -204,12 +204,12 @@ struct AdminRoutes {
     }
 
     /// Holds `permit` until the response is written or abandoned.
-    private static func json(_ value: some Encodable, until turn: Turns.Turn) throws -> Response {
+    private static func json(_ value: some Encodable, until permit: ResponseLimiter.Permit) throws -> Response {
         let bytes = ByteBuffer(bytes: try AdminJSON.encode(value) + Array("\n".utf8))
         let body = ResponseBody(contentLength: bytes.readableBytes) { writer in
             try await writer.write(bytes)
             try await writer.finish(nil)
-            withExtendedLifetime(turn) {}
+            withExtendedLifetime(permit) {}
         }
         return Response(status: .ok, headers: headers("application/json"), body: body)
     }

@@ -12,9 +12,9 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
 
     private let limits: AdminLimits
     /// Runs while a request is awaited or being received.
-    private var asking: Scheduled<Void>?
+    private var readTimer: Scheduled<Void>?
     /// Runs while a response is being written. Separate, because a client that does not read can still send requests.
-    private var answering: Scheduled<Void>?
+    private var writeTimer: Scheduled<Void>?
     /// Requests that have begun and are not answered.
     private var unanswered = 0
 
@@ -23,7 +23,7 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
-        asking = closing(context, in: limits.idle)
+        readTimer = scheduleClose(context, in: limits.idle)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -36,21 +36,21 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func cancel() {
-        asking?.cancel()
-        answering?.cancel()
-        (asking, answering) = (nil, nil)
+        readTimer?.cancel()
+        writeTimer?.cancel()
+        (readTimer, writeTimer) = (nil, nil)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch unwrapInboundIn(data) {
         case .head:
             unanswered += 1
-            asking?.cancel()
-            asking = closing(context, in: limits.request)
+            readTimer?.cancel()
+            readTimer = scheduleClose(context, in: limits.request)
         case .body: break
         case .end:
-            asking?.cancel()
-            asking = unanswered == 0 ? closing(context, in: limits.idle) : nil
+            readTimer?.cancel()
+            readTimer = unanswered == 0 ? scheduleClose(context, in: limits.idle) : nil
         }
         context.fireChannelRead(data)
     }
@@ -58,8 +58,8 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         switch unwrapOutboundIn(data) {
         case .head:
-            answering?.cancel()
-            answering = closing(context, in: limits.idle)
+            writeTimer?.cancel()
+            writeTimer = scheduleClose(context, in: limits.idle)
             context.write(data, promise: promise)
         case .body:
             context.write(data, promise: promise)
@@ -76,13 +76,13 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func answered(_ context: ChannelHandlerContext) {
-        answering?.cancel()
-        answering = nil
+        writeTimer?.cancel()
+        writeTimer = nil
         unanswered -= 1
-        if asking == nil, unanswered == 0, context.channel.isActive { asking = closing(context, in: limits.idle) }
+        if readTimer == nil, unanswered == 0, context.channel.isActive { readTimer = scheduleClose(context, in: limits.idle) }
     }
 
-    private func closing(_ context: ChannelHandlerContext, in time: TimeAmount) -> Scheduled<Void> {
+    private func scheduleClose(_ context: ChannelHandlerContext, in time: TimeAmount) -> Scheduled<Void> {
         let bound = NIOLoopBound(context, eventLoop: context.eventLoop)
         return context.eventLoop.scheduleTask(in: time) { bound.value.close(promise: nil) }
     }

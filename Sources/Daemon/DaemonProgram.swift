@@ -17,13 +17,13 @@ import Glibc
 /// Runs a daemon process, from the command line to the exit code.
 package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     package typealias Load = @Sendable (_ path: String, ConfigEnvironment) throws(SettingsError) -> LoadedSettings<Settings>
-    package typealias Examine = @Sendable (LoadedSettings<Settings>, ConfigEnvironment, Check) throws -> Void
+    package typealias Validate = @Sendable (LoadedSettings<Settings>, ConfigEnvironment, Check) throws -> Void
     package typealias Make =
         @Sendable (LoadedSettings<Settings>, ConfigEnvironment, InheritedState, Logger) async throws -> any DaemonService
 
     private let name: String
     private let load: Load
-    private let examine: Examine
+    private let validate: Validate
     private let make: Make
     private let handoffKinds: Set<HandoffKind>
 
@@ -32,10 +32,10 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     ///   - handoffKinds: the handoff records that it understands, besides the common ones.
     ///   - validate: throws what would make `make` fail, as far as that can be known without starting.
     package init(
-        name: String, handoffKinds: Set<HandoffKind>, load: @escaping Load, examine: @escaping Examine, make: @escaping Make
+        name: String, handoffKinds: Set<HandoffKind>, load: @escaping Load, validate: @escaping Validate, make: @escaping Make
     ) {
         self.name = name
-        self.examine = examine
+        self.validate = validate
         self.handoffKinds = handoffKinds
         self.load = load
         self.make = make
@@ -61,7 +61,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         do throws(SystemdError) {
             inheritedState = try InheritedState.receive(program: self.name, known: self.handoffKinds)
         } catch {
-            Self.say("\(self.name) cannot use the environment passed by the service manager: \(error)")
+            Self.printError("\(self.name) cannot use the environment passed by the service manager: \(error)")
             return StartupError.Code.internalError.rawValue
         }
         let configEnvironment = ConfigEnvironment.current(environment: environment)
@@ -69,13 +69,13 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         do throws(SettingsError) {
             loaded = try self.load(try ConfigLocator.locate(argument: configuration, in: configEnvironment), configEnvironment)
         } catch {
-            for line in error.lines { Self.say(line) }
+            for line in error.lines { Self.printError(line) }
             return StartupError.Code.configuration.rawValue
         }
         if let check {
             for notice in loaded.notices { print(notice.rendered) }
             do {
-                try self.examine(loaded, configEnvironment, check)
+                try self.validate(loaded, configEnvironment, check)
                 if check == .start {
                     try Self.expectName(environment[NextProgram.nameVariable], loaded.settings)
                     // Version 0.1.0 does not report which ports it holds.
@@ -121,8 +121,8 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         MetricsSystem.bootstrap(RegistryMetricsFactory(registry))
         let logger = Logger(label: self.name)
         let supervisor = Supervisor(inheritedState.manager, logger: logger)
-        supervisor.announce()
-        inheritedState.announce(logger)
+        supervisor.logStartup()
+        inheritedState.logStartup(logger)
         for notice in loaded.notices { logger.notice("configuration", metadata: ["note": "\(notice.rendered)"]) }
         Self.chooseCongestionControl(loaded.settings.congestionControl, logger)
         do {
@@ -171,13 +171,13 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     private func report(_ error: any Error) -> Int32 {
         switch error {
         case let error as AdminListenerError:
-            Self.say(error.description)
+            Self.printError(error.description)
             return error.exitCode
         case let error as StartupError:
-            Self.say(error.description)
+            Self.printError(error.description)
             return error.code.rawValue
         default:
-            Self.say("\(self.name) cannot start: \(error)")
+            Self.printError("\(self.name) cannot start: \(error)")
             return StartupError.exitCode(for: error)
         }
     }
@@ -199,7 +199,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         return ServiceGroup(configuration: configuration)
     }
 
-    private static func say(_ line: String) {
+    private static func printError(_ line: String) {
         FileHandle.standardError.write(Data((line + "\n").utf8))
     }
 }

@@ -12,9 +12,9 @@ package struct RefusalLog: Sendable {
 
     package func note(_ refusal: Refusal, destination: Destination, source: String, client: String) {
         // The peer can invent any number of names, so those must not get rate limiter entries of their own.
-        let isMadeUp = refusal.code == .unknownDestination || refusal.code == .forbidden
-        let place = isMadeUp ? client : "\(destination.text) of \(client)"
-        guard let suppressed = self.limiter.admit(kind: refusal.code.label, source: place) else { return }
+        let isUntrustedName = refusal.code == .unknownDestination || refusal.code == .forbidden
+        let subject = isUntrustedName ? client : "\(destination.text) of \(client)"
+        guard let suppressed = self.limiter.admit(kind: refusal.code.label, source: subject) else { return }
         self.logger.warning(
             "stream refused",
             metadata: [

@@ -41,7 +41,7 @@ package final class KubernetesWatcher: Sendable {
 
     private func follow<Index>(
         _ store: WritableKeyPath<KubernetesView, ObjectStore<Index>>, _ group: any EventLoopGroup, _ report: (Event) -> Void,
-        isNews: (Index.Object) -> Bool
+        isRelevant: (Index.Object) -> Bool
     ) async {
         var reflector = Reflector<Index.Object>()
         var rng = SystemRandomNumberGenerator()
@@ -54,14 +54,14 @@ package final class KubernetesWatcher: Sendable {
                 let api = try await self.refresh(&client, group)
                 switch reflector.next {
                 case .list(let token):
-                    self.apply(try reflector.received(await api.list(continueToken: token)), to: store, report, isNews)
+                    self.apply(try reflector.received(await api.list(continueToken: token)), to: store, report, isRelevant)
                 case .watch(let version):
                     let began = ContinuousClock.now
                     try await api.watch(from: version) {
                         if isFailing { report(.recovered(resource: resource)) }
                         isFailing = false
                     } onEvent: { (event: WatchEvent<Index.Object>) in
-                        self.apply(try reflector.received(event), to: store, report, isNews)
+                        self.apply(try reflector.received(event), to: store, report, isRelevant)
                     }
                     wait = reflector.watchEnded(after: .now - began, using: &rng)
                 }
@@ -97,7 +97,7 @@ package final class KubernetesWatcher: Sendable {
 
     private func apply<Index>(
         _ change: Change<Index.Object>?, to store: WritableKeyPath<KubernetesView, ObjectStore<Index>>, _ report: (Event) -> Void,
-        _ isNews: (Index.Object) -> Bool
+        _ isRelevant: (Index.Object) -> Bool
     ) {
         switch change {
         case nil: break
@@ -109,10 +109,10 @@ package final class KubernetesWatcher: Sendable {
             report(.nodesOrApiserverChanged)
         case .upsert(let object):
             let hasChanged = self.state.withLock { $0[keyPath: store].set(object.key, to: object) }
-            if hasChanged, isNews(object) { report(.nodesOrApiserverChanged) }
+            if hasChanged, isRelevant(object) { report(.nodesOrApiserverChanged) }
         case .delete(let object):
             let hasChanged = self.state.withLock { $0[keyPath: store].set(object.key, to: nil) }
-            if hasChanged, isNews(object) { report(.nodesOrApiserverChanged) }
+            if hasChanged, isRelevant(object) { report(.nodesOrApiserverChanged) }
         }
     }
 }

@@ -16,8 +16,8 @@ package struct Instant: Comparable, Hashable, Sendable {
         return min(one, other)
     }
 
-    package static func + (moment: Instant, span: Duration) -> Instant {
-        Instant(nanoseconds: moment.nanoseconds + span.wholeNanoseconds)
+    package static func + (instant: Instant, duration: Duration) -> Instant {
+        Instant(nanoseconds: instant.nanoseconds + duration.wholeNanoseconds)
     }
 
     package static func - (later: Instant, earlier: Instant) -> Duration {

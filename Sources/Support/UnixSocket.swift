@@ -7,7 +7,7 @@ import Musl
 /// Unix stream socket calls that neither Hummingbird nor NIO exposes.
 package enum UnixSocket {
     /// What is at a path.
-    package enum Finding: Equatable {
+    package enum ProbeResult: Equatable {
         case absent
         /// A process is listening.
         case live
@@ -19,7 +19,7 @@ package enum UnixSocket {
     }
 
     /// Looks at `path` and, if it is a socket, tries to connect to it.
-    package static func probe(_ path: String) -> Finding {
+    package static func probe(_ path: String) -> ProbeResult {
         var status = stat()
         if lstat(path, &status) != 0 { return errno == ENOENT || errno == ENOTDIR ? .absent : .failed(errno) }
         guard status.st_mode & S_IFMT == S_IFSOCK else { return .notASocket }

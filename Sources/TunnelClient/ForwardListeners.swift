@@ -84,17 +84,17 @@ final class ForwardListeners {
         lookup.assumeIsolated().whenComplete {
             // A reload may have changed the forward during the lookup.
             guard !self.isClosed, self.table[address]?.service == service else { return done.succeed(nil) }
-            guard let place = try? $0.get().first else {
+            guard let resolved = try? $0.get().first else {
                 return done.succeed(self.failed(address, "the name cannot be resolved", "correct it"))
             }
-            self.listen(on: place, address, service: service, done)
+            self.listen(on: resolved, address, service: service, done)
         }
         return done.futureResult
     }
 
-    private func listen(on place: SocketAddress, _ address: HostPort, service: String, _ done: EventLoopPromise<String?>) {
+    private func listen(on resolved: SocketAddress, _ address: HostPort, service: String, _ done: EventLoopPromise<String?>) {
         let inherited = self.inherited?.take(.forward("\(address)"))?.descriptor
-        let listening = StreamListener.bind(place, inherited: inherited, environment: self.environment) {
+        let listening = StreamListener.bind(resolved, inherited: inherited, environment: self.environment) {
             [weak self] socket, source in
             guard let self else { return socket.abandon() }
             self.accepted(socket, Open(destination: .service(service), source: source))

@@ -7,7 +7,7 @@ extension GotunnelClient {
 
     /// Throws if the credentials or the state directory would keep a client from starting. Leaves nothing behind, so it is
     /// safe as a preflight check beside a running client.
-    package static func examine(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
+    package static func checkStart(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
         _ = try ClientCredentials.Proof(settings, configEnvironment)
         // Once it has an installation id, a client needs no free disk space.
         guard try InstallationID.load(directory: settings.stateDirectory) == nil else {

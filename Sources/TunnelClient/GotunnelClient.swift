@@ -162,7 +162,7 @@ package final class GotunnelClient: Service {
         for problem in problems { self.logger.error("forward cannot listen", metadata: ["reason": "\(problem)"]) }
         // Close inherited listeners that are no longer configured.
         self.inherited?.sockets.closeRest()
-        let learned = self.rememberedServers()
+        let learned = self.loadLearnedServers()
         try await self.onLoop { $0.links.start(learned: learned) }
         let (name, servers) = self.settings.withLock { ($0.name, $0.servers.map(\.description).joined(separator: " ")) }
         self.running.store(true, ordering: .relaxed)
@@ -171,7 +171,7 @@ package final class GotunnelClient: Service {
     }
 
     /// The servers that earlier runs learned. The file is only a cache, so an unusable one is not fatal.
-    private func rememberedServers() -> [LearnedServers] {
+    private func loadLearnedServers() -> [LearnedServers] {
         let directory = self.settings.withLock { $0.stateDirectory }
         let (learned, problem) = LearnedServersFile(directory: directory).load(at: Timestamp.now().wholeSeconds)
         if let problem { self.logger.warning("cannot load the learned servers", metadata: ["reason": "\(problem)"]) }
@@ -213,9 +213,9 @@ package final class GotunnelClient: Service {
     // MARK: Reload
 
     /// Reloads the configuration and applies what can change at run time. An invalid file changes nothing.
-    package func reload() async throws -> [String] { try await self.reloads.run { try await self.readAgain() } }
+    package func reload() async throws -> [String] { try await self.reloads.run { try await self.performReload() } }
 
-    private func readAgain() async throws -> [String] {
+    private func performReload() async throws -> [String] {
         let loaded = try SettingsLoader.loadClient(path: self.configuration, in: self.configEnvironment)
         let old = self.settings.withLock { $0 }
         var change = SettingsChange.between(old, loaded.settings)

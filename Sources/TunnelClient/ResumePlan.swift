@@ -41,18 +41,18 @@ struct ResumePlan: Sendable {
     private static let pauseStep = Duration.milliseconds(10)
 
     /// Two refused connections this far apart mean that the server process is gone.
-    private static let secondLook = Duration.milliseconds(200)
+    private static let refusalRetryDelay = Duration.milliseconds(200)
 
     /// The maximum delay between dials of an unresponsive server. Short, because the resume window bounds the attempts, and a
     /// network that recovers within it should be noticed at once.
-    private static let longestWait = Duration.milliseconds(250)
+    private static let maximumDelay = Duration.milliseconds(250)
     /// The connect timeout is at least this, or `timeoutRoundTrips` round trips. The kernel retransmits a SYN after 1, 3 and
     /// 7 s, and waiting for that would miss a network that recovers in between.
-    private static let shortestPatience = Duration.milliseconds(500)
-    private static let tripsOfPatience = 4
+    private static let minimumConnectTimeout = Duration.milliseconds(500)
+    private static let timeoutRoundTrips = 4
 
-    static func patience(roundTrip: Duration?) -> Duration {
-        max(Self.shortestPatience, (roundTrip ?? .zero) * Self.tripsOfPatience)
+    static func connectTimeout(roundTrip: Duration?) -> Duration {
+        max(Self.minimumConnectTimeout, (roundTrip ?? .zero) * Self.timeoutRoundTrips)
     }
 
     /// Called when a link is attached to the session.
@@ -76,10 +76,10 @@ struct ResumePlan: Sendable {
         self.refusals = failure == .connectionRefused ? self.refusals + 1 : 0
         switch failure {
         case .connectionRefused where self.refusals >= 2: return .abandon
-        case .connectionRefused: return .resume(after: Self.secondLook)
+        case .connectionRefused: return .resume(after: Self.refusalRetryDelay)
         case .otherInstance: return .replace
         case .unknownSession: return .abandon
-        case .other: return .resume(after: self.backoff.next(atMost: Self.longestWait, using: &rng))
+        case .other: return .resume(after: self.backoff.next(atMost: Self.maximumDelay, using: &rng))
         }
     }
 }

@@ -38,9 +38,9 @@ struct GotunnelClientCommand: AsyncParsableCommand {
         let program = DaemonProgram<ClientSettings>(name: "gotunnel-client", handoffKinds: GotunnelClient.handoffKinds) {
             path, configEnvironment throws(SettingsError) in
             try SettingsLoader.loadClient(path: path, in: configEnvironment)
-        } examine: { loaded, configEnvironment, check in
-            let examine = check == .start ? GotunnelClient.examine : GotunnelClient.checkFiles
-            try examine(loaded.settings, configEnvironment)
+        } validate: { loaded, configEnvironment, check in
+            let validate = check == .start ? GotunnelClient.checkStart : GotunnelClient.checkFiles
+            try validate(loaded.settings, configEnvironment)
         } make: { loaded, configEnvironment, inheritedState, logger in
             try await GotunnelClient.make(
                 loaded, configEnvironment: configEnvironment, inheritedState: inheritedState, logger: logger)

@@ -38,9 +38,9 @@ struct GotunnelServerCommand: AsyncParsableCommand {
         let program = DaemonProgram<ServerSettings>(name: "gotunnel-server", handoffKinds: GotunnelServer.handoffKinds) {
             path, configEnvironment throws(SettingsError) in
             try SettingsLoader.loadServer(path: path, in: configEnvironment)
-        } examine: { loaded, configEnvironment, check in
-            let examine = check == .start ? GotunnelServer.examine : GotunnelServer.checkFiles
-            try examine(loaded.settings, configEnvironment)
+        } validate: { loaded, configEnvironment, check in
+            let validate = check == .start ? GotunnelServer.examine : GotunnelServer.checkFiles
+            try validate(loaded.settings, configEnvironment)
         } make: { loaded, configEnvironment, inheritedState, logger in
             try await GotunnelServer.make(
                 loaded, configEnvironment: configEnvironment, inheritedState: inheritedState, logger: logger)

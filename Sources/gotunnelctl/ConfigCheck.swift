@@ -35,13 +35,13 @@ struct ConfigCheck: ParsableCommand {
             for notice in checked.notices { Console.remark(notice.rendered) }
             if let server = checked.server, !withoutFiles {
                 try ListenCheck.checkAddresses(server.listeners)
-                try examine(.server, state: server.stateDirectory, configEnvironment, shown) {
+                try checkFilesAndState(.server, state: server.stateDirectory, configEnvironment, shown) {
                     try GotunnelServer.checkFiles(server, configEnvironment)
                 }
             }
             if let client = checked.client, !withoutFiles {
                 try ListenCheck.checkAddresses(client.listeners)
-                try examine(.client, state: client.stateDirectory, configEnvironment, shown) {
+                try checkFilesAndState(.client, state: client.stateDirectory, configEnvironment, shown) {
                     try GotunnelClient.checkFiles(client, configEnvironment)
                 }
             }
@@ -54,7 +54,7 @@ struct ConfigCheck: ParsableCommand {
         }
     }
 
-    private func examine(
+    private func checkFilesAndState(
         _ role: Role, state: String, _ configEnvironment: ConfigEnvironment, _ shown: String, files: () throws -> Void
     ) throws {
         do {

@@ -26,18 +26,18 @@ struct Stop: AsyncParsableCommand {
         let client = self.connection.client
         // systemd passes the main PID to ExecStop=.
         let named = ProcessInfo.processInfo.environment["MAINPID"].flatMap { pid_t($0) }
-        let process = try await self.patiently(named) { try await client.status().process.pid }
+        let process = try await self.retryingDuringUpgrade(named) { try await client.status().process.pid }
         let store = (self.unit ?? ServiceUnit.own).flatMap { ServiceUnit(name: $0).storeForRestart }
-        report(try await self.patiently(process) { try await client.stop(store ?? StopRequest()) })
+        report(try await self.retryingDuringUpgrade(process) { try await client.stop(store ?? StopRequest()) })
         while Self.isAlive(process) { try await Task.sleep(for: .milliseconds(20)) }
     }
 
     /// Retries while an upgrade makes the process refuse or not answer. The new program is then the one that stops.
-    private func patiently<Answer>(_ process: pid_t?, _ ask: () async throws -> Answer) async throws -> Answer {
-        let end = ContinuousClock.now + Self.patience
+    private func retryingDuringUpgrade<Answer>(_ process: pid_t?, _ request: () async throws -> Answer) async throws -> Answer {
+        let end = ContinuousClock.now + Self.upgradeTimeout
         while true {
             do {
-                return try await ask()
+                return try await request()
             } catch let error as AdminClientError where error.status == 503 || (error.status == nil && error.exitCode == 69) {
                 guard let process, Self.isAlive(process), ContinuousClock.now < end else { throw error }
                 try await Task.sleep(for: .milliseconds(100))
@@ -46,7 +46,7 @@ struct Stop: AsyncParsableCommand {
     }
 
     /// The wait for an upgrade to finish. The units give a client 30 s to stop, of which the drain may need five.
-    private static let patience = Duration.seconds(20)
+    private static let upgradeTimeout = Duration.seconds(20)
 
     /// A zombie counts as exited.
     private static func isAlive(_ process: pid_t) -> Bool {
@@ -61,7 +61,7 @@ struct ServiceUnit {
     let name: String
 
     /// systemd compares each stored descriptor with all others; beyond this it is busy for too long.
-    private static let mostConnections = 2_000
+    private static let maximumConnections = 2_000
 
     /// The service that this process belongs to.
     static var own: String? {
@@ -78,9 +78,9 @@ struct ServiceUnit {
         }
         guard isRestart else { return nil }
         let answer = Self.systemctl(["show", "--property=FileDescriptorStoreMax", "--value", self.name]) ?? ""
-        let places = Int(answer.trimmingCharacters(in: .whitespacesAndNewlines)) ?? 0
-        guard places > StopRequest.spare else { return nil }
-        return StopRequest(store: min(places - StopRequest.spare, Self.mostConnections), places: places)
+        let capacity = Int(answer.trimmingCharacters(in: .whitespacesAndNewlines)) ?? 0
+        guard capacity > StopRequest.spare else { return nil }
+        return StopRequest(store: min(capacity - StopRequest.spare, Self.maximumConnections), capacity: capacity)
     }
 
     private static func systemctl(_ arguments: [String]) -> String? {

@@ -16,7 +16,7 @@ struct Upgrade: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     /// How long the admin API may be unreachable before the upgrade counts as failed.
-    private static let patience = Duration.seconds(30)
+    private static let timeout = Duration.seconds(30)
 
     func run() async throws {
         let client = self.connection.client
@@ -26,7 +26,9 @@ struct Upgrade: AsyncParsableCommand {
         guard after.pid == before.pid else {
             throw Failure("the process exited during the upgrade and was restarted; see its log", exitCode: 70)
         }
-        guard let handoff = after.handoff else { return Console.write("the new program is running; it started without a handoff\n") }
+        guard let handoff = after.handoff else {
+            return Console.write("the new program is running; it started without a handoff\n")
+        }
         Console.write(
             "the new program is running: \(handoff.carried) connections preserved, \(handoff.lost) reset, paused for "
                 + "\(Int(handoff.pauseSeconds * 1_000)) ms\n")
@@ -36,13 +38,14 @@ struct Upgrade: AsyncParsableCommand {
     /// Waits for the new program to answer.
     private func successor(of old: ProcessStatus, _ client: AdminClient) async throws -> ProcessStatus {
         var lastAnswer = ContinuousClock.now
-        while ContinuousClock.now - lastAnswer < Self.patience {
+        while ContinuousClock.now - lastAnswer < Self.timeout {
             if let now = try? await client.status().process {
                 if now.startedAt != old.startedAt { return now }
                 lastAnswer = .now
             }
             try await Task.sleep(for: .milliseconds(50))
         }
-        throw Failure("the new program does not respond on this socket; check its log, and whether admin.socket has changed", exitCode: 69)
+        throw Failure(
+            "the new program does not respond on this socket; check its log, and whether admin.socket has changed", exitCode: 69)
     }
 }

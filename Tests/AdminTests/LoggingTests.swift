@@ -135,7 +135,7 @@ private final class MemorySink: LogSink {
         var ends: [CInt] = [0, 0]
         try #require(pipe(&ends) == 0)
         defer { for end in ends { close(end) } }
-        let sink = DescriptorSink(descriptor: ends[1], patience: 0)
+        let sink = DescriptorSink(descriptor: ends[1], timeout: 0)
         let line = Array(repeating: UInt8(ascii: "x"), count: 999) + [UInt8(ascii: "\n")]
         // A pipe holds 64 KiB: far fewer than these, and none of them may block.
         for _ in 0..<500 { sink.write(line) }

@@ -36,15 +36,15 @@ import Testing
     }
 }
 
-@Suite struct TurnsTests {
+@Suite struct ResponseLimiterTests {
     @Test func oneAtATime() throws {
-        let turns = Turns()
-        var turn: Turns.Turn? = try turns.take()
-        #expect(throws: AdminError.self) { try turns.take() }
-        withExtendedLifetime(turn) {}
-        turn = nil
-        #expect(throws: Never.self) { try turns.take() }
-        #expect(throws: Never.self) { try turns.take() }
+        let limiter = ResponseLimiter()
+        var permit: ResponseLimiter.Permit? = try limiter.take()
+        #expect(throws: AdminError.self) { try limiter.take() }
+        withExtendedLifetime(permit) {}
+        permit = nil
+        #expect(throws: Never.self) { try limiter.take() }
+        #expect(throws: Never.self) { try limiter.take() }
     }
 }
 
@@ -52,14 +52,14 @@ import Testing
     @Test func thereIsRoomBesideListeners() {
         #expect(StopRequest().room(besides: 3) == nil)
         #expect(StopRequest(store: 2_000).room(besides: 10) == 2_000)
-        #expect(StopRequest(store: 2_000, places: 100).room(besides: 82) == 18)
-        #expect(StopRequest(store: 20, places: 10).room(besides: 82) == 0)
+        #expect(StopRequest(store: 2_000, capacity: 100).room(besides: 82) == 18)
+        #expect(StopRequest(store: 20, capacity: 10).room(besides: 82) == 0)
     }
 
     /// Anybody who may stop the process may write anything there.
     @Test(arguments: [Int.max, Int.min, -1]) func absurdNumbersDoNoHarm(number: Int) {
         for request in [
-            StopRequest(store: number), StopRequest(store: 7, places: number), StopRequest(store: number, places: number),
+            StopRequest(store: number), StopRequest(store: 7, capacity: number), StopRequest(store: number, capacity: number),
         ] {
             #expect(request.room(besides: 82) ?? 0 >= 0)
         }

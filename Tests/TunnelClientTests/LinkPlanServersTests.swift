@@ -65,7 +65,7 @@ import TunnelSession
         #expect(script.meet(1, at: dialled[0]) == .go)
         #expect(script.meet(2, at: dialled[1]) == .enough)
         script.fail(dialled[1])
-        #expect(script.plan.places[dialled[1]]?.failures == 0)
+        #expect(script.plan.endpointStates[dialled[1]]?.failures == 0)
     }
 
     @Test func aServerThatFallsSilentAfterItsHelloKeepsNoOtherFromAnswering() throws {
@@ -84,7 +84,7 @@ import TunnelSession
         #expect(script.meet(own, at: linked[0]) == .go)
         #expect(script.meet(PlanScript.server(of: linked[1]), at: linked[0]) == .alreadyConnected)
         script.begin(linked[0], server: own)
-        #expect(script.plan.standing.count == 2)
+        #expect(script.plan.sessions.count == 2)
     }
 
     @Test func afterATakeoverTheServerIsLeftAloneFor7To15Seconds() throws {
@@ -188,32 +188,32 @@ import TunnelSession
     @Test func hopelessOnlyWhenEveryEndpointRefusedAndNoneEverAccepted() throws {
         var script = PlanScript(links: 1, try [literal(1), literal(2)])
         script.fail(try script.firstDial(), .refused)
-        #expect(!script.plan.isHopeless)
+        #expect(!script.plan.isRefusedEverywhere)
         script.fail(try script.firstDial(), .unreachable)
-        #expect(!script.plan.isHopeless, "who cannot be reached has not refused")
+        #expect(!script.plan.isRefusedEverywhere, "who cannot be reached has not refused")
         for (endpoint, _) in script.pass(.milliseconds(500)) { script.fail(endpoint, .refused) }
         for endpoint in script.dials() { script.fail(endpoint, .refused) }
-        #expect(script.plan.isHopeless)
+        #expect(script.plan.isRefusedEverywhere)
         script.now = script.now + .seconds(15)
         let endpoint = try script.firstDial()
         script.begin(endpoint, server: 1)
         script.end(endpoint)
         for _ in 0..<10 { for (endpoint, _) in script.pass(.seconds(15)) { script.fail(endpoint, .refused) } }
-        #expect(!script.plan.isHopeless, "once accepted, it keeps trying")
+        #expect(!script.plan.isRefusedEverywhere, "once accepted, it keeps trying")
     }
 
     @Test func anotherOutcomeTakesARefusalBack() throws {
         var script = PlanScript(links: 1, [try literal(1)])
         script.fail(try script.firstDial(), .refused)
-        #expect(script.plan.isHopeless)
+        #expect(script.plan.isRefusedEverywhere)
         script.now = script.now + .seconds(1)
         script.fail(try script.firstDial(), .busy)
-        #expect(!script.plan.isHopeless)
+        #expect(!script.plan.isRefusedEverywhere)
     }
 
     @Test func withoutEntriesThereIsNothingToDoAndNoReasonToGiveUp() throws {
         var script = PlanScript(links: 2, [])
-        #expect(script.steps().isEmpty && !script.plan.isHopeless && script.plan.nextTimer == nil)
+        #expect(script.steps().isEmpty && !script.plan.isRefusedEverywhere && script.plan.nextTimer == nil)
     }
 
     @Test func aServerThatIsAskedForIsDialledThoughAllLinksAreUp() throws {

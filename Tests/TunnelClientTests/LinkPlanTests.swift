@@ -56,7 +56,9 @@ import TunnelSession
         // One failure each; then two for whichever comes first now.
         script.fail(try script.firstDial())
         script.now = script.now + .seconds(30)
-        let fewest = script.plan.endpoints.min { script.plan.places[$0]?.failures ?? 0 < script.plan.places[$1]?.failures ?? 0 }
+        let fewest = script.plan.endpoints.min {
+            script.plan.endpointStates[$0]?.failures ?? 0 < script.plan.endpointStates[$1]?.failures ?? 0
+        }
         #expect(script.dials().first == fewest)
     }
 

@@ -234,17 +234,17 @@ struct PlanWorld {
     private mutating func check() {
         let plan = self.script.plan
         #expect(
-            Set(plan.standing.values.map(\.server)).count == plan.standing.count,
+            Set(plan.sessions.values.map(\.server)).count == plan.sessions.count,
             "seed \(self.seed): two sessions with one server")
-        #expect(Set(plan.standing.keys) == Set(self.sessions.keys))
-        let targets = plan.dials.keys.map(\.target) + plan.standing.keys.map(\.target)
+        #expect(Set(plan.sessions.keys) == Set(self.sessions.keys))
+        let targets = plan.dials.keys.map(\.target) + plan.sessions.keys.map(\.target)
         #expect(Set(targets).count == targets.count, "seed \(self.seed): one place in use twice")
         #expect(plan.dials.count <= self.homes.count, "seed \(self.seed): more in flight than there are endpoints")
         let isLacking = plan.hotLinks < self.links
         let known = plan.endpoints
         self.neglectedSince = self.neglectedSince.filter { known.contains($0.key) }
         for endpoint in known {
-            let isShunned = plan.places[endpoint]?.server.map { plan.shunned[$0] != nil } ?? false
+            let isShunned = plan.endpointStates[endpoint]?.server.map { plan.avoidedUntil[$0] != nil } ?? false
             let isLookedUp = plan.names[endpoint.entry]?.lookup != nil
             guard isLacking, !isShunned, !isLookedUp, !plan.isTaken(endpoint), !plan.isAlias(endpoint) else {
                 self.neglectedSince[endpoint] = nil
@@ -253,7 +253,7 @@ struct PlanWorld {
             let since = self.neglectedSince[endpoint] ?? self.script.now
             self.neglectedSince[endpoint] = since
             // The longest wait, the spread of a replacement, and what the others before it may take.
-            let limit = Duration.seconds(15 + 2) + LinkPlan.patience * known.count
+            let limit = Duration.seconds(15 + 2) + LinkPlan.attemptDelay * known.count
             #expect(self.script.now - since <= limit, "seed \(self.seed): \(endpoint) is neglected")
             #expect(plan.nextTimer != nil, "seed \(self.seed): a link is missing and nothing will be done about it")
         }

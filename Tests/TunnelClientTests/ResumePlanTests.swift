@@ -96,7 +96,7 @@ import TunnelSession
             var (now, starts) = (Duration.zero, [Duration.zero])
             while now < .seconds(5) {
                 guard case .resume(let wait) = self.plan.failed(.other, using: &self.rng) else { return #expect(Bool(false)) }
-                now += ResumePlan.patience(roundTrip: .milliseconds(20)) + wait
+                now += ResumePlan.connectTimeout(roundTrip: .milliseconds(20)) + wait
                 starts.append(now)
             }
             let gaps = zip(starts, starts.dropFirst()).map { $1 - $0 }
@@ -105,9 +105,9 @@ import TunnelSession
     }
 
     @Test func aSlowNetworkIsGivenSomeRoundTrips() {
-        #expect(ResumePlan.patience(roundTrip: nil) == .milliseconds(500))
-        #expect(ResumePlan.patience(roundTrip: .milliseconds(100)) == .milliseconds(500))
-        #expect(ResumePlan.patience(roundTrip: .milliseconds(600)) == .milliseconds(2_400))
+        #expect(ResumePlan.connectTimeout(roundTrip: nil) == .milliseconds(500))
+        #expect(ResumePlan.connectTimeout(roundTrip: .milliseconds(100)) == .milliseconds(500))
+        #expect(ResumePlan.connectTimeout(roundTrip: .milliseconds(600)) == .milliseconds(2_400))
     }
 
 }

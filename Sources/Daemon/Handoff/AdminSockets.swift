@@ -27,8 +27,8 @@ struct AdminSockets: Sendable {
     }
 
     private mutating func open(_ address: HostPort, _ inherited: InheritedSockets) throws {
-        let place = try? SocketAddress.makeAddressResolvingHost(address.host.description, port: address.port)
-        let socket = inherited.take(.adminTCP, at: place)
+        let bindAddress = try? SocketAddress.makeAddressResolvingHost(address.host.description, port: address.port)
+        let socket = inherited.take(.adminTCP, at: bindAddress)
         self.listeners.append(try socket.map { try .inherited($0.descriptor, host: "\(address.host)") } ?? .tcp("\(address)"))
         self.roles.append((.adminTCP, false))
     }

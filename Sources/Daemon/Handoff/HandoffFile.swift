@@ -10,7 +10,7 @@ import Glibc
 package struct HandoffFile: Sendable {
     package let descriptor: CInt
 
-    private static let piece = 1 << 20
+    private static let chunkSize = 1 << 20
 
     /// Wraps a file that another process wrote.
     package init(descriptor: CInt) { self.descriptor = descriptor }
@@ -38,8 +38,8 @@ package struct HandoffFile: Sendable {
 
     /// The next chunk; nil at end of file.
     package func read() throws -> ByteBuffer? {
-        var buffer = ByteBufferAllocator().buffer(capacity: Self.piece)
-        let count = buffer.withUnsafeMutableWritableBytes { Glibc.read(self.descriptor, $0.baseAddress, Self.piece) }
+        var buffer = ByteBufferAllocator().buffer(capacity: Self.chunkSize)
+        let count = buffer.withUnsafeMutableWritableBytes { Glibc.read(self.descriptor, $0.baseAddress, Self.chunkSize) }
         guard count >= 0 else { throw SystemCallFailure("reading the handoff", errno) }
         buffer.moveWriterIndex(forwardBy: count)
         return count == 0 ? nil : buffer

@@ -153,7 +153,7 @@ package struct InheritedState: Sendable {
     }
 
     /// Logs a rejected handoff.
-    func announce(_ logger: Logger) {
+    func logStartup(_ logger: Logger) {
         guard let problem else { return }
         logger.error(
             "cannot use the previous process's handoff; its streams were reset",

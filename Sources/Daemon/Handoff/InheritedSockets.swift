@@ -66,7 +66,7 @@ package final class InheritedSockets: Sendable {
                 close(extra.descriptor)
             }
         }
-        for useless in sorted.unknown + sorted.unsuitable { close(useless.descriptor) }
+        for unused in sorted.unknown + sorted.unsuitable { close(unused.descriptor) }
         self.entries = Mutex(entries)
         self.complaints = complaints
     }
@@ -88,11 +88,11 @@ package final class InheritedSockets: Sendable {
 
     /// Like `take(_:)`, but closes a socket that is not bound to the configured address. A socket unit's address overrides
     /// the configuration.
-    package func take(_ role: SocketRole, at place: SocketAddress?) -> Entry? {
+    package func take(_ role: SocketRole, at bindAddress: SocketAddress?) -> Entry? {
         guard let entry = self.take(role) else { return nil }
-        guard !entry.isActivated, let place, let own = ListeningSocket.address(of: entry.descriptor) else { return entry }
+        guard !entry.isActivated, let bindAddress, let own = ListeningSocket.address(of: entry.descriptor) else { return entry }
         // Port 0 matches any port.
-        if own == place || place.port == 0 && own.ipAddress == place.ipAddress { return entry }
+        if own == bindAddress || bindAddress.port == 0 && own.ipAddress == bindAddress.ipAddress { return entry }
         close(entry.descriptor)
         return nil
     }

@@ -26,34 +26,34 @@ struct NextProgram: Sendable {
 
     /// Tells the preflight check the name of the running process.
     static let nameVariable = "GOTUNNEL_FOLLOWS"
-    private static let patience = Duration.seconds(10)
+    private static let timeout = Duration.seconds(10)
     /// In bytes.
-    private static let longestAnswer = 4_096
+    private static let maximumOutput = 4_096
 
     init(_ setup: Setup) { self.setup = setup }
 
     /// Returns the handoff formats that it reads. Throws if it cannot be started or rejects the configuration.
-    func vet() async throws -> ClosedRange<UInt16> {
+    func preflight() async throws -> ClosedRange<UInt16> {
         let program = PrintableText.clean(self.setup.program)
-        let check = try await self.examination()
+        let check = try await self.checkStart()
         guard check.code == 0 else {
             throw AdminError(
                 422,
                 "nothing was changed: \(program) would not start with this configuration: \(PrintableText.clean(check.text.trimmingCharacters(in: .whitespacesAndNewlines), limit: 1_000))"
             )
         }
-        let answer = try await self.ask(["--handoff-formats"])
+        let answer = try await self.runInBackground(["--handoff-formats"])
         let numbers = answer.text.split(whereSeparator: { !$0.isNumber }).compactMap { UInt16($0) }
         // A program without this option reads no handoff.
         guard answer.code == 0, numbers.count == 2, numbers[0] <= numbers[1] else { return 0...0 }
         return numbers[0]...numbers[1]
     }
 
-    private func examination() async throws -> (code: CInt, text: String) {
+    private func checkStart() async throws -> (code: CInt, text: String) {
         let configuration = ["--config", self.setup.configuration]
-        let answer = try await self.ask(configuration + ["--check-start"])
+        let answer = try await self.runInBackground(configuration + ["--check-start"])
         // An older program rejects the option with EX_USAGE, but can still check the file.
-        return answer.code == 64 ? try await self.ask(configuration + ["--check"]) : answer
+        return answer.code == 64 ? try await self.runInBackground(configuration + ["--check"]) : answer
     }
 
     /// Returns only on failure, with `errno`.
@@ -72,7 +72,7 @@ struct NextProgram: Sendable {
         }
     }
 
-    private func ask(_ arguments: [String]) async throws -> (code: CInt, text: String) {
+    private func runInBackground(_ arguments: [String]) async throws -> (code: CInt, text: String) {
         try await withCheckedThrowingContinuation { continuation in
             DispatchQueue.global().async { continuation.resume(with: Result { try self.run(arguments) }) }
         }
@@ -107,18 +107,18 @@ struct NextProgram: Sendable {
     /// Reads its output until it exits. Kills it on timeout.
     private func output(of process: pid_t, _ descriptor: CInt) -> String {
         var text: [UInt8] = []
-        let end = ContinuousClock.now + Self.patience
+        let end = ContinuousClock.now + Self.timeout
         var buffer = [UInt8](repeating: 0, count: 1_024)
         while true {
             let left = Int((end - ContinuousClock.now) / .milliseconds(1))
             var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             guard left > 0, poll(&wanted, 1, CInt(clamping: left)) != 0 else {
                 kill(process, SIGKILL)
-                return "timed out after \(Self.patience)"
+                return "timed out after \(Self.timeout)"
             }
             let count = read(descriptor, &buffer, buffer.count)
             guard count > 0 else { return String(decoding: text, as: UTF8.self) }
-            text.append(contentsOf: buffer.prefix(min(count, Self.longestAnswer - text.count)))
+            text.append(contentsOf: buffer.prefix(min(count, Self.maximumOutput - text.count)))
         }
     }
 }

@@ -13,7 +13,7 @@ import Glibc
 
 /// Hands over to the next process, by exec in place (upgrade) or through systemd's file descriptor store (restart).
 final class UpgradeCoordinator: AdminLifecycle {
-    private enum Way: Sendable {
+    private enum Method: Sendable {
         case exec(hasHandoff: Bool)
         case store(StopRequest)
     }
@@ -24,10 +24,10 @@ final class UpgradeCoordinator: AdminLifecycle {
     private let journal: JournalWriter?
     private let shutdown = Mutex<(@Sendable () async -> Void)?>(nil)
     private let parts = Mutex<(daemon: any DaemonService, admin: AdminSockets)?>(nil)
-    private let isUnderWay = Atomic<Bool>(false)
+    private let isInProgress = Atomic<Bool>(false)
 
     /// Time for the admin API's response to be sent before the process freezes.
-    private static let goodBye = Duration.milliseconds(50)
+    private static let responseDelay = Duration.milliseconds(50)
     /// Storing is slow: systemd compares each new descriptor with all that it already holds.
     private static let storeTimeout = Duration.seconds(20)
     /// Time for the new program to take over; the same as for a start.
@@ -49,39 +49,39 @@ final class UpgradeCoordinator: AdminLifecycle {
     // MARK: AdminLifecycle
 
     func upgrade() async throws -> ActionResult {
-        guard self.isUnderWay.compareExchange(expected: false, desired: true, ordering: .relaxed).exchanged else {
+        guard self.isInProgress.compareExchange(expected: false, desired: true, ordering: .relaxed).exchanged else {
             throw AdminError(503, "an upgrade is already in progress; try again when it has finished")
         }
         do {
             var setup = self.setup
             setup.heldAddresses = self.parts.withLock { $0?.daemon }?.heldAddresses ?? []
-            let formats = try await NextProgram(setup).vet()
+            let formats = try await NextProgram(setup).preflight()
             // A shutdown may have begun during the preflight check.
             guard self.parts.withLock({ $0?.daemon.phase }) != .ending else {
                 throw AdminError(409, "the process is stopping; start it again when it has stopped")
             }
             let canRead = formats.contains(HandoffFormat.newest)
-            Task.detached { await self.go(.exec(hasHandoff: canRead)) }
+            Task.detached { await self.handOver(.exec(hasHandoff: canRead)) }
             let text =
                 canRead ? "connections are preserved" : "it cannot read this version's handoff, so the streams are drained first"
             return ActionResult("\(self.setup.program) takes over; \(text)")
         } catch {
-            self.isUnderWay.store(false, ordering: .relaxed)
+            self.isInProgress.store(false, ordering: .relaxed)
             throw error
         }
     }
 
     func stop(_ request: StopRequest) async throws -> ActionResult {
-        let later = AdminError(503, "an upgrade is already in progress; try again when it has finished")
+        let busy = AdminError(503, "an upgrade is already in progress; try again when it has finished")
         if let store = request.store, store > 0, self.supervisor.environment.manager.isPresent {
-            guard self.isUnderWay.compareExchange(expected: false, desired: true, ordering: .relaxed).exchanged else {
-                throw later
+            guard self.isInProgress.compareExchange(expected: false, desired: true, ordering: .relaxed).exchanged else {
+                throw busy
             }
-            Task.detached { await self.go(.store(request)) }
+            Task.detached { await self.handOver(.store(request)) }
             return ActionResult("the service manager keeps the connections for the next process")
         }
         // The new program would not know that it has to stop.
-        guard !self.isUnderWay.load(ordering: .relaxed) else { throw later }
+        guard !self.isInProgress.load(ordering: .relaxed) else { throw busy }
         guard let shutdown = self.shutdown.withLock({ $0 }) else { throw AdminError(409, "the process is still starting") }
         await shutdown()
         return ActionResult("the process is draining and will exit")
@@ -92,7 +92,7 @@ final class UpgradeCoordinator: AdminLifecycle {
 
     /// Call before exiting: waits for a handoff in progress, whose frozen state belongs to the next program.
     func finish() async {
-        while self.isUnderWay.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(20)) }
+        while self.isInProgress.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(20)) }
     }
 
     #if FAULTS
@@ -107,22 +107,22 @@ final class UpgradeCoordinator: AdminLifecycle {
 
     // MARK: Handoff
 
-    private func go(_ way: Way) async {
+    private func handOver(_ method: Method) async {
         guard let (daemon, admin) = self.parts.withLock({ $0 }) else { return }
         self.supervisor.status("handing over to a new process")
-        try? await Task.sleep(for: Self.goodBye)
-        if case .exec(hasHandoff: false) = way {
+        try? await Task.sleep(for: Self.responseDelay)
+        if case .exec(hasHandoff: false) = method {
             await daemon.drain()
             // Told to stop during the drain, and nothing is left to hand over.
-            guard daemon.phase != .ending else { return self.isUnderWay.store(false, ordering: .relaxed) }
+            guard daemon.phase != .ending else { return self.isInProgress.store(false, ordering: .relaxed) }
         }
         do {
-            let store = if case .store(let request) = way { request } else { StopRequest() }
+            let store = if case .store(let request) = method { request } else { StopRequest() }
             let handoff = try await daemon.freeze(listeners: admin.duplicates(), store: store)
             Faults.meet(.crashInFreeze)
-            switch way {
+            switch method {
             case .exec(let hasHandoff): try self.exec(handoff, isRead: hasHandoff, isEnding: daemon.phase == .ending)
-            case .store: try self.leave(handoff)
+            case .store: try self.storeAndExit(handoff)
             }
         } catch {
             // A frozen process cannot resume serving. Its connections are reset on exit.
@@ -163,7 +163,7 @@ final class UpgradeCoordinator: AdminLifecycle {
     }
 
     /// Puts everything into systemd's file descriptor store and exits.
-    private func leave(_ handoff: Handoff) throws {
+    private func storeAndExit(_ handoff: Handoff) throws {
         let manager = self.supervisor.environment.manager
         try handoff.file.rewind()
         Faults.damage(handoff.file)

@@ -11,7 +11,7 @@ struct Supervision: Service {
     /// How often the status line is refreshed and a drain extends its timeout.
     private static let interval = Duration.seconds(1)
     /// Several intervals long, so that one late task does not get a draining process killed.
-    private static let respite = Duration.seconds(15)
+    private static let timeoutExtension = Duration.seconds(15)
 
     init(daemon: any DaemonService, supervisor: Supervisor) {
         self.daemon = daemon
@@ -25,7 +25,7 @@ struct Supervision: Service {
 
     private func report() async {
         var known = DaemonPhase.starting
-        var told: String?
+        var reported: String?
         while !Task.isCancelled {
             let phase = self.daemon.phase
             let line = phase == .starting ? nil : await self.daemon.statusLine()
@@ -34,18 +34,18 @@ struct Supervision: Service {
             case .serving:
                 if known != .serving {
                     self.supervisor.ready(line ?? "")
-                } else if let line, line != told {
+                } else if let line, line != reported {
                     self.supervisor.status(line)
                 }
             case .ending:
                 if known != .ending {
                     self.supervisor.stopping(line ?? "")
-                } else if let line, line != told {
+                } else if let line, line != reported {
                     self.supervisor.status(line)
                 }
-                self.supervisor.extendTimeout(by: Self.respite)
+                self.supervisor.extendTimeout(by: Self.timeoutExtension)
             }
-            (known, told) = (phase, line)
+            (known, reported) = (phase, line)
             try? await Task.sleep(for: phase == .starting ? Self.startInterval : Self.interval)
         }
     }

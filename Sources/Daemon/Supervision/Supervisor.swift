@@ -19,7 +19,7 @@ package final class Supervisor: Sendable {
     package var health: Watchdog.Health? { self.watchdog.withLock { $0?.health } }
 
     /// Logs at startup whether a service manager is present.
-    package func announce() {
+    package func logStartup() {
         guard self.environment.manager.isPresent else { return self.logger.info("no service manager detected") }
         let interval = self.environment.watchdog.map { "\($0.duration.inSeconds)" } ?? "off"
         self.logger.info(
@@ -40,10 +40,10 @@ package final class Supervisor: Sendable {
         }
     }
 
-    func ready(_ status: String) { self.say { try $0.ready(status: status) } }
-    func status(_ text: String) { self.say { try $0.status(text) } }
-    func stopping(_ status: String) { self.say { try $0.stopping(status: status) } }
-    func extendTimeout(by time: Duration) { self.say { try $0.extendTimeout(by: time) } }
+    func ready(_ status: String) { self.notify { try $0.ready(status: status) } }
+    func status(_ text: String) { self.notify { try $0.status(text) } }
+    func stopping(_ status: String) { self.notify { try $0.stopping(status: status) } }
+    func extendTimeout(by time: Duration) { self.notify { try $0.extendTimeout(by: time) } }
 
     /// Feeds the watchdog for as long as every probe answers in time.
     func watch(_ probes: [WatchdogSource]) {
@@ -63,7 +63,7 @@ package final class Supervisor: Sendable {
         }
     }
 
-    private func say(_ message: (ServiceManager) throws -> Void) {
+    private func notify(_ message: (ServiceManager) throws -> Void) {
         do {
             try message(self.environment.manager)
             self.isFailing.withLock { $0 = false }

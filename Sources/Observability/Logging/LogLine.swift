@@ -8,10 +8,10 @@ enum LogLine {
     /// Messages are constants or sentences about the configuration, never raw text from the wire.
     private static let messageLimit = 1000
     /// Fields that hold such sentences, whose advice at the end must survive: configuration notices and reload changes.
-    private static let ownSentences: Set = ["note", "change"]
+    private static let trustedFields: Set = ["note", "change"]
 
     /// Other fields may hold untrusted text, and get the shorter limit.
-    private static func longestValue(of key: String) -> Int { ownSentences.contains(key) ? messageLimit : PrintableText.limit }
+    private static func longestValue(of key: String) -> Int { trustedFields.contains(key) ? messageLimit : PrintableText.limit }
 
     static func bytes(_ style: LineFormat.Style, _ event: LogEvent, metadata: Logger.Metadata, time: Timestamp) -> [UInt8] {
         var out: [UInt8] = []

@@ -24,20 +24,20 @@ package final class DescriptorSink: LogSink {
     }
 
     private let descriptor: CInt
-    private let patience: CInt
+    private let timeout: CInt
     private let state = Mutex(State())
 
     /// - Parameters:
     ///   - descriptor: remains owned by the caller.
     ///   - timeout: how long the first line waits for room, in milliseconds.
-    package init(descriptor: CInt = STDERR_FILENO, patience: CInt = 20) {
+    package init(descriptor: CInt = STDERR_FILENO, timeout: CInt = 20) {
         self.descriptor = descriptor
-        self.patience = patience
+        self.timeout = timeout
     }
 
     package func write(_ line: [UInt8]) {
         state.withLock { state in
-            guard hasRoom(within: state.dropped == 0 ? patience : 0) else {
+            guard hasRoom(within: state.dropped == 0 ? timeout : 0) else {
                 state.dropped += 1
                 return
             }

@@ -136,7 +136,7 @@ extension Section {
         guard context.readsFiles else { return found.value }
         if isPrivate {
             do { _ = try SecretSource.privateBytes(found.value, in: context.configEnvironment, limit: 1 << 20) } catch {
-                report.problem(found.line, found.path, error.wrong, error.hint)
+                report.problem(found.line, found.path, error.message, error.hint)
             }
         } else {
             do { _ = try context.configEnvironment.files.read(found.value, limit: 1 << 20) } catch {
@@ -182,7 +182,7 @@ extension Section {
         }
         if let file, context.readsFiles {
             do { _ = try file.value.read(in: context.configEnvironment) } catch {
-                report.problem(file.line, file.path, error.wrong, error.hint)
+                report.problem(file.line, file.path, error.message, error.hint)
             }
         }
         return inline ?? file
@@ -195,7 +195,8 @@ extension Section {
             "generate one with openssl rand -hex 32 or gotunnelctl token new (the same on both ends), or write allow_weak_token: true"
         if weakAllowed {
             report.notice(
-                source.line, source.path, "this token is weak, but allow_weak_token permits it: anyone who guesses it can connect")
+                source.line, source.path, "this token is weak, but allow_weak_token permits it: anyone who guesses it can connect"
+            )
         } else if context.isCheck {
             report.problem(source.line, source.path, "this token is weak", hint)
         } else {

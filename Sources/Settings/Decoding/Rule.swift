@@ -3,17 +3,17 @@ import Support
 /// How one kind of scalar is parsed and described in error messages.
 package struct Rule<Value: Sendable>: Sendable {
     /// Why a value was rejected. Nil fields default to the rule's texts.
-    package struct Complaint: Error {
+    package struct Rejection: Error {
         /// What is wrong; nil for "expected …, found …".
-        package var wrong: String?
+        package var message: String?
         /// A valid value to suggest; nil for the rule's example.
-        package var right: String?
+        package var suggestion: String?
         /// The complete hint; nil for "write KEY: …".
         package var hint: String?
 
-        package init(wrong: String? = nil, right: String? = nil, hint: String? = nil) {
-            self.wrong = wrong
-            self.right = right
+        package init(message: String? = nil, suggestion: String? = nil, hint: String? = nil) {
+            self.message = message
+            self.suggestion = suggestion
             self.hint = hint
         }
     }
@@ -37,11 +37,11 @@ package struct Rule<Value: Sendable>: Sendable {
     /// Whether the text must not be shown.
     package var isSecret = false
     /// Reads a text; the flag tells whether it was quoted.
-    package let parse: @Sendable (_ text: String, _ quoted: Bool) -> Result<Value, Complaint>
+    package let parse: @Sendable (_ text: String, _ quoted: Bool) -> Result<Value, Rejection>
 
     package init(
         _ expected: String, example: String, isSecret: Bool = false,
-        parse: @escaping @Sendable (_ text: String, _ quoted: Bool) -> Result<Value, Complaint>
+        parse: @escaping @Sendable (_ text: String, _ quoted: Bool) -> Result<Value, Rejection>
     ) {
         self.expected = expected
         self.example = example
@@ -51,7 +51,7 @@ package struct Rule<Value: Sendable>: Sendable {
 
     /// A rule that takes what `read` returns, quoted or not.
     package init(_ expected: String, example: String, reading read: @escaping @Sendable (String) -> Value?) {
-        self.init(expected, example: example) { text, _ in read(text).map { .success($0) } ?? .failure(Complaint()) }
+        self.init(expected, example: example) { text, _ in read(text).map { .success($0) } ?? .failure(Rejection()) }
     }
 
     func expanding(_ expansion: Expansion) -> Rule {
@@ -69,7 +69,7 @@ extension Rule where Value == Int {
         Rule("a whole number from \(range.lowerBound) to \(range.upperBound)", example: example) { text, _ in
             guard text.utf8.count <= 18, text.utf8.allSatisfy({ (0x30...0x39).contains($0) }), let number = Int(text),
                 range.contains(number)
-            else { return .failure(Complaint()) }
+            else { return .failure(Rejection()) }
             return .success(number)
         }
     }
@@ -83,9 +83,10 @@ extension Rule where Value == Int {
         return Rule("a size from \(bounds)", example: example) { text, _ in
             guard let size = ByteSize.parse(text) else {
                 return .failure(
-                    Complaint(hint: "write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"))
+                    Rejection(hint: "write a number with the unit Ki, Mi, Gi or Ti (powers of 1024), or k, M, G or T"))
             }
-            return range.contains(size) ? .success(size) : .failure(Complaint(right: ByteSize.format(range.nearest(to: size))))
+            return range.contains(size)
+                ? .success(size) : .failure(Rejection(suggestion: ByteSize.format(range.nearest(to: size))))
         }
     }
 }
@@ -96,7 +97,8 @@ extension Rule where Value == Duration {
         let bounds = "\(DurationText.format(range.lowerBound)) to \(DurationText.format(range.upperBound))"
         return Rule("a duration from \(bounds)", example: example) { text, _ in
             if let value = DurationText.parse(text, bareSeconds: bareSeconds), range.contains(value) { return .success(value) }
-            return .failure(Complaint(right: DurationText.intended(by: text).map { DurationText.format(range.nearest(to: $0)) }))
+            return .failure(
+                Rejection(suggestion: DurationText.intended(by: text).map { DurationText.format(range.nearest(to: $0)) }))
         }
     }
 }
@@ -112,9 +114,9 @@ extension Rule where Value == Bool {
         switch text.lowercased() {
         case "true": .success(true)
         case "false": .success(false)
-        case "yes", "y", "on", "1": .failure(Complaint(right: "true"))
-        case "no", "n", "off", "0": .failure(Complaint(right: "false"))
-        default: .failure(Complaint())
+        case "yes", "y", "on", "1": .failure(Rejection(suggestion: "true"))
+        case "no", "n", "off", "0": .failure(Rejection(suggestion: "false"))
+        default: .failure(Rejection())
         }
     }
 }
@@ -125,7 +127,7 @@ extension Rule where Value: RawRepresentable<String> & CaseIterable {
         let words = Value.allCases.map(\.rawValue)
         return Rule("one of \(words.joined(separator: ", "))", example: example) { text, _ in
             if let value = Value(rawValue: text.lowercased()) ?? also[text.lowercased()] { return .success(value) }
-            return .failure(Complaint(right: Spelling.nearest(to: text, among: words)))
+            return .failure(Rejection(suggestion: Spelling.nearest(to: text, among: words)))
         }
     }
 }
@@ -134,28 +136,29 @@ extension Rule where Value == String {
     /// The name of a server or client.
     package static let processName = Rule("a name", example: "worker-1") { text, _ in
         if let name = Names.processName(text) { return .success(name) }
-        return .failure(nameComplaint(text, "letters, digits, hyphens and dots, at most \(Names.longest) bytes"))
+        return .failure(invalidName(text, "letters, digits, hyphens and dots, at most \(Names.longest) bytes"))
     }
 
     /// The name of a service or an exposure.
     package static let label = Rule("a name", example: "kubelet") { text, _ in
         if let name = Names.label(text) { return .success(name) }
-        return .failure(nameComplaint(text, "letters, digits and hyphens, at most 63 bytes"))
+        return .failure(invalidName(text, "letters, digits and hyphens, at most 63 bytes"))
     }
 
-    private static func nameComplaint(_ text: String, _ allowed: String) -> Complaint {
-        Complaint(wrong: "\(PrintableText.quoted(text)) is not a valid name (\(allowed))", right: Names.suggestion(for: text))
+    private static func invalidName(_ text: String, _ allowed: String) -> Rejection {
+        Rejection(
+            message: "\(PrintableText.quoted(text)) is not a valid name (\(allowed))", suggestion: Names.suggestion(for: text))
     }
 
     /// A file or directory.
     package static func path(_ example: String) -> Rule {
         Rule("a path", example: example) { text, _ in
             if PrintableText.looksLikeSecret(text), !text.contains("/") {
-                return .failure(Complaint(wrong: "this looks like the secret itself, not a file path"))
+                return .failure(Rejection(message: "this looks like the secret itself, not a file path"))
             }
             guard (1...4_096).contains(text.utf8.count), text.unicodeScalars.allSatisfy({ $0.value >= 0x20 && $0.value != 0x7f })
             else {
-                return .failure(Complaint())
+                return .failure(Rejection())
             }
             return .success(text)
         }.expanding(.path)
@@ -189,8 +192,8 @@ extension Rule where Value == Secret {
     package static let secret = Rule("a token", example: "\"...\" (gotunnelctl token new)", isSecret: true) { text, _ in
         guard (1...1_024).contains(text.utf8.count), text.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
             return .failure(
-                Complaint(
-                    wrong: "it is empty, longer than 1 KiB, or contains spaces or unprintable bytes",
+                Rejection(
+                    message: "it is empty, longer than 1 KiB, or contains spaces or unprintable bytes",
                     hint: "run gotunnelctl token new"))
         }
         return .success(Secret(text))
@@ -212,17 +215,18 @@ extension Rule where Value == HostPort {
     private static func rule(_ example: String, allowingAnyHost: Bool, listKey: String? = nil) -> Rule {
         Rule("host:port", example: "\"\(example)\"") { text, _ in
             HostPort.parse(text, allowingAnyHost: allowingAnyHost, usualPort: HostPort(example)?.port ?? 17_000).mapError {
-                fault in
+                parseError in
                 let shown = PrintableText.quoted(text)
                 // Hints repeat the text, so give none for what may be a secret.
-                guard !PrintableText.looksLikeSecret(text) else { return Complaint(wrong: "\(shown): \(fault.wrong)") }
+                guard !PrintableText.looksLikeSecret(text) else { return Rejection(message: "\(shown): \(parseError.message)") }
                 if let list = listed(text) {
-                    return Complaint(
-                        wrong: "\(shown): these are several addresses",
+                    return Rejection(
+                        message: "\(shown): these are several addresses",
                         hint: listKey.map { "write \($0): \(list)" } ?? "write one, or a list where the key takes one: \(list)")
                 }
-                let right = fault.right ?? completed(text, from: example)
-                return Complaint(wrong: "\(shown): \(fault.wrong)", right: right.map { "\"\($0)\"" }, hint: fault.hint)
+                let suggestion = parseError.suggestion ?? completed(text, from: example)
+                return Rejection(
+                    message: "\(shown): \(parseError.message)", suggestion: suggestion.map { "\"\($0)\"" }, hint: parseError.hint)
             }
         }
     }
@@ -253,16 +257,17 @@ extension Rule where Value == Host {
 extension Rule where Value == CIDR {
     package static let cidr = Rule("a CIDR range", example: "\"10.244.0.0/16\"") { text, _ in
         if let cidr = CIDR(text) { return .success(cidr) }
-        if let address = IPAddress(text) { return .failure(Complaint(right: "\"\(address)/\(address.bytes.count * 8)\"")) }
+        if let address = IPAddress(text) { return .failure(Rejection(suggestion: "\"\(address)/\(address.bytes.count * 8)\"")) }
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         if parts.count == 2, let address = IPAddress(String(parts[0])), let length = Int(parts[1]),
             (0...address.bytes.count * 8).contains(length)
         {
-            let right = "\"\(address.masked(to: length))/\(length)\""
+            let suggestion = "\"\(address.masked(to: length))/\(length)\""
             return .failure(
-                Complaint(wrong: "\(PrintableText.quoted(text)) has bits set after the first \(length)", right: right))
+                Rejection(message: "\(PrintableText.quoted(text)) has bits set after the first \(length)", suggestion: suggestion)
+            )
         }
-        return .failure(Complaint())
+        return .failure(Rejection())
     }
 }
 
@@ -272,9 +277,9 @@ extension Rule where Value == PortRange {
         let ends = text.split(separator: "-").compactMap { Int($0) }
         if ends.count == 2, ends[0] > ends[1], let turned = PortRange("\(ends[1])-\(ends[0])") {
             return .failure(
-                Complaint(wrong: "the range \(PrintableText.quoted(text)) ends before it starts", right: "\"\(turned)\""))
+                Rejection(message: "the range \(PrintableText.quoted(text)) ends before it starts", suggestion: "\"\(turned)\""))
         }
-        return .failure(Complaint())
+        return .failure(Rejection())
     }
 }
 

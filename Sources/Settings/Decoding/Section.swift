@@ -95,12 +95,13 @@ package final class Section {
             report.problem(entry.line, keyPath(key), "it has no value", "write \(key): \(rule.example), or remove the line")
             return nil
         }
-        return apply(rule, to: entry.value, path: keyPath(key), mendingAs: "\(key): ")
+        return apply(rule, to: entry.value, path: keyPath(key), hintPrefix: "\(key): ")
     }
 
     package func value<Value>(_ key: String, _ rule: Rule<Value>) -> Value? { found(key, rule)?.value }
 
-    private func apply<Value>(_ rule: Rule<Value>, to node: ConfigNode, path: String, mendingAs prefix: String) -> Found<Value>? {
+    private func apply<Value>(_ rule: Rule<Value>, to node: ConfigNode, path: String, hintPrefix prefix: String) -> Found<Value>?
+    {
         guard case .text(let text, let quoted) = node.content else {
             report.problem(node.line, path, "expected \(rule.expected), found \(node.shown)", "write \(prefix)\(rule.example)")
             return nil
@@ -114,15 +115,15 @@ package final class Section {
         }
         switch rule.parse(expanded, quoted) {
         case .success(let value): return Found(value: value, line: node.line, path: path)
-        case .failure(let complaint):
+        case .failure(let rejection):
             if let lookalike = Lookalike.first(in: expanded) {
                 report.problem(node.line, path, "the value contains \(lookalike.name)", lookalike.hint)
                 return nil
             }
             let shown = rule.isSecret ? "something else" : expanded == text ? node.shown : PrintableText.quoted(expanded)
             let origin = expanded != text && text.contains("${") && !rule.isSecret ? " (from \(node.shown))" : ""
-            let wrong = (complaint.wrong ?? "expected \(rule.expected), found \(shown)") + origin
-            report.problem(node.line, path, wrong, complaint.hint ?? "write \(prefix)\(complaint.right ?? rule.example)")
+            let message = (rejection.message ?? "expected \(rule.expected), found \(shown)") + origin
+            report.problem(node.line, path, message, rejection.hint ?? "write \(prefix)\(rejection.suggestion ?? rule.example)")
             return nil
         }
     }
@@ -151,7 +152,7 @@ package final class Section {
         let example = example ?? asList(key, rule) ?? "[\(rule.example)]"
         guard let items = items(key, example: example, most: most) else { return nil }
         return items.enumerated().compactMap { index, node in
-            apply(rule, to: node, path: "\(keyPath(key))[\(index)]", mendingAs: "")
+            apply(rule, to: node, path: "\(keyPath(key))[\(index)]", hintPrefix: "")
         }
     }
 

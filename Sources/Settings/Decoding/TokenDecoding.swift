@@ -20,7 +20,7 @@ struct TokenDecoder {
         do {
             return try TokensFile.read(path.value, in: context.configEnvironment, weakAllowed: weakAllowed)
         } catch {
-            report.problem(path.line, path.path, error.wrong, error.hint)
+            report.problem(path.line, path.path, error.message, error.hint)
             return []
         }
     }
@@ -162,7 +162,8 @@ struct ClusterDecoder {
         }
         if listed?.isEmpty == true, !section.hasItems("secrets") {
             report.problem(
-                section.line(of: "secrets"), section.keyPath("secrets"), "the list is empty: peers could not authenticate each other",
+                section.line(of: "secrets"), section.keyPath("secrets"),
+                "the list is empty: peers could not authenticate each other",
                 "write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)")
         }
         if given.contains("secrets"), given.count > 1 {
@@ -174,7 +175,8 @@ struct ClusterDecoder {
             ?? []
         for source in sources where context.isWeak(source.value) {
             report.problem(
-                source.line, source.path, "this secret is weak", "generate one with openssl rand -hex 32, the same on all servers")
+                source.line, source.path, "this secret is weak", "generate one with openssl rand -hex 32, the same on all servers"
+            )
         }
         return sources.map(\.value)
     }

@@ -4,19 +4,19 @@ import Yams
 /// Turns the text of a configuration file into `ConfigNode`s, bounded in size, depth and in what aliases can multiply.
 package struct ConfigDocument {
     /// The deepest nesting accepted; a real configuration has six levels.
-    static let deepest = 32
+    static let maximumDepth = 32
     /// The maximum number of nodes, counted after aliases are followed.
-    static let mostNodes = 100_000
+    static let maximumNodes = 100_000
     /// With ten aliases, a file can grow at most fortyfold while it is composed.
-    static let mostAliases = 10
+    static let maximumAliases = 10
     /// Prefixed to a duplicate key, so that the YAML library accepts the mapping and the decoder can report both lines.
     private static let duplicateMark = "gotunnel-duplicate-key-"
 
     /// The root, or nil when the file cannot be read as YAML (the report says why).
     package static func parse(_ original: String, report: Report) -> ConfigNode? {
         let text = normalised(original)
-        if let line = lineOfAliasTooMany(text) {
-            report.problem(line, nil, "more than \(mostAliases) YAML aliases (*name)", "write the values out")
+        if let line = lineOfExcessAlias(text) {
+            report.problem(line, nil, "more than \(maximumAliases) YAML aliases (*name)", "write the values out")
             return nil
         }
         guard let root = compose(text, report: report) else { return nil }
@@ -52,8 +52,8 @@ package struct ConfigDocument {
                 }
                 text = marked
             } catch {
-                let trouble = SyntaxHint(error, in: text)
-                report.problem(trouble.line ?? 1, nil, "not valid YAML: \(trouble.text)", trouble.hint)
+                let syntax = SyntaxHint(error, in: text)
+                report.problem(syntax.line ?? 1, nil, "not valid YAML: \(syntax.text)", syntax.hint)
                 return nil
             }
         }
@@ -112,14 +112,14 @@ package struct ConfigDocument {
 
     /// The line of the first alias beyond the limit. It counts more than YAML would (in comments, in quoted text), never fewer:
     /// the library follows aliases while it looks for repeated keys, so the bound must hold before it is called.
-    private static func lineOfAliasTooMany(_ text: String) -> Int? {
+    private static func lineOfExcessAlias(_ text: String) -> Int? {
         var line = 1
         var seen = 0
         var previous: UInt8 = 0x0a
         var starIsOpen = false
         for byte in text.utf8 {
             if starIsOpen, isAnchorByte(byte) { seen += 1 }
-            if seen > mostAliases { return line }
+            if seen > maximumAliases { return line }
             starIsOpen = byte == UInt8(ascii: "*") && " \t\r\n[{,:?!".utf8.contains(previous)
             if byte == 0x0a { line += 1 }
             previous = byte
@@ -142,7 +142,7 @@ extension ConfigDocument {
         mutating func convert(_ node: Node, line: Int, depth: Int) -> ConfigNode? {
             nodes += 1
             let line = node.mark?.line ?? line
-            guard depth <= deepest, nodes <= mostNodes else {
+            guard depth <= maximumDepth, nodes <= maximumNodes else {
                 report.problem(
                     line, nil, "the file is nested too deeply or is too large", "compare it with gotunnelctl config example")
                 return nil

@@ -8,22 +8,22 @@ package struct Problem: Error, Sendable, Equatable, CustomStringConvertible {
     package let line: Int?
     /// The key path, such as `client.exposures[1].target`; nil when no key is to blame.
     package let key: String?
-    package let wrong: String
+    package let message: String
     /// How to fix it.
     package let hint: String
 
-    package init(file: String, line: Int?, key: String?, wrong: String, hint: String) {
+    package init(file: String, line: Int?, key: String?, message: String, hint: String) {
         self.file = file
         self.line = line
         self.key = key
-        self.wrong = wrong
+        self.message = message
         self.hint = hint
     }
 
     /// `FILE:LINE: KEY.PATH: what is wrong; how to mend it`, without the parts that do not apply.
     package var rendered: String {
         let place = line.map { "\(PrintableText.clean(file)):\($0)" } ?? PrintableText.clean(file)
-        return ([place] + (key.map { [$0] } ?? []) + ["\(wrong); \(hint)"]).joined(separator: ": ")
+        return ([place] + (key.map { [$0] } ?? []) + ["\(message); \(hint)"]).joined(separator: ": ")
     }
 
     package var description: String { rendered }
@@ -86,10 +86,10 @@ package final class Report {
     /// Whether further problems are only counted. The bound is above `limit`, because problems are not found in line order.
     var isFull: Bool { problems.count >= 1_000 }
 
-    package func problem(_ line: Int, _ key: String?, _ wrong: String, _ hint: String) {
+    package func problem(_ line: Int, _ key: String?, _ message: String, _ hint: String) {
         count += 1
         guard !isFull else { return }
-        problems.append(Problem(file: file, line: line, key: key, wrong: wrong, hint: hint))
+        problems.append(Problem(file: file, line: line, key: key, message: message, hint: hint))
     }
 
     package func notice(_ line: Int, _ key: String, _ text: String) {
@@ -98,7 +98,7 @@ package final class Report {
     }
 
     /// Throws the problems in line order, if there are any.
-    package func throwIfAnything() throws(SettingsError) {
+    package func throwProblems() throws(SettingsError) {
         guard count > 0 else { return }
         let ordered = problems.enumerated().sorted { ($0.element.line ?? 0, $0.offset) < ($1.element.line ?? 0, $1.offset) }
         throw SettingsError(ordered.prefix(Self.limit).map(\.element), omitted: max(0, count - Self.limit))

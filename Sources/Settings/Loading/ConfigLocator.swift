@@ -13,7 +13,7 @@ package enum ConfigLocator {
         let places = defaults.joined(separator: " and ")
         throw SettingsError([
             Problem(
-                file: "config.yaml", line: nil, key: nil, wrong: "no configuration: looked for \(places)",
+                file: "config.yaml", line: nil, key: nil, message: "no configuration: looked for \(places)",
                 hint: "write one (gotunnelctl config example server or client) or name it with --config")
         ])
     }

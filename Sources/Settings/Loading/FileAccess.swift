@@ -85,11 +85,11 @@ package struct SystemFiles: FileAccess {
     package func read(_ path: String, limit: Int) throws(FileError) -> FileContents {
         // Non-blocking: opening a FIFO without a writer would block forever.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-        guard descriptor >= 0 else { throw Self.trouble(errno) }
+        guard descriptor >= 0 else { throw Self.fileError(errno) }
         defer { _ = close(descriptor) }
         // The status is the open file's, so it cannot be swapped for another between the check and the read.
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw Self.trouble(errno) }
+        guard fstat(descriptor, &status) == 0 else { throw Self.fileError(errno) }
         switch status.st_mode & S_IFMT {
         case S_IFREG: break
         case S_IFDIR: throw .isDirectory
@@ -108,7 +108,7 @@ package struct SystemFiles: FileAccess {
             if count == 0 { return result }
             if count < 0 {
                 if errno == EINTR { continue }
-                throw trouble(errno)
+                throw fileError(errno)
             }
             guard result.count + count <= limit else { throw .tooLarge(limit: limit) }
             result.append(contentsOf: chunk.prefix(count))
@@ -126,7 +126,7 @@ package struct SystemFiles: FileAccess {
         #endif
     }
 
-    private static func trouble(_ number: Int32) -> FileError {
+    private static func fileError(_ number: Int32) -> FileError {
         switch number {
         case ENOENT, ENOTDIR: .missing
         case EACCES, EPERM: .permissionDenied

@@ -66,7 +66,7 @@ package enum SettingsLoader {
     }
 
     /// For a text with both sections: the one that is valid on its own; nil if neither or both are.
-    static func halfFilled(text: String, name: String, in configEnvironment: ConfigEnvironment) -> CheckedSettings? {
+    static func soleValidSection(text: String, name: String, in configEnvironment: ConfigEnvironment) -> CheckedSettings? {
         let file = ConfigFile(name: name, text: text, isOpenToOthers: false)
         let halves = Role.allCases.compactMap { role -> CheckedSettings? in
             let half = try? FileDecoder(file, configEnvironment, wanted: role, readsFiles: false).decode()
@@ -85,11 +85,11 @@ package enum SettingsLoader {
         do {
             contents = try configEnvironment.files.read(path, limit: largestFile)
         } catch {
-            throw SettingsError([Problem(file: path, line: nil, key: nil, wrong: "cannot be read: \(error)", hint: error.hint)])
+            throw SettingsError([Problem(file: path, line: nil, key: nil, message: "cannot be read: \(error)", hint: error.hint)])
         }
         guard let text = TextEncoding.decode(contents.bytes) else {
             let line = ConfigFile.lineOfFirstBadByte(contents.bytes)
-            throw SettingsError([Problem(file: path, line: line, key: nil, wrong: "not UTF-8 text", hint: "save it as UTF-8")])
+            throw SettingsError([Problem(file: path, line: line, key: nil, message: "not UTF-8 text", hint: "save it as UTF-8")])
         }
         return ConfigFile(name: path, text: text, isOpenToOthers: contents.isReadableByOthers)
     }
@@ -97,7 +97,7 @@ package enum SettingsLoader {
     private static func missing(_ role: Role, _ file: ConfigFile) -> SettingsError {
         SettingsError([
             Problem(
-                file: file.name, line: 1, key: role.rawValue, wrong: "the section is missing",
+                file: file.name, line: 1, key: role.rawValue, message: "the section is missing",
                 hint: "see gotunnelctl config example \(role.rawValue)")
         ])
     }
@@ -141,9 +141,9 @@ private struct FileDecoder {
         guard report.count == 0, let root = ConfigDocument.parse(file.text, report: report),
             let top = Section(root, path: "", line: 1, report: report)
         else {
-            try report.throwIfAnything()
+            try report.throwProblems()
             throw SettingsError([
-                Problem(file: file.name, line: 1, key: nil, wrong: "it cannot be parsed", hint: "compare it with an example")
+                Problem(file: file.name, line: 1, key: nil, message: "it cannot be parsed", hint: "compare it with an example")
             ])
         }
         let server = section(.server, of: top).map { ServerDecoder($0, context(.server)).decode() }
@@ -152,9 +152,9 @@ private struct FileDecoder {
         if !top.has("server"), !top.has("client"), report.count == 0 {
             report.problem(1, nil, "neither a server nor a client section", "see gotunnelctl config example server (or client)")
         }
-        try report.throwIfAnything()
+        try report.throwProblems()
         checkSecrets(server, report, line: top.line(of: "server"))
-        try report.throwIfAnything()
+        try report.throwProblems()
         noteOpenFile(server, client, report, top)
         let notices = report.notices.enumerated().sorted { ($0.element.line, $0.offset) < ($1.element.line, $1.offset) }.map(
             \.element)

@@ -15,7 +15,7 @@ package enum TokensFile {
     ) throws(SecretError) -> [TokenSettings] {
         let shown = PrintableText.clean(path)
         guard let text = TextEncoding.decode(try SecretSource.privateBytes(path, in: configEnvironment, limit: largest)) else {
-            throw SecretError(wrong: "\(shown) is not UTF-8 text", hint: "save it as UTF-8")
+            throw SecretError(message: "\(shown) is not UTF-8 text", hint: "save it as UTF-8")
         }
         var tokens: [TokenSettings] = []
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
@@ -27,11 +27,11 @@ package enum TokensFile {
             // A missing name is an error, so that a truncated line is not valid for every client.
             guard !clients.isEmpty, clients.count == words.count - 1 else {
                 throw SecretError(
-                    wrong: "\(place) is not a token followed by client names",
+                    message: "\(place) is not a token followed by client names",
                     hint: "write TOKEN NAME, with * as the name for any client")
             }
             guard secret.isStrong || weakAllowed else {
-                throw SecretError(wrong: "the token at \(place) is weak", hint: "generate one with gotunnelctl token new")
+                throw SecretError(message: "the token at \(place) is weak", hint: "generate one with gotunnelctl token new")
             }
             // `*` alone makes a shared token, of which the server warns.
             tokens.append(

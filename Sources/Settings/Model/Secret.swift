@@ -49,7 +49,7 @@ package enum SecretSource: Sendable, Hashable {
         case .inline(let secret), .listed(let secret, _): return secret
         case .environment:
             guard let text = configEnvironment.variable(Self.variable) else {
-                throw SecretError(wrong: "$\(Self.variable) is not set", hint: "set it, or name a token_file")
+                throw SecretError(message: "$\(Self.variable) is not set", hint: "set it, or name a token_file")
             }
             return try Self.checked(Array(text.utf8), from: "$\(Self.variable)")
         case .file(let path):
@@ -65,11 +65,11 @@ package enum SecretSource: Sendable, Hashable {
         do {
             contents = try configEnvironment.files.read(path, limit: limit)
         } catch {
-            throw SecretError(wrong: "cannot read \(shown): \(error)", hint: error.hint)
+            throw SecretError(message: "cannot read \(shown): \(error)", hint: error.hint)
         }
         if contents.isReadableByOthers, !isCredential(path, in: configEnvironment) {
             throw SecretError(
-                wrong: "\(shown) is readable by other users",
+                message: "\(shown) is readable by other users",
                 hint: "run chmod 600 \(shown) (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440")
         }
         return contents.bytes
@@ -86,10 +86,10 @@ package enum SecretSource: Sendable, Hashable {
         let blank: Set<UInt8> = [0x20, 0x09, 0x0a, 0x0d]
         let decoded = TextEncoding.decode(bytes).map { Array($0.utf8) } ?? bytes
         let text = decoded.drop { blank.contains($0) }.reversed().drop { blank.contains($0) }.reversed()
-        guard !text.isEmpty else { throw SecretError(wrong: "\(place) is empty", hint: "run gotunnelctl token new") }
+        guard !text.isEmpty else { throw SecretError(message: "\(place) is empty", hint: "run gotunnelctl token new") }
         guard text.allSatisfy({ (0x21...0x7e).contains($0) }) else {
             throw SecretError(
-                wrong: "\(place) contains more than one word, or unprintable bytes",
+                message: "\(place) contains more than one word, or unprintable bytes",
                 hint: "put only the secret in it, on one line")
         }
         return Secret(String(decoding: text, as: UTF8.self))
@@ -98,9 +98,9 @@ package enum SecretSource: Sendable, Hashable {
 
 /// Why a secret cannot be read. Never contains any part of it.
 package struct SecretError: Error, Sendable, Equatable, CustomStringConvertible {
-    package let wrong: String
+    package let message: String
     /// How to fix it.
     package let hint: String
 
-    package var description: String { "\(wrong); \(hint)" }
+    package var description: String { "\(message); \(hint)" }
 }

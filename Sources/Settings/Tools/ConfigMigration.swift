@@ -19,14 +19,14 @@ package enum ConfigMigration {
             checked = try SettingsLoader.check(text: text, name: name, in: configEnvironment)
         } catch {
             // The original's template has both sections, and people filled in the one that they used.
-            guard let half = SettingsLoader.halfFilled(text: text, name: name, in: configEnvironment) else { throw error }
+            guard let half = SettingsLoader.soleValidSection(text: text, name: name, in: configEnvironment) else { throw error }
             checked = half
             problem = error.lines.first ?? ""
         }
         let report = Report(file: name)
         guard let root = ConfigDocument.parse(text, report: report), let top = Section(root, path: "", line: 1, report: report)
         else {
-            try report.throwIfAnything()
+            try report.throwProblems()
             return Outcome(yaml: text, remarks: [])
         }
         guard isOriginal(top) else {

@@ -76,65 +76,65 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Why a text is not a valid address.
-    struct Fault: Error, Equatable {
-        let wrong: String
+    struct ParseError: Error, Equatable {
+        let message: String
         /// The corrected address, if it can be inferred.
-        var right: String?
+        var suggestion: String?
         /// A hint for when there is no single correction.
         var hint: String?
     }
 
     /// Parses, with a reason for what fails. `allowingAnyHost` takes `:17000` as every IPv4 address, as the original did.
     /// - Parameter usualPort: for advice on a text without a port.
-    static func parse(_ text: String, allowingAnyHost: Bool, usualPort: Int = 17_000) -> Result<HostPort, Fault> {
-        if let scheme = text.firstRange(of: "://") { return .failure(fault(ofURL: text[scheme.upperBound...])) }
-        guard let colon = text.lastIndex(of: ":") else { return .failure(Fault(wrong: "it has no port")) }
+    static func parse(_ text: String, allowingAnyHost: Bool, usualPort: Int = 17_000) -> Result<HostPort, ParseError> {
+        if let scheme = text.firstRange(of: "://") { return .failure(parseError(ofURL: text[scheme.upperBound...])) }
+        guard let colon = text.lastIndex(of: ":") else { return .failure(ParseError(message: "it has no port")) }
         let portText = text[text.index(after: colon)...]
         let hostText = String(text[..<colon])
         let port = portText.utf8.allSatisfy { (0x30...0x39).contains($0) } ? Int(portText) : nil
         let isBracketed = hostText.hasPrefix("[") && hostText.hasSuffix("]") && hostText.utf8.count > 2
         if hostText.contains(":"), !isBracketed {
-            return .failure(fault(ofIPv6: text, host: hostText, port: port, usualPort: usualPort))
+            return .failure(parseError(ofIPv6: text, host: hostText, port: port, usualPort: usualPort))
         }
         guard let port, (1...65_535).contains(port) else {
-            return .failure(Fault(wrong: "its port is not a number from 1 to 65535", hint: "correct the port"))
+            return .failure(ParseError(message: "its port is not a number from 1 to 65535", hint: "correct the port"))
         }
         if hostText.isEmpty, allowingAnyHost {
             return make(.address(.any), port)
         }
         if isBracketed {
             guard let address = IPAddress(String(hostText.dropFirst().dropLast())), address.isIPv6 else {
-                return .failure(Fault(wrong: "there is no IPv6 address between the brackets", hint: "correct the address"))
+                return .failure(ParseError(message: "there is no IPv6 address between the brackets", hint: "correct the address"))
             }
             return make(.address(address), port)
         }
         guard let host = Host(hostText) else {
-            return .failure(Fault(wrong: "its host is neither a name nor an IP address", hint: "correct the host"))
+            return .failure(ParseError(message: "its host is neither a name nor an IP address", hint: "correct the host"))
         }
         return make(host, port)
     }
 
     /// The last group of `fd00::1:6443` may be a port or a part of the address, so the advice shows each reading that is valid.
-    private static func fault(ofIPv6 text: String, host: String, port: Int?, usualPort: Int) -> Fault {
+    private static func parseError(ofIPv6 text: String, host: String, port: Int?, usualPort: Int) -> ParseError {
         let bare = text.filter { $0 != "[" && $0 != "]" }
         let whole = IPAddress(bare) == nil ? nil : "[\(bare)]:\(usualPort)"
         let split = IPAddress(host).flatMap { address in port.flatMap { HostPort(host: .address(address), port: $0) } }
-        let wrong = "an IPv6 address needs brackets, and a port after them"
+        let message = "an IPv6 address needs brackets, and a port after them"
         if let whole, let split {
-            return Fault(wrong: wrong, hint: "write \"\(split)\" if \(split.port) is the port, else \"\(whole)\"")
+            return ParseError(message: message, hint: "write \"\(split)\" if \(split.port) is the port, else \"\(whole)\"")
         }
-        if let only = whole ?? split?.description { return Fault(wrong: wrong, right: only) }
-        return Fault(wrong: "it has more than one colon", hint: "write one address, as \"HOST:PORT\" or \"[IPV6]:PORT\"")
+        if let only = whole ?? split?.description { return ParseError(message: message, suggestion: only) }
+        return ParseError(message: "it has more than one colon", hint: "write one address, as \"HOST:PORT\" or \"[IPV6]:PORT\"")
     }
 
     /// - Parameter rest: what follows the scheme.
-    private static func fault(ofURL rest: Substring) -> Fault {
+    private static func parseError(ofURL rest: Substring) -> ParseError {
         let address = rest.prefix { !"/?#".contains($0) }
-        return Fault(wrong: "it is a URL", right: HostPort(String(address))?.description)
+        return ParseError(message: "it is a URL", suggestion: HostPort(String(address))?.description)
     }
 
-    private static func make(_ host: Host, _ port: Int) -> Result<HostPort, Fault> {
+    private static func make(_ host: Host, _ port: Int) -> Result<HostPort, ParseError> {
         HostPort(host: host, port: port).map { .success($0) }
-            ?? .failure(Fault(wrong: "its port is out of range", right: nil))
+            ?? .failure(ParseError(message: "its port is out of range", suggestion: nil))
     }
 }

@@ -9,7 +9,7 @@ import TunnelWire
 /// Restores the previous process's state into a client that does not listen or dial yet.
 struct ClientThaw {
     /// The handoff records that a client understands.
-    static let kinds: Set<HandoffKind> = [.link, .board]
+    static let kinds: Set<HandoffKind> = [.link, .clientState]
 
     let handoff: IncomingHandoff
     let worker: NIOLoopBound<ClientWorker>
@@ -36,10 +36,10 @@ struct ClientThaw {
         while let record = try input.next() {
             switch record.kind {
             case .link: links.append((try record.document(FrozenLink.self), try input.readDriver()))
-            case .board:
-                let board = try record.document(FrozenExposures.self)
-                self.exposures.thaw(version: board.registration)
-                let (worker, podCIDRs) = (self.worker, (board.podCIDRs ?? []).compactMap { CIDR($0) })
+            case .clientState:
+                let clientState = try record.document(FrozenExposures.self)
+                self.exposures.thaw(version: clientState.registration)
+                let (worker, podCIDRs) = (self.worker, (clientState.podCIDRs ?? []).compactMap { CIDR($0) })
                 worker.eventLoop.execute { worker.value.destinations.podCIDRs = podCIDRs }
                 openings = try input.readConnections()
             default: break
@@ -75,7 +75,8 @@ struct ClientThaw {
         guard lost > 0 else { return }
         self.handoff.outcome.lose(lost)
         logger.error(
-            "connections are missing from the handoff; their streams were reset", metadata: .event(.handoffFailed).with("streams", "\(lost)"))
+            "connections are missing from the handoff; their streams were reset",
+            metadata: .event(.handoffFailed).with("streams", "\(lost)"))
     }
 
     private func thaw(_ opening: FrozenConnection) async {

@@ -8,7 +8,7 @@ extension HandoffKind {
     /// A session with a server: a ``FrozenLink``, then its driver.
     static let link = HandoffKind(rawValue: 0x0402)
     /// A ``FrozenExposures``, then the forwarded connections that have no stream yet.
-    static let board = HandoffKind(rawValue: 0x0403)
+    static let clientState = HandoffKind(rawValue: 0x0403)
 }
 
 /// The state that a client's event loop hands over. Owns file descriptors and buffers.

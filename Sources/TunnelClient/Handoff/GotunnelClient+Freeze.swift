@@ -6,16 +6,16 @@ import TunnelWire
 
 extension GotunnelClient {
     /// Time for connections that were just accepted to reach a state that can be handed over.
-    private static let settling = Duration.milliseconds(20)
+    private static let acceptDelay = Duration.milliseconds(20)
     /// Time for the links' close frames to be sent.
-    private static let closeFrame = Duration.milliseconds(100)
+    private static let closeFrameDelay = Duration.milliseconds(100)
 
     package static var handoffKinds: Set<HandoffKind> { ClientThaw.kinds }
 
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {
         let frozenAt = BootTime.nanoseconds
         let listeners = try await listeners + self.onLoop { $0.freezeListeners() }
-        try? await Task.sleep(for: Self.settling)
+        try? await Task.sleep(for: Self.acceptDelay)
         var frozen = try await self.onLoop { $0.freeze() }
         let lost = ConnectionLimit.apply(store.room(besides: listeners.count { !$0.isActivated } + 1), to: &frozen)
         let connections = frozen.connections
@@ -30,11 +30,11 @@ extension GotunnelClient {
             try output.append(.link, about)
             try output.append(driver)
         }
-        try output.append(.board, FrozenExposures(registration: frozen.registration, podCIDRs: frozen.podCIDRs))
+        try output.append(.clientState, FrozenExposures(registration: frozen.registration, podCIDRs: frozen.podCIDRs))
         try output.append(frozen.openings)
         try output.finish()
         ConnectionLimit.complain(lost: lost, kept: connections.count, self.log)
-        try? await Task.sleep(for: Self.closeFrame)
+        try? await Task.sleep(for: Self.closeFrameDelay)
         return Handoff(file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)
     }
 }

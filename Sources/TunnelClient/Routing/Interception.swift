@@ -104,26 +104,26 @@ final class Interception: Sendable {
 
     private func enforce() async {
         var rules = self.rules
-        var inForce: [HostPort]?
+        var installed: [HostPort]?
         for await _ in self.checksDue.stream {
             // Until the list is known, leave the previous process's rules in place.
-            guard let targets = self.plan.withLock({ $0.isComplete ? $0.targets : nil }) ?? inForce else { continue }
+            guard let targets = self.plan.withLock({ $0.isComplete ? $0.targets : nil }) ?? installed else { continue }
             do {
-                let wasDamaged: Bool
-                (rules, wasDamaged) = try await NIOThreadPool.singleton.runIfActive { [rules] in
+                let wasRestored: Bool
+                (rules, wasRestored) = try await NIOThreadPool.singleton.runIfActive { [rules] in
                     var rules = rules
-                    let wasDamaged = try rules.enforce(targets)
-                    return (rules, wasDamaged)
+                    let wasRestored = try rules.enforce(targets)
+                    return (rules, wasRestored)
                 }
                 self.problem.withLock { $0 = nil }
-                if wasDamaged, self.log.admit(kind: "restored", source: "") != nil {
+                if wasRestored, self.log.admit(kind: "restored", source: "") != nil {
                     self.logger.warning("the interception rules were removed by another program and have been restored")
                 }
-                if targets != inForce {
+                if targets != installed {
                     let list = targets.map(\.description).joined(separator: " ")
                     self.logger.notice("intercepting the apiserver's addresses", metadata: ["addresses": "\(list)"])
                 }
-                inForce = targets
+                installed = targets
             } catch {
                 self.problem.withLock { $0 = "\(error)" }
                 guard !Task.isCancelled, self.log.admit(kind: "install", source: "") != nil else { continue }

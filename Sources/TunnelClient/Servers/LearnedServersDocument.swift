@@ -4,7 +4,7 @@ import Settings
 /// The JSON format of `servers.json`.
 struct LearnedServersDocument: Codable {
     /// A decoding error, worded to follow the file name in a message.
-    struct Fault: Error, Equatable {
+    struct FormatError: Error, Equatable {
         var problem: String
     }
 
@@ -64,17 +64,22 @@ struct LearnedServersDocument: Codable {
         return Array(bytes) + [UInt8(ascii: "\n")]
     }
 
-    static func decode(_ bytes: [UInt8]) -> Result<[LearnedServers], Fault> {
+    static func decode(_ bytes: [UInt8]) -> Result<[LearnedServers], FormatError> {
         let decoder = JSONDecoder()
         let data = Data(bytes)
-        guard let header = try? decoder.decode(Header.self, from: data) else { return .failure(Fault(problem: "is corrupt")) }
-        guard header.format == Self.currentFormat else {
-            return .failure(Fault(problem: "has format \(header.format), but this version reads format \(Self.currentFormat)"))
+        guard let header = try? decoder.decode(Header.self, from: data) else {
+            return .failure(FormatError(problem: "is corrupt"))
         }
-        guard let document = try? decoder.decode(Self.self, from: data) else { return .failure(Fault(problem: "is corrupt")) }
+        guard header.format == Self.currentFormat else {
+            return .failure(
+                FormatError(problem: "has format \(header.format), but this version reads format \(Self.currentFormat)"))
+        }
+        guard let document = try? decoder.decode(Self.self, from: data) else {
+            return .failure(FormatError(problem: "is corrupt"))
+        }
         let learned = document.announcers.compactMap(\.learned)
         guard learned.count == document.announcers.count else {
-            return .failure(Fault(problem: "contains an invalid name or address"))
+            return .failure(FormatError(problem: "contains an invalid name or address"))
         }
         return .success(learned)
     }

@@ -26,9 +26,9 @@ final class LearnedServersFile: Sendable {
             // No permission check: it holds no secrets, and tampering can only cause useless dials.
             guard let file = try StateFile.read(self.path, as: .open) else { return ([], nil) }
             switch LearnedServersDocument.decode(file.bytes) {
-            case .success(let learned): return (learned.filter { $0.isCredible(at: now) }, nil)
-            case .failure(let fault):
-                return ([], "\(self.path) \(fault.problem): starting with the configured servers alone; it will be replaced")
+            case .success(let learned): return (learned.filter { $0.isValid(at: now) }, nil)
+            case .failure(let error):
+                return ([], "\(self.path) \(error.problem): starting with the configured servers alone; it will be replaced")
             }
         } catch {
             return ([], "\(error); starting with the configured servers alone")

@@ -14,17 +14,17 @@ extension LinkPlan {
         /// When the last lookup was answered.
         var answered: Instant?
         /// When to look for new addresses even if there is nothing to dial.
-        var lookAgain = Instant.beginning
+        var refreshAt = Instant.beginning
 
         /// Whether a dial may use the addresses without a new lookup.
         func isFresh(now: Instant) -> Bool { self.answered.map { now - $0 < LinkPlan.lookupFreshness } ?? false }
         /// Whether a lookup takes so long that the last known addresses are used meanwhile.
-        func isSlow(now: Instant) -> Bool { self.lookup.map { now - $0 >= LinkPlan.patience } ?? false }
-        func isDue(now: Instant) -> Bool { self.lookup == nil && self.lookAgain <= now }
+        func isSlow(now: Instant) -> Bool { self.lookup.map { now - $0 >= LinkPlan.attemptDelay } ?? false }
+        func isDue(now: Instant) -> Bool { self.lookup == nil && self.refreshAt <= now }
     }
 
     /// The dial history of an endpoint.
-    struct Place: Sendable {
+    struct EndpointState: Sendable {
         /// Breaks ties. Random, so that a fleet with one server list spreads over it.
         let rank: UInt64
         /// Consecutive failures.
@@ -35,7 +35,7 @@ extension LinkPlan {
         /// The server that answered there last.
         var server: WireID?
         /// When to check that again, while that server is connected through another endpoint.
-        var secondLook = Instant.beginning
+        var recheckAt = Instant.beginning
         /// The last attempt was rejected for this client's credentials.
         var isRefused = false
 
@@ -67,10 +67,10 @@ extension LinkPlan {
     /// The next step towards a requested server. Its addresses are tried in turn, once each.
     mutating func demandedStep(now: Instant) -> Step? {
         while let entry = self.demanded.first {
-            let isWaiting = self.dials.values.contains { $0.isDemanded && now - $0.since < Self.patience }
+            let isWaiting = self.dials.values.contains { $0.isDemanded && now - $0.since < Self.attemptDelay }
             if isWaiting || self.names[entry]?.lookup != nil { return nil }
-            let places = self.endpoints.filter { $0.entry == entry && !self.isTaken($0) && !self.demandTried.contains($0) }
-            let best = places.min { self.preference($0) < self.preference($1) }
+            let untried = self.endpoints.filter { $0.entry == entry && !self.isTaken($0) && !self.demandTried.contains($0) }
+            let best = untried.min { self.preference($0) < self.preference($1) }
             guard let best else {
                 // A dial is already in flight: keep it from being rejected as surplus.
                 for endpoint in self.dials.keys where endpoint.entry == entry { self.dials[endpoint]?.isDemanded = true }
@@ -100,11 +100,11 @@ extension LinkPlan {
 
     /// Lower sorts first.
     private func preference(_ endpoint: Endpoint) -> (Int, Int, UInt64) {
-        guard let place = self.places[endpoint] else { return (3, 0, 0) }
+        guard let state = self.endpointStates[endpoint] else { return (3, 0, 0) }
         // A learned address that never answered ranks below configured ones, so that bad announcements cannot keep a client
         // from its configured servers.
-        let isHearsay = place.server == nil && !self.configured.contains(endpoint.entry)
-        return (self.isAlias(endpoint) ? 2 : isHearsay ? 1 : 0, place.failures, place.rank)
+        let isUnverified = state.server == nil && !self.configured.contains(endpoint.entry)
+        return (self.isAlias(endpoint) ? 2 : isUnverified ? 1 : 0, state.failures, state.rank)
     }
 
     /// Dials the endpoint, or resolves its name first.
@@ -128,33 +128,33 @@ extension LinkPlan {
 
     /// The earliest time at which the endpoint may be dialled.
     func due(_ endpoint: Endpoint) -> Instant {
-        guard let place = self.places[endpoint] else { return .beginning }
-        let due = self.isAlias(endpoint) ? max(place.secondLook, place.due) : place.due
-        return max(due, place.server.flatMap { self.shunned[$0] } ?? due)
+        guard let state = self.endpointStates[endpoint] else { return .beginning }
+        let due = self.isAlias(endpoint) ? max(state.recheckAt, state.due) : state.due
+        return max(due, state.server.flatMap { self.avoidedUntil[$0] } ?? due)
     }
 
     /// Whether it, or another endpoint with the same target, is in use.
     func isTaken(_ endpoint: Endpoint) -> Bool {
-        if self.dials[endpoint] != nil || self.standing[endpoint] != nil { return true }
+        if self.dials[endpoint] != nil || self.sessions[endpoint] != nil { return true }
         let target = endpoint.target
-        return self.dials.keys.contains { $0.target == target } || self.standing.keys.contains { $0.target == target }
+        return self.dials.keys.contains { $0.target == target } || self.sessions.keys.contains { $0.target == target }
     }
 
     /// Whether it leads to a server that is already connected or connecting.
     func isAlias(_ endpoint: Endpoint) -> Bool {
-        guard let server = self.places[endpoint]?.server else { return false }
-        return self.holds(server, elsewhereThan: endpoint, at: self.lastLook)
+        guard let server = self.endpointStates[endpoint]?.server else { return false }
+        return self.holds(server, elsewhereThan: endpoint, at: self.lastPoll)
     }
 
     /// The other endpoints at which this session's server has answered.
     func aliases(of endpoint: Endpoint) -> [Endpoint] {
-        guard let server = self.standing[endpoint]?.server else { return [] }
-        return self.endpoints.filter { $0.target != endpoint.target && self.places[$0]?.server == server }
+        guard let server = self.sessions[endpoint]?.server else { return [] }
+        return self.endpoints.filter { $0.target != endpoint.target && self.endpointStates[$0]?.server == server }
     }
 
     /// Whether a session with this server is established or being established at another endpoint.
     func holds(_ server: WireID, elsewhereThan endpoint: Endpoint, at now: Instant) -> Bool {
-        self.standing.contains { $0.key != endpoint && $0.value.holds(server, at: now) }
+        self.sessions.contains { $0.key != endpoint && $0.value.holds(server, at: now) }
             || self.dials.contains { $0.key != endpoint && $0.value.verdict == .go && $0.value.met?.server == server }
     }
 }

@@ -14,7 +14,7 @@ extension LinkPlan {
         let known = Set(self.entries)
         self.names = self.names.filter { known.contains($0.key) }
         for entry in self.entries where entry.isName && self.names[entry] == nil { self.names[entry] = Name() }
-        self.reviewPlaces(now: now, using: &rng)
+        self.updateEndpointStates(now: now, using: &rng)
     }
 
     /// Records a lookup. `addresses` are `IP:port` strings; invalid ones are skipped.
@@ -24,8 +24,8 @@ extension LinkPlan {
         let usable = addresses.compactMap { HostPort($0) }.filter { !$0.isName }.withoutDuplicates()
         guard !usable.isEmpty else { return self.resolveFailed(entry, now: now, using: &rng) }
         self.lookupEnded(entry, now: now, using: &rng)
-        self.names[entry]?.addresses = Array(usable.prefix(Self.mostAddressesOfName))
-        self.reviewPlaces(now: now, using: &rng)
+        self.names[entry]?.addresses = Array(usable.prefix(Self.maximumAddressesPerName))
+        self.updateEndpointStates(now: now, using: &rng)
     }
 
     /// Records a failed lookup. The previous addresses stay in use.
@@ -50,7 +50,7 @@ extension LinkPlan {
     /// Requests a session with this server. Its addresses are dialled now, in turn and once each, regardless of other links.
     /// - Returns: whether the server is connected or has a known address.
     mutating func demand(server: String, addresses: [HostPort]) -> Bool {
-        if self.standing.values.contains(where: { $0.name == server }) { return true }
+        if self.sessions.values.contains(where: { $0.name == server }) { return true }
         let known = Set(self.entries)
         self.demanded = addresses.withoutDuplicates().filter { known.contains($0) }
         self.demandTried = []
@@ -67,22 +67,22 @@ extension LinkPlan {
         guard var name = self.names[entry] else { return }
         name.lookup = nil
         name.answered = now
-        name.lookAgain = now + Self.secondLook * Double.random(in: 1...1.25, using: &rng)
+        name.refreshAt = now + Self.recheckInterval * Double.random(in: 1...1.25, using: &rng)
         self.names[entry] = name
     }
 
     /// Drops the state of removed endpoints and creates it for new ones.
-    private mutating func reviewPlaces(now: Instant, using rng: inout some RandomNumberGenerator) {
+    private mutating func updateEndpointStates(now: Instant, using rng: inout some RandomNumberGenerator) {
         let current = self.endpoints
         let known = Set(current)
-        let gone = self.places.filter { !known.contains($0.key) && !$0.key.isUnresolved }
-        self.places = self.places.filter { known.contains($0.key) }
-        for endpoint in current where self.places[endpoint] == nil {
-            var place = Place(rank: rng.next(), due: now)
+        let gone = self.endpointStates.filter { !known.contains($0.key) && !$0.key.isUnresolved }
+        self.endpointStates = self.endpointStates.filter { known.contains($0.key) }
+        for endpoint in current where self.endpointStates[endpoint] == nil {
+            var state = EndpointState(rank: rng.next(), due: now)
             // Inherit the backoff, or a name that resolves differently each time would be dialled in a tight loop.
             let former = gone.filter { $0.key.entry == endpoint.entry }.values.min { $0.failures < $1.failures }
-            if let former { place.backoff = former.backoff }
-            self.places[endpoint] = place
+            if let former { state.backoff = former.backoff }
+            self.endpointStates[endpoint] = state
         }
     }
 }

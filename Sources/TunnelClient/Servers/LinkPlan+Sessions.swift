@@ -33,7 +33,7 @@ extension LinkPlan {
     }
 
     /// A session, with or without a link.
-    struct Standing: Sendable {
+    struct SessionState: Sendable {
         let server: WireID
         let name: String
         let began: Instant
@@ -62,12 +62,12 @@ extension LinkPlan {
     }
 
     /// How long a handshake may continue after the server has identified itself.
-    private static let handshakeLimit = Duration.seconds(5)
+    private static let handshakeTimeout = Duration.seconds(5)
     /// A session that lasts this long counts as a success.
     static let lasting = Duration.seconds(10)
 
     /// Cancels the retirement of a session that turned out to be in use.
-    mutating func keep(_ endpoint: Endpoint) { self.standing[endpoint]?.isRetiring = false }
+    mutating func keep(_ endpoint: Endpoint) { self.sessions[endpoint]?.isRetiring = false }
 
     /// The server that answered is not the requested one.
     mutating func isAnother(at endpoint: Endpoint, _ server: WireID, now: Instant) {
@@ -82,9 +82,9 @@ extension LinkPlan {
     /// endpoint connects to that server until this dial fails or its session ends.
     mutating func verdict(on server: WireID, at endpoint: Endpoint, now: Instant) -> Verdict {
         let isHeld = self.holds(server, elsewhereThan: endpoint, at: now)
-        if self.standing[endpoint] != nil {
+        if self.sessions[endpoint] != nil {
             if isHeld { return .alreadyConnected }
-            self.standing[endpoint]?.successor = (server, now + Self.handshakeLimit)
+            self.sessions[endpoint]?.successor = (server, now + Self.handshakeTimeout)
             return .go
         }
         guard let dial = self.dials[endpoint] else { return .enough }
@@ -92,7 +92,7 @@ extension LinkPlan {
         let verdict: Verdict =
             if isHeld {
                 .alreadyConnected
-            } else if self.shunned[server].map({ $0 > now }) ?? false {
+            } else if self.avoidedUntil[server].map({ $0 > now }) ?? false {
                 .enough
             } else if !dial.isDemanded, self.fullLinks + others >= self.links {
                 .enough
@@ -107,19 +107,19 @@ extension LinkPlan {
     mutating func dialFailed(
         _ endpoint: Endpoint, _ failure: DialFailure, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
-        self.standing[endpoint]?.successor = nil
-        guard let dial = self.dials.removeValue(forKey: endpoint), self.places[endpoint] != nil else { return }
+        self.sessions[endpoint]?.successor = nil
+        guard let dial = self.dials.removeValue(forKey: endpoint), self.endpointStates[endpoint] != nil else { return }
         switch dial.verdict {
         case .go:
             self.failed(endpoint, now: now, using: &rng)
-            self.places[endpoint]?.isRefused = failure == .refused
+            self.endpointStates[endpoint]?.isRefused = failure == .refused
         case .alreadyConnected:
-            let pause = Self.secondLook * Double.random(in: 1...1.25, using: &rng)
-            self.answered(endpoint, by: dial.met?.server, secondLook: now + pause)
+            let pause = Self.recheckInterval * Double.random(in: 1...1.25, using: &rng)
+            self.answered(endpoint, by: dial.met?.server, recheckAt: now + pause)
         case .enough:
-            self.answered(endpoint, by: dial.met?.server, secondLook: .beginning)
+            self.answered(endpoint, by: dial.met?.server, recheckAt: .beginning)
             // A short delay, so that a bug cannot make this spin.
-            self.places[endpoint]?.due = now + Self.firstAttemptSpread
+            self.endpointStates[endpoint]?.due = now + Self.firstAttemptSpread
         }
     }
 
@@ -128,22 +128,22 @@ extension LinkPlan {
         _ endpoint: Endpoint, server: WireID, name: String, now: Instant, using rng: inout some RandomNumberGenerator
     ) {
         if self.dials.removeValue(forKey: endpoint)?.isDemanded == true { self.demanded = [] }
-        self.standing[endpoint] = Standing(server: server, name: name, began: now)
+        self.sessions[endpoint] = SessionState(server: server, name: name, began: now)
         self.everBegan = true
         self.hurriedUntil = .beginning
-        let pause = Self.secondLook * Double.random(in: 1...1.25, using: &rng)
-        self.answered(endpoint, by: server, secondLook: now + pause)
+        let pause = Self.recheckInterval * Double.random(in: 1...1.25, using: &rng)
+        self.answered(endpoint, by: server, recheckAt: now + pause)
         self.reviewLinks(now: now, using: &rng)
     }
 
     mutating func linkLost(_ endpoint: Endpoint, now: Instant, using rng: inout some RandomNumberGenerator) {
-        self.standing[endpoint]?.isUp = false
+        self.sessions[endpoint]?.isUp = false
         self.reviewLinks(now: now, using: &rng)
     }
 
     /// The session was resumed on a new link.
     mutating func linkBack(_ endpoint: Endpoint, now: Instant) {
-        self.standing[endpoint]?.isUp = true
+        self.sessions[endpoint]?.isUp = true
         self.closeVacancies()
         self.reviewSurplus(now: now)
     }
@@ -154,13 +154,13 @@ extension LinkPlan {
         now: Instant,
         using rng: inout some RandomNumberGenerator
     ) {
-        guard var session = self.standing[endpoint] else { return }
+        guard var session = self.sessions[endpoint] else { return }
         session.isUsable = isUsable
         session.lacksService = lacksService
         session.isIdle = isIdle
         session.isActive = isActive
         session.roundTrip = roundTrip
-        self.standing[endpoint] = session
+        self.sessions[endpoint] = session
         self.reviewLinks(now: now, using: &rng)
     }
 
@@ -169,19 +169,19 @@ extension LinkPlan {
     mutating func sessionEnded(
         _ endpoint: Endpoint, _ kind: SessionEndKind, now: Instant, using rng: inout some RandomNumberGenerator
     ) -> Duration? {
-        guard let session = self.standing.removeValue(forKey: endpoint) else { return nil }
+        guard let session = self.sessions.removeValue(forKey: endpoint) else { return nil }
         defer { self.reviewLinks(now: now, using: &rng) }
         // A lasting session clears earlier failures; one that ended at once counts as another.
         if now - session.began >= Self.lasting {
-            self.places[endpoint]?.backoff.reset()
-            self.places[endpoint]?.failures = 0
+            self.endpointStates[endpoint]?.backoff.reset()
+            self.endpointStates[endpoint]?.failures = 0
         }
         // The next attempt goes to another server if there is one.
-        if kind != .retired, self.places[endpoint] != nil { self.failed(endpoint, now: now, using: &rng) }
+        if kind != .retired, self.endpointStates[endpoint] != nil { self.failed(endpoint, now: now, using: &rng) }
         guard kind == .takenOver else { return nil }
         // Two processes of one installation would otherwise evict each other as fast as they can dial.
         let wait = Self.takeoverWait * Double.random(in: 0.5...1, using: &rng)
-        self.shunned[session.server] = now + wait
+        self.avoidedUntil[session.server] = now + wait
         return wait
     }
 
@@ -195,27 +195,27 @@ extension LinkPlan {
     /// Reschedules distant attempts to within `hurriedWait`.
     mutating func bringForward(now: Instant, using rng: inout some RandomNumberGenerator) {
         for endpoint in self.endpoints {
-            guard let due = self.places[endpoint]?.due, due > now + Self.hurriedWait else { continue }
-            self.places[endpoint]?.due = now + Self.hurriedWait * Double.random(in: 0.2...1, using: &rng)
+            guard let due = self.endpointStates[endpoint]?.due, due > now + Self.hurriedWait else { continue }
+            self.endpointStates[endpoint]?.due = now + Self.hurriedWait * Double.random(in: 0.2...1, using: &rng)
         }
     }
 
     /// Records a failed attempt and backs off.
     mutating func failed(_ endpoint: Endpoint, now: Instant, using rng: inout some RandomNumberGenerator) {
-        guard var place = self.places[endpoint] else { return }
-        place.failures += 1
+        guard var state = self.endpointStates[endpoint] else { return }
+        state.failures += 1
         let isHurried = now < self.hurriedUntil
-        place.due =
-            now + (isHurried ? place.backoff.next(atMost: Self.hurriedWait, using: &rng) : place.backoff.next(using: &rng))
-        self.places[endpoint] = place
+        state.due =
+            now + (isHurried ? state.backoff.next(atMost: Self.hurriedWait, using: &rng) : state.backoff.next(using: &rng))
+        self.endpointStates[endpoint] = state
     }
 
-    private mutating func answered(_ endpoint: Endpoint, by server: WireID?, secondLook: Instant) {
-        guard var place = self.places[endpoint] else { return }
-        place.server = server
-        place.secondLook = secondLook
-        place.isRefused = false
-        self.places[endpoint] = place
+    private mutating func answered(_ endpoint: Endpoint, by server: WireID?, recheckAt: Instant) {
+        guard var state = self.endpointStates[endpoint] else { return }
+        state.server = server
+        state.recheckAt = recheckAt
+        state.isRefused = false
+        self.endpointStates[endpoint] = state
     }
 }
 
@@ -223,6 +223,6 @@ extension LinkPlan.Dial {
     /// Likely to become a link soon: the server answered recently and is wanted.
     fileprivate func isPromising(now: Instant) -> Bool {
         guard let met = self.met, self.verdict == .go else { return false }
-        return now - met.at < LinkPlan.patience
+        return now - met.at < LinkPlan.attemptDelay
     }
 }

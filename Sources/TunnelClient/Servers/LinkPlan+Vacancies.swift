@@ -33,7 +33,7 @@ extension LinkPlan {
             self.surplusReview = nil
             return
         }
-        if self.surplusReview == nil { self.surplusReview = now + Self.surplusPatience }
+        if self.surplusReview == nil { self.surplusReview = now + Self.surplusTimeout }
     }
 
     /// The link to retire: among the idle standby links, the slowest, then the youngest.
@@ -41,7 +41,7 @@ extension LinkPlan {
         self.reviewSurplus(now: now)
         guard let review = self.surplusReview, review <= now else { return nil }
         self.surplusReview = now + Self.surplusRecheck
-        let idle = self.standing.filter { $0.value.isHot && $0.value.isIdle && !$0.value.isActive }
+        let idle = self.sessions.filter { $0.value.isHot && $0.value.isIdle && !$0.value.isActive }
         return idle.max { one, other in
             let (slow, slower) = (one.value.roundTrip ?? .zero, other.value.roundTrip ?? .zero)
             return (slow, one.value.began, one.key.description) < (slower, other.value.began, other.key.description)

@@ -28,15 +28,15 @@ struct LinkPlan: Sendable {
     }
 
     /// After this long without an answer, another attempt starts in parallel.
-    static let patience = Duration.milliseconds(300)
+    static let attemptDelay = Duration.milliseconds(300)
     /// A vacancy opens within this long while another link is up.
     static let replacementSpread = Duration.seconds(2)
     /// A vacancy opens within this long while no link is up.
     static let firstAttemptSpread = Duration.milliseconds(100)
     /// The minimum interval, plus up to 25% jitter, for rechecking which server an address leads to or re-resolving a name.
-    static let secondLook = Duration.seconds(60)
+    static let recheckInterval = Duration.seconds(60)
     /// How long a surplus link is kept.
-    static let surplusPatience = Duration.seconds(60)
+    static let surplusTimeout = Duration.seconds(60)
     /// How long to wait before looking again for a link that may be retired.
     static let surplusRecheck = Duration.seconds(5)
     /// How long the answer to a lookup serves further attempts.
@@ -47,20 +47,20 @@ struct LinkPlan: Sendable {
     static let hurriedWait = Duration.milliseconds(500)
     /// The maximum time to avoid a server where another process of this installation took over; the minimum is half of it.
     static let takeoverWait = Duration.seconds(15)
-    static let mostAddressesOfName = 16
+    static let maximumAddressesPerName = 16
 
     /// How many links to hold.
     private(set) var links: Int
     /// The known entries, in the directory's order.
     var entries: [HostPort] = []
     var names: [HostPort: Name] = [:]
-    var places: [Endpoint: Place] = [:]
+    var endpointStates: [Endpoint: EndpointState] = [:]
     var dials: [Endpoint: Dial] = [:]
-    var standing: [Endpoint: Standing] = [:]
+    var sessions: [Endpoint: SessionState] = [:]
     /// For each missing link, when it may be filled; sorted.
     var vacancies: [Instant]
     /// Servers to avoid, and until when.
-    var shunned: [WireID: Instant] = [:]
+    var avoidedUntil: [WireID: Instant] = [:]
     /// The addresses left to try for a requested server, and the endpoints already tried.
     var demanded: [HostPort] = []
     var demandTried: Set<Endpoint> = []
@@ -73,7 +73,7 @@ struct LinkPlan: Sendable {
     /// Since when at least one usable link has been up without interruption.
     var linkedSince: Instant?
     /// When `next` was last called.
-    var lastLook = Instant.beginning
+    var lastPoll = Instant.beginning
 
     init(links: Int) {
         self.links = max(1, links)
@@ -89,27 +89,27 @@ struct LinkPlan: Sendable {
     }
 
     /// Sessions that have a link and whose server takes new streams.
-    var hotLinks: Int { self.standing.values.count(where: \.isHot) }
+    var hotLinks: Int { self.sessions.values.count(where: \.isHot) }
 
     /// Those that count towards `links`. A server whose forwarded service is down does not, so another one is dialled.
-    var fullLinks: Int { self.standing.values.count { $0.isHot && !$0.lacksService } }
+    var fullLinks: Int { self.sessions.values.count { $0.isHot && !$0.lacksService } }
 
     /// Every known endpoint rejected this client's credentials on its last attempt, and none ever accepted them.
-    var isHopeless: Bool {
+    var isRefusedEverywhere: Bool {
         let known = self.endpoints
-        return !self.everBegan && !known.isEmpty && known.allSatisfy { self.places[$0]?.isRefused == true }
+        return !self.everBegan && !known.isEmpty && known.allSatisfy { self.endpointStates[$0]?.isRefused == true }
     }
 
     /// The next step due now; nil if there is none before `nextTimer`.
     mutating func next(now: Instant, using rng: inout some RandomNumberGenerator) -> Step? {
-        self.lastLook = now
-        self.shunned = self.shunned.filter { $0.value > now }
+        self.lastPoll = now
+        self.avoidedUntil = self.avoidedUntil.filter { $0.value > now }
         if let endpoint = self.surplus(now: now) {
-            self.standing[endpoint]?.isRetiring = true
+            self.sessions[endpoint]?.isRetiring = true
             return .retire(endpoint)
         }
         if let step = self.demandedStep(now: now) { return step }
-        guard self.openVacancies(now: now) > self.youngAttempts(now: now) else { return nil }
+        guard self.openVacancies(now: now) > self.recentAttempts(now: now) else { return nil }
         if let best = self.bestCandidate(among: self.endpoints, now: now) { return self.attempt(best, now: now) }
         // Nothing to dial: check whether a name has gained addresses.
         guard let name = self.entries.first(where: { self.names[$0]?.isDue(now: now) ?? false }) else { return nil }
@@ -118,24 +118,24 @@ struct LinkPlan: Sendable {
 
     /// When to call `next` again if no event occurs; always after the last call.
     var nextTimer: Instant? {
-        var moments = [self.surplusReview].compactMap(\.self)
-        if !self.demanded.isEmpty { moments += self.dials.values.filter(\.isDemanded).map { $0.since + Self.patience } }
+        var deadlines = [self.surplusReview].compactMap(\.self)
+        if !self.demanded.isEmpty { deadlines += self.dials.values.filter(\.isDemanded).map { $0.since + Self.attemptDelay } }
         if !self.vacancies.isEmpty {
-            moments += self.vacancies
-            moments += self.dials.values.map { $0.since + Self.patience }
-            moments += self.standing.values.compactMap { $0.successor?.until }
-            moments += self.names.values.map { $0.lookup.map { $0 + Self.patience } ?? $0.lookAgain }
-            moments += self.endpoints.filter { !self.isTaken($0) }.map { self.due($0) }
+            deadlines += self.vacancies
+            deadlines += self.dials.values.map { $0.since + Self.attemptDelay }
+            deadlines += self.sessions.values.compactMap { $0.successor?.until }
+            deadlines += self.names.values.map { $0.lookup.map { $0 + Self.attemptDelay } ?? $0.refreshAt }
+            deadlines += self.endpoints.filter { !self.isTaken($0) }.map { self.due($0) }
         }
-        return moments.filter { $0 > self.lastLook }.min()
+        return deadlines.filter { $0 > self.lastPoll }.min()
     }
 
     private func openVacancies(now: Instant) -> Int { self.vacancies.count { $0 <= now } }
 
     /// Dials and lookups younger than `attemptDelay`.
-    private func youngAttempts(now: Instant) -> Int {
-        self.dials.values.count { now - $0.since < Self.patience }
-            + self.names.values.count { name in name.lookup.map { now - $0 < Self.patience } ?? false }
+    private func recentAttempts(now: Instant) -> Int {
+        self.dials.values.count { now - $0.since < Self.attemptDelay }
+            + self.names.values.count { name in name.lookup.map { now - $0 < Self.attemptDelay } ?? false }
     }
 }
 

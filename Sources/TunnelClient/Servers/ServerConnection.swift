@@ -29,7 +29,7 @@ protocol ServerConnectionOwner: AnyObject {
     func connection(_ connection: ServerConnection, received message: ControlMessage)
     func connection(_ connection: ServerConnection, heartbeat: HeartbeatReport)
     /// Other endpoints of the same server, and the new addresses of its name if that has moved.
-    func otherPlaces(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint])
+    func otherEndpoints(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint])
 }
 
 /// A session with one server: dials for it once, and again each time its link breaks, until the session is over. Bound
@@ -62,7 +62,7 @@ final class ServerConnection {
     private(set) var downReason: String? = "dialling"
     private var isFrozen = false
     /// The server's current address: `endpoint`, unless the session has followed a DNS change.
-    private(set) var place: Endpoint
+    private(set) var currentEndpoint: Endpoint
     /// The server's certificate, if a CA signed it.
     private(set) var certificate: VerifiedCertificate?
     private let environment: TransportEnvironment
@@ -87,7 +87,7 @@ final class ServerConnection {
         environment: TransportEnvironment, logger: Logger, dialer: @escaping () -> LinkDialer
     ) {
         self.endpoint = endpoint
-        self.place = endpoint
+        self.currentEndpoint = endpoint
         self.configuration = configuration
         self.environment = environment
         self.logger = logger
@@ -105,7 +105,7 @@ final class ServerConnection {
         }
     }
 
-    func start() { self.dialFresh(at: self.place) }
+    func start() { self.dialFresh(at: self.currentEndpoint) }
 
     // MARK: Handoff
 
@@ -154,7 +154,7 @@ final class ServerConnection {
 
     // MARK: Dialling
 
-    private func dialFresh(at place: Endpoint) {
+    private func dialFresh(at target: Endpoint) {
         guard !self.isDialing, !self.isOver else { return }
         self.isDialing = true
         let vet: (Hello) -> Close? = { [weak self] peer in
@@ -163,16 +163,16 @@ final class ServerConnection {
                 return Close(.superseded, "the connection is no longer needed")
             }
             // At another address, only a new process of the same server proves that the session is gone.
-            guard place == self.place || peer.installation == self.peer?.installation else {
+            guard target == self.currentEndpoint || peer.installation == self.peer?.installation else {
                 return Close(.superseded, "the client is looking for another server")
             }
             return owner.connection(self, meets: peer)
         }
-        self.dialer().dial(host: place.dialAddress.host, port: place.dialAddress.port, vet: vet) { result in
+        self.dialer().dial(host: target.dialAddress.host, port: target.dialAddress.port, vet: vet) { result in
             self.isDialing = false
             switch result {
             case .success(let dialed):
-                self.place = place
+                self.currentEndpoint = target
                 self.begin(dialed)
             case .failure(let error): self.freshFailed(error)
             }
@@ -213,15 +213,15 @@ final class ServerConnection {
     private func dialResume() {
         guard !self.isDialing, !self.isOver, let driver = self.session, let ticket = self.ticket else { return }
         self.isDialing = true
-        let patience = ResumePlan.patience(roundTrip: driver.snapshot().roundTrip)
+        let connectTimeout = ResumePlan.connectTimeout(roundTrip: driver.snapshot().roundTrip)
         // One route to the server may be down while another works.
-        let (aliases, moved) = self.owner?.otherPlaces(of: self) ?? ([], [])
-        let places = [self.place] + moved + aliases.filter { $0 != self.place && !moved.contains($0) }
-        let turn = self.failedResumes % places.count
-        let place = places[turn]
+        let (aliases, moved) = self.owner?.otherEndpoints(of: self) ?? ([], [])
+        let targets = [self.currentEndpoint] + moved + aliases.filter { $0 != self.currentEndpoint && !moved.contains($0) }
+        let turn = self.failedResumes % targets.count
+        let target = targets[turn]
         self.dialer().dial(
-            host: place.dialAddress.host, port: place.dialAddress.port, ticket: ticket, received: driver.received,
-            timeout: .nanoseconds(patience.wholeNanoseconds)
+            host: target.dialAddress.host, port: target.dialAddress.port, ticket: ticket, received: driver.received,
+            timeout: .nanoseconds(connectTimeout.wholeNanoseconds)
         ) { result in
             self.isDialing = false
             guard !self.isOver, !driver.isEnded else {
@@ -230,7 +230,7 @@ final class ServerConnection {
             }
             switch result {
             case .success(let dialed):
-                if moved.contains(place) { self.place = place }
+                if moved.contains(target) { self.currentEndpoint = target }
                 self.linkIsUp(dialed, "session resumed")
                 self.carry(dialed, on: driver)
                 if self.isUp { self.owner?.connectionResumed(self) }
@@ -243,7 +243,7 @@ final class ServerConnection {
                 // Two consecutive refusals at its own address mean that the process is gone, so retry the same address.
                 if turn != 0 || !error.isConnectionRefused { self.failedResumes += 1 }
                 // The server may have restarted when it moved, as a pod does.
-                if moved.contains(place), error.resumeFailure == .otherInstance { return self.dialFresh(at: place) }
+                if moved.contains(target), error.resumeFailure == .otherInstance { return self.dialFresh(at: target) }
                 // Another address may be another host by now, whose answer says nothing about the session.
                 self.resumeFailed(error, turn == 0 ? error.resumeFailure : .other)
             }
@@ -255,8 +255,9 @@ final class ServerConnection {
     func announceEnd(until deadline: Instant, isWanted: @escaping () -> Bool) {
         guard let driver, let ticket, isWanted(), self.environment.now < deadline else { return }
         self.dialer().dial(
-            host: self.place.dialAddress.host, port: self.place.dialAddress.port, ticket: ticket, received: driver.received,
-            timeout: .nanoseconds(ResumePlan.patience(roundTrip: nil).wholeNanoseconds)
+            host: self.currentEndpoint.dialAddress.host, port: self.currentEndpoint.dialAddress.port, ticket: ticket,
+            received: driver.received,
+            timeout: .nanoseconds(ResumePlan.connectTimeout(roundTrip: nil).wholeNanoseconds)
         ) { result in
             switch result {
             case .success(let dialed): driver.decline(dialed, Close(.superseded, "the client has abandoned the session"))
@@ -279,7 +280,7 @@ final class ServerConnection {
         switch step {
         case .resume(let wait): self.after(wait) { $0.dialResume() }
         case .abandon: self.driver?.end(.peerGone)
-        case .replace: self.dialFresh(at: self.place)
+        case .replace: self.dialFresh(at: self.currentEndpoint)
         }
     }
 

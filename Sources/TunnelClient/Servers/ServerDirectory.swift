@@ -35,7 +35,7 @@ struct LearnedServers: Sendable, Equatable {
     var heard: Int64
 
     /// Whether it was heard neither too long ago nor in the future.
-    func isCredible(at now: Int64) -> Bool {
+    func isValid(at now: Int64) -> Bool {
         (0...now + Self.tolerance).contains(self.heard) && now - self.heard <= Self.lifetime
     }
 }
@@ -44,12 +44,12 @@ struct LearnedServers: Sendable, Equatable {
 /// valid until it is replaced, or for a week after its server was last heard. Times are Unix time.
 struct ServerDirectory: Sendable {
     /// At the limit, the least recently heard announcer is evicted.
-    static let mostAnnouncers = 64
+    static let maximumAnnouncers = 64
     /// Per announcement.
-    static let mostServers = 64
-    static let mostAddressesOfServer = 8
+    static let maximumServers = 64
+    static let maximumAddressesPerServer = 8
     /// Distinct learned addresses, over all announcers.
-    static let mostAddresses = 256
+    static let maximumAddresses = 256
 
     /// The addresses of the configuration, in its order, each once.
     private(set) var configured: [HostPort]
@@ -81,7 +81,7 @@ struct ServerDirectory: Sendable {
     mutating func restore(_ learned: [LearnedServers], at now: Int64) {
         // Oldest first, so that the most recent entries survive eviction.
         for entry in learned.sorted(by: { ($0.heard, $0.announcer) < ($1.heard, $1.announcer) })
-        where entry.isCredible(at: now) {
+        where entry.isValid(at: now) {
             self.learn(entry.announcement, from: entry.announcer, instance: entry.instance, at: entry.heard)
         }
     }
@@ -125,7 +125,7 @@ struct ServerDirectory: Sendable {
     mutating func replaceConfigured(_ addresses: [HostPort]) { self.configured = addresses.withoutDuplicates() }
 
     private mutating func makeRoom() {
-        guard self.learnedByAnnouncer.count >= Self.mostAnnouncers else { return }
+        guard self.learnedByAnnouncer.count >= Self.maximumAnnouncers else { return }
         let oldest = self.learned.min { $0.heard < $1.heard }
         if let oldest { self.learnedByAnnouncer[oldest.announcer] = nil }
     }
@@ -133,10 +133,10 @@ struct ServerDirectory: Sendable {
     /// Truncates an announcement to the limits.
     private func bounded(_ announcement: ServerAnnouncement) -> ServerAnnouncement {
         var kept = Set(self.learnedByAnnouncer.values.flatMap(\.announcement.addresses))
-        let servers = announcement.servers.prefix(Self.mostServers).map { server in
+        let servers = announcement.servers.prefix(Self.maximumServers).map { server in
             var addresses: [HostPort] = []
-            for address in server.addresses.withoutDuplicates().prefix(Self.mostAddressesOfServer) {
-                guard kept.contains(address) || kept.count < Self.mostAddresses else { continue }
+            for address in server.addresses.withoutDuplicates().prefix(Self.maximumAddressesPerServer) {
+                guard kept.contains(address) || kept.count < Self.maximumAddresses else { continue }
                 kept.insert(address)
                 addresses.append(address)
             }

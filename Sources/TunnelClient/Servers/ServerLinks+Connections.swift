@@ -31,11 +31,11 @@ extension ServerLinks: ServerConnectionOwner {
         if error.failure != .unwanted {
             self.note(failure: error.detail, kind: error.failure.rawValue, address: endpoint.description)
         }
-        if self.plan.isHopeless {
+        if self.plan.isRefusedEverywhere {
             self.delegate?.refusedEverywhere(error.detail)
             return self.stop()
         }
-        self.carryOut()
+        self.runPlan()
     }
 
     func connection(_ connection: ServerConnection, began session: SessionDriver) {
@@ -50,7 +50,7 @@ extension ServerLinks: ServerConnectionOwner {
         self.reachedIfWanted(connection)
         self.verifyCertificate(of: connection)
         self.linksChanged(upAlso: connection)
-        self.carryOut()
+        self.runPlan()
     }
 
     func connection(_ connection: ServerConnection, thawed session: SessionDriver, _ services: Services) {
@@ -76,7 +76,7 @@ extension ServerLinks: ServerConnectionOwner {
         if let path = connection.path { self.opener.linked(path) }
         self.reachedIfWanted(connection)
         self.linksChanged()
-        self.carryOut()
+        self.runPlan()
     }
 
     func connection(_ connection: ServerConnection, lostLink cause: LinkLoss) {
@@ -84,12 +84,12 @@ extension ServerLinks: ServerConnectionOwner {
         if let path = connection.path { self.opener.lost(path) }
         self.plan.linkLost(connection.endpoint, now: self.now, using: &self.rng)
         self.linksChanged()
-        self.carryOut()
+        self.runPlan()
         self.endSessionsOfDeadServers()
     }
 
     func connection(_ connection: ServerConnection, cannotResume error: HandshakeError) {
-        self.note(failure: error.detail, kind: error.failure.rawValue, address: connection.place.description)
+        self.note(failure: error.detail, kind: error.failure.rawValue, address: connection.currentEndpoint.description)
         // The server may have moved.
         if let step = self.plan.refresh(connection.endpoint.entry, now: self.now) { self.perform(step) }
     }
@@ -114,7 +114,7 @@ extension ServerLinks: ServerConnectionOwner {
             self.plan.sessionEnded(connection.endpoint, .other, now: self.now, using: &self.rng)
         }
         self.linksChanged()
-        self.carryOut()
+        self.runPlan()
         if end == .resumeExpired { self.announceEnd(of: connection) }
     }
 
@@ -128,8 +128,8 @@ extension ServerLinks: ServerConnectionOwner {
         }
     }
 
-    func otherPlaces(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint]) {
-        (self.plan.aliases(of: connection.endpoint), self.plan.successors(of: connection.place))
+    func otherEndpoints(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint]) {
+        (self.plan.aliases(of: connection.endpoint), self.plan.successors(of: connection.currentEndpoint))
     }
 
     /// Ends the session if its server's certificate was accepted before a reload and no longer is.
@@ -182,7 +182,7 @@ extension ServerLinks: ServerConnectionOwner {
             isUsable: !state.isPeerDraining && !self.opener.isSuspect(path), lacksService: self.lacksService(connection),
             isIdle: state.streams == 0, isActive: self.opener.isActive(path), roundTrip: state.roundTrip, now: self.now,
             using: &self.rng)
-        self.carryOut()
+        self.runPlan()
     }
 
     /// Whether a forwarded service is down at this server, so that a link to another is needed. A server outside a cluster

@@ -49,10 +49,10 @@ extension ServerLinks {
     }
 
     private func learn(_ peers: Peers, from peer: ServerIdentity) {
-        let isNews = self.directory.learn(
+        let hasChanged = self.directory.learn(
             ServerAnnouncement(peers), from: peer.name, instance: "\(peer.instance)", at: Timestamp.now().wholeSeconds)
-        guard isNews else { return }
-        self.rememberSoon()
+        guard hasChanged else { return }
+        self.saveSoon()
         self.entriesChanged()
     }
 
@@ -100,7 +100,7 @@ extension ServerLinks {
                 self.noteMove(.warning, "the server to move to was not found", move.server, hint: "see gotunnelctl status")
             }
         self.noteMove(.info, "looking for the server to move to", move.server)
-        self.carryOut()
+        self.runPlan()
     }
 
     /// Completes a move if this connection reaches the requested server.

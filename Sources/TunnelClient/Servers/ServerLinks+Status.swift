@@ -43,7 +43,7 @@ extension ServerLinks {
 
     private func presentState(of connection: ServerConnection) -> LinkState {
         var state = LinkState(
-            server: connection.peer?.name, address: connection.place.description, state: .down, since: .now(),
+            server: connection.peer?.name, address: connection.currentEndpoint.description, state: .down, since: .now(),
             reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
         guard connection.isUp, let path = connection.path, let session = connection.session?.snapshot() else { return state }
         state.roundTrip = session.roundTrip
@@ -63,9 +63,9 @@ extension ServerLinks {
         guard !up.isEmpty else { return "no link to a server" }
         let open = up.filter { $0.session?.snapshot().isPeerDraining == false }
         guard !open.isEmpty else { return up.count == 1 ? "the server is draining" : "the servers are draining" }
-        let said = open.compactMap { $0.services?[service] }
-        if said.contains(true) { return nil }
-        if said.isEmpty { return "the server does not offer this service to this client" }
+        let health = open.compactMap { $0.services?[service] }
+        if health.contains(true) { return nil }
+        if health.isEmpty { return "the server does not offer this service to this client" }
         return "the server reports that the service is down"
     }
 }

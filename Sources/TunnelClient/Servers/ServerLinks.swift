@@ -96,19 +96,19 @@ final class ServerLinks {
 
     private func planUpkeep() {
         self.upkeep = self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.upkeepInterval) { [weak self] in
-            self?.keepDirectory()
+            self?.renewDirectory()
             self?.planUpkeep()
         }
     }
 
     /// Renews the announcements of connected servers and expires old ones.
-    private func keepDirectory() {
+    private func renewDirectory() {
         let now = Timestamp.now().wholeSeconds
         for connection in self.connections where connection.isUp {
             if let server = connection.peer?.name { self.directory.heard(from: server, at: now) }
         }
         if self.directory.expire(at: now) { self.entriesChanged() }
-        if !self.directory.learned.isEmpty { self.remember() }
+        if !self.directory.learned.isEmpty { self.save() }
     }
 
     /// Applies reloaded settings, from the next dial on.
@@ -138,7 +138,7 @@ final class ServerLinks {
         self.movePause?.cancel()
         self.moveEnd?.cancel()
         self.savePause?.cancel()
-        if self.isSaveDue { self.remember() }
+        if self.isSaveDue { self.save() }
         for connection in self.connections { connection.stop(.shutdown, "the client is stopping") }
         self.table = [:]
     }
@@ -147,7 +147,7 @@ final class ServerLinks {
     func hurry() {
         for connection in self.connections { connection.hurry() }
         self.plan.hurry(now: self.now, using: &self.rng)
-        self.carryOut()
+        self.runPlan()
     }
 
     // MARK: Plan
@@ -158,7 +158,7 @@ final class ServerLinks {
             self.directory.addresses, configured: self.directory.configured.count, now: self.now, using: &self.rng)
         self.forgetOldFailures()
         self.nodeInfoChanged()
-        self.carryOut()
+        self.runPlan()
     }
 
     /// Drops the failures of endpoints that are no longer known.
@@ -168,7 +168,7 @@ final class ServerLinks {
     }
 
     /// Performs the plan's due steps.
-    func carryOut() {
+    func runPlan() {
         guard !self.isStopped, !self.isPlanning else { return }
         self.isPlanning = true
         while !self.isStopped, let step = self.plan.next(now: self.now, using: &self.rng) { self.perform(step) }
@@ -208,7 +208,7 @@ final class ServerLinks {
                     self.note(failure: "\(error)", kind: "name", address: "\(entry)")
                     self.plan.resolveFailed(entry, now: self.now, using: &self.rng)
                 }
-                self.carryOut()
+                self.runPlan()
             }
     }
 
@@ -229,7 +229,7 @@ final class ServerLinks {
     func freeze(closeFrame: Close) -> [(about: FrozenLink, driver: FrozenDriver)] {
         self.isStopped = true
         for timer in [self.timer, self.upkeep, self.movePause, self.moveEnd, self.savePause] { timer?.cancel() }
-        if self.isSaveDue { self.remember() }
+        if self.isSaveDue { self.save() }
         defer { self.table = [:] }
         return self.connections.compactMap { $0.freeze(closeFrame: closeFrame) }
     }
@@ -252,28 +252,28 @@ final class ServerLinks {
         guard !self.isStopped, let next = self.plan.nextTimer else { return }
         let wait = max(0, next.nanoseconds - self.now.nanoseconds)
         self.timer = self.environment.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(wait)) { [weak self] in
-            self?.carryOut()
+            self?.runPlan()
         }
     }
 
     // MARK: Persistence
 
     /// Saves the learned servers off the event loop: a slow disk must not stall streams.
-    private func remember() { self.file?.save(self.directory.learned, logger: self.logger) }
+    private func save() { self.file?.save(self.directory.learned, logger: self.logger) }
 
     /// The same, at most once a second, however fast announcements change.
-    func rememberSoon() {
+    func saveSoon() {
         guard self.savePause == nil else {
             self.isSaveDue = true
             return
         }
-        self.remember()
+        self.save()
         self.savePause = self.environment.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in
             guard let self else { return }
             self.savePause = nil
             if self.isSaveDue {
                 self.isSaveDue = false
-                self.rememberSoon()
+                self.saveSoon()
             }
         }
     }

@@ -28,7 +28,7 @@ enum FaultReader {
             if names.contains(text) { return .success(text) }
             return .failure(
                 .init(
-                    wrong: "there is no fault \(PrintableText.quoted(text))",
+                    message: "there is no fault \(PrintableText.quoted(text))",
                     right: Spelling.nearest(to: text, among: names),
                     hint: Spelling.nearest(to: text, among: names) == nil
                         ? "there are: \(names.sorted().joined(separator: ", "))" : nil))
@@ -72,7 +72,7 @@ enum FaultReader {
     }
 
     private static func between(_ section: Section, _ action: FaultAction) -> (Target?, Target?) {
-        func problem(_ wrong: String, _ hint: String) -> (Target?, Target?) {
+        func problem(_ message: String, _ hint: String) -> (Target?, Target?) {
             section.report.problem(section.line(of: "between"), section.keyPath("between"), wrong, hint)
             return (nil, nil)
         }
@@ -123,7 +123,7 @@ extension Rule where Value == Target {
         let words = Target.words.map(\.name)
         return .failure(
             .init(
-                wrong: "\(PrintableText.quoted(text)) is neither a name nor one of \(words.joined(separator: ", "))",
+                message: "\(PrintableText.quoted(text)) is neither a name nor one of \(words.joined(separator: ", "))",
                 right: Spelling.nearest(to: text, among: words)))
     }
 }

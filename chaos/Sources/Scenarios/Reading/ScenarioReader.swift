@@ -26,7 +26,7 @@ package enum ScenarioReader {
                 .map { String($0.dropLast(".yaml".count)) }.sorted()
         } catch {
             throw Problem(
-                file: folder, line: nil, key: nil, wrong: "there are no scenarios here",
+                file: folder, line: nil, key: nil, message: "there are no scenarios here",
                 hint: "name their folder with --scenarios")
         }
     }
@@ -35,7 +35,7 @@ package enum ScenarioReader {
     package static func read(path: String) throws -> Scenario {
         guard let data = FileManager.default.contents(atPath: path), data.count <= self.largest else {
             throw Problem(
-                file: path, line: nil, key: nil, wrong: "there is no such scenario (a file of at most 64 KiB)",
+                file: path, line: nil, key: nil, message: "there is no such scenario (a file of at most 64 KiB)",
                 hint: "gotunnel-chaos list names them")
         }
         let file = path.split(separator: "/").last ?? ""

@@ -16,11 +16,11 @@ package enum RunningClusterReader {
     package static func read(path: String) throws -> RunningCluster {
         guard let data = FileManager.default.contents(atPath: path) else {
             throw Problem(
-                file: path, line: nil, key: nil, wrong: "it cannot be read", hint: "name a file that describes the cluster")
+                file: path, line: nil, key: nil, message: "it cannot be read", hint: "name a file that describes the cluster")
         }
         guard data.count <= Self.mostBytes else {
             throw Problem(
-                file: path, line: nil, key: nil, wrong: "it is larger than 256 KiB",
+                file: path, line: nil, key: nil, message: "it is larger than 256 KiB",
                 hint: "name a file that describes the cluster")
         }
         return try self.read(String(decoding: data, as: UTF8.self), file: path)
@@ -33,7 +33,7 @@ package enum RunningClusterReader {
             let section = Section(root, path: "", line: 1, report: report)
         else {
             try report.throwIfAnything()
-            throw Problem(file: file, line: nil, key: nil, wrong: "it is no cluster file", hint: "write cluster: and servers:")
+            throw Problem(file: file, line: nil, key: nil, message: "it is no cluster file", hint: "write cluster: and servers:")
         }
         let cluster = self.cluster(section)
         section.finish()
@@ -130,7 +130,7 @@ extension Rule where Value == String {
     fileprivate static let unit = Rule("the name of a service", example: "gotunnel-server.service") { text, _ in
         let allowed = text.utf8.allSatisfy { Self.isWordByte($0) || "-._@:\\".utf8.contains($0) }
         guard (1...255).contains(text.utf8.count), allowed, !text.hasPrefix("-") else { return .failure(Complaint()) }
-        return text.hasSuffix(".service") ? .success(text) : .failure(Complaint(right: "\(text).service"))
+        return text.hasSuffix(".service") ? .success(text) : .failure(Complaint(suggestion: "\(text).service"))
     }
 
     private static func isWordByte(_ byte: UInt8) -> Bool {
