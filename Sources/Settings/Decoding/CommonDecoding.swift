@@ -149,7 +149,7 @@ extension Section {
     /// A path that may begin with `$CREDENTIALS_DIRECTORY`, where systemd puts the secrets of a service.
     func filePath(_ key: String, _ example: String, _ context: DecodingContext) -> Found<String>? {
         guard let path = found(key, .path(example).expanding(.credentialPath)) else { return nil }
-        let prefix = "$\(Variables.credentials)/"
+        let prefix = "$\(ConfigEnvironment.credentialsVariable)/"
         guard path.value.hasPrefix(prefix) else { return path }
         guard let file = context.configEnvironment.credential(named: path.value.dropFirst(prefix.count)) else {
             guard context.readsFiles else { return path }

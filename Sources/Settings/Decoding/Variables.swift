@@ -10,7 +10,7 @@ struct Variables {
         var isUnset = false
     }
 
-    static let credentials = "CREDENTIALS_DIRECTORY"
+    private static let credentials = ConfigEnvironment.credentialsVariable
 
     let configEnvironment: ConfigEnvironment
     /// The section is for the other program, whose environment is not known here.
@@ -34,7 +34,8 @@ struct Variables {
                 rest = reference.rest
             } else if rest.hasPrefix("${"), !isSecret {
                 throw Failure(
-                    problem: "${ does not start a valid variable", hint: "write ${NAME} or ${NAME:-default}, or $${ for the text ${")
+                    problem: "${ does not start a valid variable",
+                    hint: "write ${NAME} or ${NAME:-default}, or $${ for the text ${")
             } else {
                 result += "$"
                 rest = rest.dropFirst()

@@ -14,6 +14,8 @@ package enum Role: String, Sendable, CaseIterable {
 
 /// Everything outside the file that a configuration depends on. Passed in, so that loading is deterministic.
 package struct ConfigEnvironment: Sendable {
+    static let credentialsVariable = "CREDENTIALS_DIRECTORY"
+
     /// The process's environment.
     package var environment: [String: String]
     /// The machine's name, as `gethostname` gives it.
@@ -48,11 +50,11 @@ package struct ConfigEnvironment: Sendable {
     }
 
     /// The directory whose files may have any mode, because only the service can enter it.
-    package var credentialsDirectory: String? { variable(Variables.credentials) ?? credentialStore }
+    package var credentialsDirectory: String? { variable(Self.credentialsVariable) ?? credentialStore }
 
     /// The path of a credential; nil outside a service.
     func credential(named name: Substring) -> String? {
-        if let directory = variable(Variables.credentials) { return "\(directory)/\(name)" }
+        if let directory = variable(Self.credentialsVariable) { return "\(directory)/\(name)" }
         // The units' `LoadCredential=secret:DIRECTORY` puts this before the name of each file.
         let prefix = "secret_"
         return credentialStore.flatMap { name.hasPrefix(prefix) ? "\($0)/\(name.dropFirst(prefix.count))" : nil }

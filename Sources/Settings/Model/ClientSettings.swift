@@ -56,14 +56,6 @@ package struct ClientSettings: Sendable, Equatable {
     }
 }
 
-/// PEM files: the client's certificate and key, and the CA that signs the servers' certificates.
-package struct ClientTLSSettings: Sendable, Equatable {
-    package var certificate: String
-    package var key: String
-    package var ca: String
-    package var rules = CertificateRules()
-}
-
 /// A listener on the client that opens streams to a service.
 package struct ForwardSettings: Sendable, Equatable {
     /// At least one.

@@ -1,5 +1,3 @@
-import Support
-
 package enum LogLevel: String, Sendable, CaseIterable {
     case trace, debug, info, notice, warning, error, critical
 }
@@ -46,20 +44,5 @@ package struct ResumeWindow: Sendable, Equatable {
     ///   - isRestarting: the server is handing the session to a new process, and will be back.
     package func length(hasOthers: Bool, isRestarting: Bool) -> Duration {
         isRestarting ? max(self.withOtherLinks, self.alone) : hasOthers ? self.withOtherLinks : self.alone
-    }
-}
-
-/// Which of a CA's certificates are accepted. A reload applies the rules to running sessions too.
-package struct CertificateRules: Sendable, Equatable {
-    /// The cluster names that a certificate may have; empty: those of this process's own certificate and of its authorities.
-    package var clusters: [String] = []
-    package var deniedNames: [NamePattern] = []
-    package var deniedSerials: [CertificateSerial] = []
-
-    package func addingDenials(of other: CertificateRules) -> CertificateRules {
-        CertificateRules(
-            clusters: clusters, deniedNames: deniedNames + other.deniedNames.filter { !deniedNames.contains($0) },
-            deniedSerials: deniedSerials
-                + Set(other.deniedSerials).subtracting(deniedSerials).sorted { $0.description < $1.description })
     }
 }

@@ -72,17 +72,6 @@ package struct TokenSettings: Sendable, Equatable {
     }
 }
 
-/// The server's own certificate, and whose client certificates it accepts.
-package struct ServerTLSSettings: Sendable, Equatable {
-    /// PEM files; both or neither.
-    package var certificate: String?
-    /// The private key of `certificate`.
-    package var key: String?
-    /// PEM file; when set, clients may authenticate by a certificate it signed instead of a token.
-    package var clientCA: String?
-    package var rules = CertificateRules()
-}
-
 /// What the clients of a name or pattern may do.
 package struct ClientPolicy: Sendable, Equatable {
     package var pattern: NamePattern
