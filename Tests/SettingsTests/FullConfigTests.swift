@@ -105,7 +105,7 @@ import Testing
         #expect(
             settings.limits.clients == 10_000 && settings.limits.memoryBudget == 512 << 20 && settings.limits.handshakes == 512)
         #expect(settings.clients == nil && settings.exposures.ports == nil && settings.advertise.isEmpty)
-        #expect(settings.exposures.leaderPorts.map(\.description) == ["20000-20999"])
+        #expect(settings.exposures.ports == nil)
     }
 
     @Test func anEmptyListOfClientsIsNotAnAbsentOne() throws {

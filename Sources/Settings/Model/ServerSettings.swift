@@ -100,11 +100,6 @@ package struct MappedPortSettings: Sendable, Equatable {
     package var ports: [PortRange]?
 
     package init() {}
-
-    package static let defaultRange = PortRange(unchecked: 20_000, 20_999)
-
-    /// The ports that the leader picks from: those written, else `defaultRange`.
-    package var leaderPorts: [PortRange] { ports ?? [Self.defaultRange] }
 }
 
 /// Bounds that keep one client, or all of them, from exhausting the server.

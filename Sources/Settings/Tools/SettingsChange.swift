@@ -10,6 +10,11 @@ package struct SettingsChange: Sendable, Equatable {
 
     package var isEmpty: Bool { live.isEmpty && needsRestart.isEmpty }
 
+    /// One line per changed key, saying whether the change was applied.
+    package var lines: [String] {
+        self.live.map { "\($0): changed, applied" } + self.needsRestart.map { "\($0): changed, needs a restart" }
+    }
+
     /// Adds keys whose files have new contents that were applied.
     package mutating func addContents(of keys: [String]) { live += keys.filter { !live.contains($0) } }
 

@@ -56,12 +56,6 @@ package struct PortRange: Sendable, Hashable, CustomStringConvertible {
         self.last = last
     }
 
-    /// For constants of this module.
-    init(unchecked first: Int, _ last: Int) {
-        self.first = first
-        self.last = last
-    }
-
     /// `20000-20999`, or one port; parsing gives it back.
     package var description: String { first == last ? "\(first)" : "\(first)-\(last)" }
 }
