@@ -99,6 +99,22 @@ struct Release: AsyncParsableCommand {
     }
 }
 
+/// `gotunnelctl open-test`.
+struct OpenTest: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "open-test", abstract: "Test a connection as the apiserver would open it.",
+        discussion: "Prints the route taken and sends no data. Exits 69 if it cannot be opened.")
+
+    @OptionGroup var connection: Connection
+
+    @Argument(help: ArgumentHelp("Such as worker-1:10250, or a pod's or Service's address and port.", valueName: "host:port"))
+    var target: String
+
+    func run() async throws {
+        report(try await connection.client.openTest(target: target))
+    }
+}
+
 func report(_ result: ActionResult) {
     for message in result.messages { Console.write(PrintableText.clean(message, limit: 1000) + "\n") }
 }
