@@ -1,0 +1,14 @@
+import AdminModel
+import Settings
+import TunnelTransport
+
+extension ExposureStatus {
+    /// Healthy if the target is, and at least one connected server has not refused the exposure.
+    init(_ entry: ExposureRegistry.Entry, servers: [String]) {
+        let isRefused = servers.isEmpty ? !entry.problems.isEmpty : servers.allSatisfy { entry.problems[$0] != nil }
+        let healthProblem = entry.health.isHealthy ? nil : entry.health.reason ?? "its target is down"
+        self.init(
+            name: entry.settings.name, target: "\(entry.settings.target)", port: entry.port,
+            healthy: entry.health.isHealthy && !isRefused, reason: entry.problem ?? healthProblem)
+    }
+}
