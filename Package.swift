@@ -176,6 +176,7 @@ let package = Package(
             "ScenariosTests", ["AdminModel", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "NIOCore", "NIOPosix"]),
         tests("SettingsTests", ["Settings", "Support"]),
         tests("SimulationTests", ["ClusterCore", "Simulation", "Support", "TunnelWire"]),
+        tests("SupportTests", ["Support"]),
         tests("SystemdTests", ["Support", "Systemd", "Logging"]),
         tests("TestKitTests", ["AdminModel", "Support", "TestKit"]),
         tests(

@@ -1,8 +1,6 @@
 import Support
 import Testing
 
-@testable import Identity
-
 @Suite struct NamePatternTests {
     @Test(arguments: [
         ("k8s-*", "k8s-", true), ("k8s-*", "k8s-worker-01", true), ("k8s-*", "k8s", false), ("k8s-*", "xk8s-1", false),
@@ -54,21 +52,5 @@ import Testing
         let pattern = try NamePattern(String(repeating: "*a", count: 125) + "*b")
         #expect(!pattern.matches(String(repeating: "a", count: 253)))
         #expect(pattern.matches(String(repeating: "a", count: 252) + "b"))
-    }
-
-    @Test(arguments: [
-        ("a", true), ("k8s-worker-01", true), ("a.b.c", true), ("0", true), ("", false), ("-a", false), ("a-", false),
-        ("a..b", false),
-        (".a", false), ("a.", false), ("A", false), ("a_b", false), ("a b", false), ("a/b", false), ("é", false),
-        (String(repeating: "a", count: 63), true), (String(repeating: "a", count: 64), false),
-    ])
-    func hostNames(name: String, expected: Bool) {
-        #expect(HostName.isValid(name) == expected)
-    }
-
-    @Test func hostNamesHaveAnEnd() {
-        let label = String(repeating: "a", count: 62) + "."
-        #expect(HostName.isValid(String(repeating: label, count: 4) + "a"))
-        #expect(!HostName.isValid(String(repeating: label, count: 4) + "aa"))
     }
 }

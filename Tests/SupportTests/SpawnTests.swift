@@ -1,0 +1,78 @@
+import Foundation
+import Support
+import Testing
+
+@Suite struct SpawnTests {
+    private struct Outcome {
+        var pid: pid_t
+        /// As waitpid(2) reports it.
+        var status: CInt
+        var output: String
+        var errors: String
+    }
+
+    /// Only for commands that write less than a pipe holds.
+    private func run(_ command: [String], environment: [String: String] = [:], searchesPath: Bool = false) throws -> Outcome {
+        let (output, errors) = (Pipe(), Pipe())
+        let pid = try Spawn.start(
+            command, environment: environment, output: output.fileHandleForWriting.fileDescriptor,
+            errors: errors.fileHandleForWriting.fileDescriptor, searchesPath: searchesPath)
+        var status: CInt = 0
+        while waitpid(pid, &status, 0) < 0, errno == EINTR {}
+        func text(_ pipe: Pipe) throws -> String {
+            try pipe.fileHandleForWriting.close()
+            return String(decoding: try pipe.fileHandleForReading.readToEnd() ?? Data(), as: UTF8.self)
+        }
+        return Outcome(pid: pid, status: status, output: try text(output), errors: try text(errors))
+    }
+
+    @Test func passesArgumentsAndSeparatesOutputFromErrors() throws {
+        let outcome = try self.run(["/bin/sh", "-c", #"echo "$1"; echo problem >&2; exit 3"#, "sh", "two words"])
+        #expect(outcome.output == "two words\n")
+        #expect(outcome.errors == "problem\n")
+        #expect(outcome.status == 3 << 8)
+    }
+
+    @Test func passesOnlyTheGivenEnvironment() throws {
+        #expect(try self.run(["/usr/bin/env"], environment: ["B": "x=y", "A": ""]).output == "A=\nB=x=y\n")
+    }
+
+    @Test func standardInputIsDevNull() throws {
+        #expect(try self.run(["/bin/readlink", "/proc/self/fd/0"]).output == "/dev/null\n")
+    }
+
+    @Test func closesDescriptorsThatAreNotCloseOnExec() throws {
+        let descriptor = fcntl(STDERR_FILENO, F_DUPFD, 100)
+        try #require(descriptor >= 0)
+        defer { close(descriptor) }
+        let open = try self.run(["/bin/ls", "/proc/self/fd"]).output.split(separator: "\n")
+        #expect(open.contains("2"))
+        #expect(!open.contains("\(descriptor)"))
+    }
+
+    @Test func startsANewProcessGroup() throws {
+        let outcome = try self.run(["/usr/bin/cut", "-d", " ", "-f", "5", "/proc/self/stat"])
+        #expect(outcome.output == "\(outcome.pid)\n")
+    }
+
+    @Test func unblocksSignals() throws {
+        var (blocked, previous) = (sigset_t(), sigset_t())
+        sigemptyset(&blocked)
+        sigaddset(&blocked, SIGTERM)
+        pthread_sigmask(SIG_BLOCK, &blocked, &previous)
+        defer { pthread_sigmask(SIG_SETMASK, &previous, nil) }
+        #expect(try self.run(["/bin/grep", "SigBlk", "/proc/self/status"]).output == "SigBlk:\t0000000000000000\n")
+    }
+
+    @Test func searchesPathOnlyOnRequest() throws {
+        #expect(try self.run(["echo", "found"], searchesPath: true).output == "found\n")
+        let failure = #expect(throws: Spawn.Failure.self) { try self.run(["echo", "found"]) }
+        #expect(failure?.code == ENOENT)
+    }
+
+    @Test(arguments: [([], EINVAL), (["/nonexistent/program"], ENOENT), (["/dev/null"], EACCES)])
+    func reportsWhyAProgramCannotStart(command: [String], code: CInt) {
+        let failure = #expect(throws: Spawn.Failure.self) { try self.run(command) }
+        #expect(failure?.code == code)
+    }
+}
