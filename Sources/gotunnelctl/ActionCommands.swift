@@ -7,8 +7,8 @@ struct Drain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Stop accepting new streams and let open ones finish.",
         discussion: """
-            The process keeps running; undrain reverses it. Streams that are still open
-            after drain_timeout are reset, with or without --wait.
+            The process keeps running; undrain reverses it. Streams that are still open after drain_timeout are reset, with \
+            or without --wait.
             """)
 
     @OptionGroup var connection: Connection

@@ -12,9 +12,9 @@ struct Stop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Drain and stop the process.",
         discussion: """
-            Returns when the process has exited. As a service's ExecStop=, it detects
-            whether the service is being restarted; then systemd keeps the connections for
-            the next process (FileDescriptorStoreMax=), and nothing is drained.
+            Returns when the process has exited. As a service's ExecStop=, it detects whether the service is being \
+            restarted; then systemd keeps the connections for the next process (FileDescriptorStoreMax=), and nothing is \
+            drained.
             """)
 
     @OptionGroup var connection: Connection

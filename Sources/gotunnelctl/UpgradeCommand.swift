@@ -7,10 +7,9 @@ struct Upgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Upgrade the running process to the installed program.",
         discussion: """
-            The process keeps its connections, its streams and its PID; traffic pauses
-            briefly. If the new program would not start with the current configuration, the
-            upgrade is refused and nothing changes. If it cannot read this version's
-            handoff, the streams are drained first.
+            The process keeps its connections, its streams and its PID; traffic pauses briefly. If the new program would not \
+            start with the current configuration, the upgrade is refused and nothing changes. If it cannot read this \
+            version's handoff, the streams are drained first.
             """)
 
     @OptionGroup var connection: Connection

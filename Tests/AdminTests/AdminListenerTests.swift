@@ -106,7 +106,7 @@ import Musl
             let path = directory + "/nothing.sock"
             let expected = AdminClientError(
                 description:
-                    "no gotunnel-server or -client answers at \(path); is it running? (systemctl status gotunnel-server)",
+                    "no gotunnel-server or -client is listening at \(path); is it running? (systemctl status gotunnel-server)",
                 exitCode: 69)
             await #expect(throws: expected) { try await AdminClient(socket: path).status() }
             let listener = try AdminListener.unix(path: path)

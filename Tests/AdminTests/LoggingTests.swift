@@ -146,7 +146,8 @@ private final class MemorySink: LogSink {
         let second = read(ends[0], &buffer, buffer.count)
         let text = String(decoding: buffer[0..<max(0, second)], as: UTF8.self)
         #expect(
-            text == "log lines dropped because nobody read them: \(500 - first / 1000)\n" + String(decoding: line, as: UTF8.self))
+            text == "log lines dropped because the reader was too slow: \(500 - first / 1000)\n"
+                + String(decoding: line, as: UTF8.self))
     }
 }
 

@@ -63,34 +63,34 @@ import Testing
     }
 
     @Test(arguments: [
-        WrongLine("server_addr: \"a:1,b:2\"", "write server_addrs: [\"a:1\", \"b:2\"]"),
-        WrongLine("server_addrs: a:1, b:2", "write server_addrs: [\"a:1\", \"b:2\"]"),
-        WrongLine("server_addr: \"::1\"", "write server_addr: \"[::1]:17000\""),
-        WrongLine("server_addr: \"fd00::7:17001\"", "write server_addr: \"[fd00::7]:17001\""),
-        WrongLine("server_addrs: [[::1]:17000]", "put an IPv6 address in quotes: [\"[::1]:17000\"]"),
-        WrongLine("server_addrs: [${SERVER}]", "put a value with a variable in quotes, as in \"${NAME}\""),
-        WrongLine("dial_timeout: 45 seconds", "write dial_timeout: 45s"),
-        WrongLine("dial_timeout: 2min", "write dial_timeout: 2m"),
-        WrongLine("replay_buffer: 2Gi", "write replay_buffer: 1GiB"),
-        WrongLine("low_latency: No", "write low_latency: false"),
-        WrongLine("local_ports: 8080", "write local_ports: [8080]"),
+        InvalidLine("server_addr: \"a:1,b:2\"", "write server_addrs: [\"a:1\", \"b:2\"]"),
+        InvalidLine("server_addrs: a:1, b:2", "write server_addrs: [\"a:1\", \"b:2\"]"),
+        InvalidLine("server_addr: \"::1\"", "write server_addr: \"[::1]:17000\""),
+        InvalidLine("server_addr: \"fd00::7:17001\"", "write server_addr: \"[fd00::7]:17001\""),
+        InvalidLine("server_addrs: [[::1]:17000]", "put an IPv6 address in quotes: [\"[::1]:17000\"]"),
+        InvalidLine("server_addrs: [${SERVER}]", "put a value with a variable in quotes, as in \"${NAME}\""),
+        InvalidLine("dial_timeout: 45 seconds", "write dial_timeout: 45s"),
+        InvalidLine("dial_timeout: 2min", "write dial_timeout: 2m"),
+        InvalidLine("replay_buffer: 2Gi", "write replay_buffer: 1GiB"),
+        InvalidLine("low_latency: No", "write low_latency: false"),
+        InvalidLine("local_ports: 8080", "write local_ports: [8080]"),
     ])
-    func adviceKeepsTheValue(_ wrong: WrongLine) {
+    func adviceKeepsTheValue(_ invalid: InvalidLine) {
         let lines = problems(
-            Self.clientHead + "  \(wrong.yaml)\n" + (wrong.yaml.hasPrefix("server_") ? "" : "  server_addr: a:1\n"))
-        #expect(lines.count == 1 && lines.first?.hasSuffix("; \(wrong.says)") == true, "\(lines)")
+            Self.clientHead + "  \(invalid.yaml)\n" + (invalid.yaml.hasPrefix("server_") ? "" : "  server_addr: a:1\n"))
+        #expect(lines.count == 1 && lines.first?.hasSuffix("; \(invalid.message)") == true, "\(lines)")
     }
 
     @Test(arguments: [
-        WrongLine("\u{a0}\u{a0}name: a", "the line holds a no-break space (U+00A0); replace it with an ordinary space"),
-        WrongLine(
-            "  state_dir: \u{201c}/var/lib/a\u{201d}", "the line holds a typographic quote (U+201C); use straight quotes (\")"),
-        WrongLine("  name: \u{ff41}", "the line holds a full-width character (U+FF41); type it in ASCII"),
-        WrongLine("```", "not valid YAML: found character that cannot start any token; remove the Markdown code fences (```)"),
-        WrongLine("  addr: \"a:1\u{200b}\"", "server.addr: the value holds an invisible character (U+200B); remove it"),
+        InvalidLine("\u{a0}\u{a0}name: a", "the line contains a no-break space (U+00A0); replace it with an ordinary space"),
+        InvalidLine(
+            "  state_dir: \u{201c}/var/lib/a\u{201d}", "the line contains a typographic quote (U+201C); use straight quotes (\")"),
+        InvalidLine("  name: \u{ff41}", "the line contains a full-width character (U+FF41); type it in ASCII"),
+        InvalidLine("```", "not valid YAML: found character that cannot start any token; remove the Markdown code fences (```)"),
+        InvalidLine("  addr: \"a:1\u{200b}\"", "server.addr: the value contains an invisible character (U+200B); remove it"),
     ])
-    func pastedCharactersAreNamed(_ wrong: WrongLine) {
-        #expect(problems(Self.serverHead + wrong.yaml) == ["config.yaml:3: \(wrong.says)"])
+    func pastedCharactersAreNamed(_ invalid: InvalidLine) {
+        #expect(problems(Self.serverHead + invalid.yaml) == ["config.yaml:3: \(invalid.message)"])
     }
 
     @Test func commentsAndPathsMayHoldThem() {
@@ -118,19 +118,20 @@ import Testing
     }
 
     @Test(arguments: [
-        WrongLine("state_dir: ${NONE}/a", "server.state_dir: $NONE is not set, or empty; set it, or write the value here"),
-        WrongLine("state_dir: ${EMPTY}/a", "server.state_dir: $EMPTY is not set, or empty; set it, or write the value here"),
-        WrongLine("state_dir: ~/a", "server.state_dir: $HOME is not set, or empty; set it, or write the value here"),
-        WrongLine("state_dir: ~alice/a", "server.state_dir: ~USER is not expanded; write the whole path"),
-        WrongLine("state_dir: $HOME/a", "server.state_dir: only variables in braces are expanded; write ${HOME}"),
-        WrongLine("name: $(NODE)", "server.name: only variables in braces are expanded; write ${NODE}"),
-        WrongLine(
-            "name: ${A", "server.name: ${ starts no variable here; write ${NAME} or ${NAME:-default}, or $${ for the text ${"),
-        WrongLine("addr: ${HOST}", "server.addr: \"a\": it has no port (from \"${HOST}\"); write addr: \"a:17000\""),
+        InvalidLine("state_dir: ${NONE}/a", "server.state_dir: $NONE is not set, or empty; set it, or write the value here"),
+        InvalidLine("state_dir: ${EMPTY}/a", "server.state_dir: $EMPTY is not set, or empty; set it, or write the value here"),
+        InvalidLine("state_dir: ~/a", "server.state_dir: $HOME is not set, or empty; set it, or write the value here"),
+        InvalidLine("state_dir: ~alice/a", "server.state_dir: ~USER is not expanded; write the absolute path"),
+        InvalidLine("state_dir: $HOME/a", "server.state_dir: only variables in braces are expanded; write ${HOME}"),
+        InvalidLine("name: $(NODE)", "server.name: only variables in braces are expanded; write ${NODE}"),
+        InvalidLine(
+            "name: ${A",
+            "server.name: ${ does not start a valid variable; write ${NAME} or ${NAME:-default}, or $${ for the text ${"),
+        InvalidLine("addr: ${HOST}", "server.addr: \"a\": it has no port (from \"${HOST}\"); write addr: \"a:17000\""),
     ])
-    func variablesThatCannotBeExpanded(_ wrong: WrongLine) {
-        let lines = problems(Self.serverHead + "  \(wrong.yaml)\n", in: configEnvironment(["EMPTY": "", "HOST": "a"]))
-        #expect(lines == ["config.yaml:3: \(wrong.says)"])
+    func variablesThatCannotBeExpanded(_ invalid: InvalidLine) {
+        let lines = problems(Self.serverHead + "  \(invalid.yaml)\n", in: configEnvironment(["EMPTY": "", "HOST": "a"]))
+        #expect(lines == ["config.yaml:3: \(invalid.message)"])
     }
 
     @Test func theOtherProcessHasVariablesOfItsOwn() throws {
@@ -177,7 +178,7 @@ import Testing
         #expect(lines("server: {token: short, name: a}").hasPrefix("c.yaml:1: server.token: this token is weak; "))
         #expect(
             lines(Self.serverHead + "  allow_weak_token: true\n  cluster: {peers: [\"a:1\"], secret: short}")
-                == "c.yaml:4: server.cluster.secret: this secret is weak; make one with openssl rand -hex 32, the same on all servers"
+                == "c.yaml:4: server.cluster.secret: this secret is weak; generate one with openssl rand -hex 32, the same on all servers"
         )
         let cluster = Self.serverHead + "  cluster:\n    peers: [\"a:1\", \"b:1\", \"c:1\"]\n    secret: \(otherToken)\n"
         #expect(lines(cluster).contains("this server is not among its own peers"))

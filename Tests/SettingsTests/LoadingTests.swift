@@ -55,15 +55,15 @@ import Testing
     }
 
     @Test(arguments: [
-        (FileError.missing, "cannot be read: there is no such file; create it or mend the path"),
+        (FileError.missing, "cannot be read: no such file; create it or fix the path"),
         (.isDirectory, "cannot be read: it is a directory; name the file inside it"),
         (.permissionDenied, "cannot be read: permission denied; run as its owner, or change its owner with chown"),
-        (.tooLarge(limit: 1 << 20), "cannot be read: it is larger than 1MiB; check that the path is right"),
+        (.tooLarge(limit: 1 << 20), "cannot be read: it is larger than 1MiB; check that the path is correct"),
     ])
-    func aFileThatCannotBeRead(_ trouble: FileError, _ says: String) {
+    func aFileThatCannotBeRead(_ error: FileError, _ message: String) {
         var files = MemoryFiles()
-        files.troubles["c.yaml"] = trouble
-        #expect(lines(files) == ["c.yaml: \(says)"])
+        files.errors["c.yaml"] = error
+        #expect(lines(files) == ["c.yaml: \(message)"])
     }
 
     @Test func aFileThatIsNotUTF8() {
@@ -78,12 +78,12 @@ import Testing
             "/etc/open.key": "key",
         ])
         files.files["/etc/open.key"] = FileContents(bytes: [1], mode: 0o640)
-        files.troubles["/etc/dir"] = .isDirectory
+        files.errors["/etc/dir"] = .isDirectory
         #expect(
             lines(files) == [
-                "c.yaml:2: server.token_file: cannot read /etc/none: there is no such file; create it or mend the path",
+                "c.yaml:2: server.token_file: cannot read /etc/none: no such file; create it or fix the path",
                 "c.yaml:4: server.tls.certificate: cannot read /etc/dir: it is a directory; name the file inside it",
-                "c.yaml:5: server.tls.key: /etc/open.key is readable by others than its owner; run chmod 600 /etc/open.key"
+                "c.yaml:5: server.tls.key: /etc/open.key is readable by other users; run chmod 600 /etc/open.key"
                     + " (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440",
             ])
     }
@@ -99,9 +99,9 @@ import Testing
         ])
         #expect(
             lines(files) == [
-                "c.yaml:2: server.token_file: it names a credential of a service, and $CREDENTIALS_DIRECTORY is not set "
+                "c.yaml:2: server.token_file: it names a systemd credential, but $CREDENTIALS_DIRECTORY is not set "
                     + "here; check it as the service sees it, with systemd-run -q --pipe --wait -p User=gotunnel -p "
-                    + "LoadCredential=secret:/etc/gotunnel/secrets gotunnelctl config check FILE (its whole path), or with --without-files; "
+                    + "LoadCredential=secret:/etc/gotunnel/secrets gotunnelctl config check FILE (absolute path), or with --without-files; "
                     + "if this is the service, its unit lacks LoadCredential=secret:/etc/gotunnel/secrets"
             ])
         #expect(lines(files, ["CREDENTIALS_DIRECTORY": "/run/cred"]).isEmpty)
@@ -112,7 +112,7 @@ import Testing
         let files = MemoryFiles(["c.yaml": "server:\n  token: \(strongToken)\n  drain_timeout: 1s\n"], mode: 0o644)
         #expect(
             try loaded(files).notices.map(\.rendered) == [
-                "c.yaml:1: server: the file holds a secret and is readable by others than its owner; run chmod 600 c.yaml, or use token_file"
+                "c.yaml:1: server: the file contains a secret and is readable by other users; run chmod 600 c.yaml, or use token_file"
             ])
     }
 
@@ -121,7 +121,7 @@ import Testing
         let files = MemoryFiles(["c.yaml": text, "/t": strongToken, "/s": "\(strongToken)\n"])
         #expect(
             lines(files) == [
-                "c.yaml:1: server.cluster: a cluster secret is the same as a token; make another with openssl rand -hex 32"
+                "c.yaml:1: server.cluster: a cluster secret is the same as a token; generate another with openssl rand -hex 32"
             ])
         #expect(lines(MemoryFiles(["c.yaml": text, "/t": strongToken, "/s": otherToken])).isEmpty)
     }
@@ -135,7 +135,7 @@ import Testing
 }
 
 @Suite struct SecretTests {
-    private func trouble(_ source: SecretSource, _ files: MemoryFiles, _ environment: [String: String] = [:]) -> String? {
+    private func secretError(_ source: SecretSource, _ files: MemoryFiles, _ environment: [String: String] = [:]) -> String? {
         do {
             _ = try source.read(in: configEnvironment(environment, files: files))
             return nil
@@ -157,7 +157,7 @@ import Testing
     }
 
     @Test func aSecretInTheWrongPlaceIsNotRepeated() {
-        let wrongs = [
+        let invalids = [
             "server: {token_file: \(strongToken)}", "server: {token: [\(strongToken)]}", "server: {tokens: [\(strongToken)]}",
             "server: {tokens: \(strongToken)}", "server: {token: \"\(strongToken) x\"}", "server: {name: gt1_a_\(strongToken)}",
             "server: {token: a, log_level: \(strongToken)}", "server: \(strongToken)", "server: {\(strongToken): a}", strongToken,
@@ -165,23 +165,23 @@ import Testing
             "server: {addr: \"\(strongToken)\"}", "server: {clients: {\"\(strongToken)\": 1}}",
             "server: {token:\n  - \(strongToken)\n a",
         ]
-        for wrong in wrongs {
-            let lines = problems(wrong)
-            #expect(!lines.isEmpty, "\(wrong)")
+        for invalid in invalids {
+            let lines = problems(invalid)
+            #expect(!lines.isEmpty, "\(invalid)")
             #expect(!lines.joined().contains(strongToken.prefix(12)), "\(lines)")
         }
     }
 
     @Test func files() {
         var files = MemoryFiles(["/t": " \(strongToken)\r\n", "/empty": "\n", "/two": "a b"])
-        #expect(trouble(.file("/t"), files) == nil)
-        #expect(trouble(.file("/none"), files) == "cannot read /none: there is no such file; create it or mend the path")
-        #expect(trouble(.file("/empty"), files) == "/empty is empty; run gotunnelctl token new")
+        #expect(secretError(.file("/t"), files) == nil)
+        #expect(secretError(.file("/none"), files) == "cannot read /none: no such file; create it or fix the path")
+        #expect(secretError(.file("/empty"), files) == "/empty is empty; run gotunnelctl token new")
         #expect(
-            trouble(.file("/two"), files)
-                == "/two holds more than one word, or bytes that are not printable; keep the secret alone in it, on one line")
+            secretError(.file("/two"), files)
+                == "/two contains more than one word, or unprintable bytes; put only the secret in it, on one line")
         files.files["/big"] = FileContents(bytes: [UInt8](repeating: 0x61, count: 5_000), mode: 0o600)
-        #expect(trouble(.file("/big"), files) == "cannot read /big: it is larger than 4KiB; check that the path is right")
+        #expect(secretError(.file("/big"), files) == "cannot read /big: it is larger than 4KiB; check that the path is correct")
     }
 
     @Test func filesOfOthersAreRefusedButCredentialsAreNot() {
@@ -189,22 +189,22 @@ import Testing
             ["/run/cred/token": strongToken, "/run/credentials/token": strongToken, "/t": strongToken], mode: 0o444)
         let around = ["CREDENTIALS_DIRECTORY": "/run/cred/"]
         #expect(
-            trouble(.file("/t"), files, around)
-                == "/t is readable by others than its owner; run chmod 600 /t (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
+            secretError(.file("/t"), files, around)
+                == "/t is readable by other users; run chmod 600 /t (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
         )
-        #expect(trouble(.file("/run/cred/token"), files, around) == nil)
-        #expect(trouble(.file("/run/cred/token"), files) != nil)
-        #expect(trouble(.file("/run/credentials/token"), files, around) != nil)
+        #expect(secretError(.file("/run/cred/token"), files, around) == nil)
+        #expect(secretError(.file("/run/cred/token"), files) != nil)
+        #expect(secretError(.file("/run/credentials/token"), files, around) != nil)
         var outside = files
         outside.files["/run/cred/../t"] = files.files["/t"]
-        #expect(trouble(.file("/run/cred/../t"), outside, around) != nil)
+        #expect(secretError(.file("/run/cred/../t"), outside, around) != nil)
         let world = MemoryFiles(["/t": strongToken], mode: 0o604)
-        #expect(trouble(.file("/t"), world) != nil)
+        #expect(secretError(.file("/t"), world) != nil)
     }
 
     @Test func theVariable() throws {
-        #expect(trouble(.environment, MemoryFiles()) == "$GOTUNNEL_TOKEN is not set; set it, or name a token_file")
-        #expect(trouble(.environment, MemoryFiles(), ["GOTUNNEL_TOKEN": strongToken]) == nil)
+        #expect(secretError(.environment, MemoryFiles()) == "$GOTUNNEL_TOKEN is not set; set it, or name a token_file")
+        #expect(secretError(.environment, MemoryFiles(), ["GOTUNNEL_TOKEN": strongToken]) == nil)
     }
 
     @Test func strength() {
@@ -219,7 +219,7 @@ import Testing
     }
 }
 
-@Suite struct SurroundingsTests {
+@Suite struct ConfigEnvironmentTests {
     @Test func theConfigurationIsFoundWhereItIsNamedElseInTheUsualPlaces() throws {
         let here = configEnvironment(files: MemoryFiles(["config.yaml": "", "/etc/gotunnel/config.yaml": ""]))
         #expect(try ConfigLocator.locate(argument: "x.yaml", in: here) == "x.yaml")
@@ -295,7 +295,7 @@ import Testing
             let error = #expect(throws: SettingsError.self) { try SettingsLoader.loadServer(path: config, in: around) }
             #expect(
                 error?.lines == [
-                    "\(config):1: server.token_file: \(token) is readable by others than its owner; run chmod 600 \(token)"
+                    "\(config):1: server.token_file: \(token) is readable by other users; run chmod 600 \(token)"
                         + " (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
                 ])
             try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: token)

@@ -29,10 +29,10 @@ import Testing
         #expect(settings.exposures.bind.description == "127.0.0.1")
         #expect(
             checked.notices.map(\.rendered) == [
-                "config.yaml:2: server: both ends must be this version: clients of the original gotunnel are not understood",
-                "config.yaml:2: server: mapped ports listen on 127.0.0.1, where the original took every address; "
-                    + "exposures: {bind: \"0.0.0.0\"} brings that back",
-                "config.yaml:5: server.token: this token is weak, and a weak token is refused at start: put one here from "
+                "config.yaml:2: server: both ends must be this version: clients of the original gotunnel are not supported",
+                "config.yaml:2: server: mapped ports listen on 127.0.0.1, not on every address as in the original; "
+                    + "exposures: {bind: \"0.0.0.0\"} restores that",
+                "config.yaml:5: server.token: this token is weak, and will be rejected at startup: generate one with "
                     + "openssl rand -hex 32 or gotunnelctl token new (the same on both ends), or write allow_weak_token: true",
             ])
     }
@@ -88,14 +88,14 @@ import Testing
         #expect(settings.forwards.isEmpty)
         #expect(
             checked.notices.map(\.rendered) == [
-                "config.yaml:2: client: both ends must be this version: a server of the original gotunnel is not understood",
+                "config.yaml:2: client: both ends must be this version: a server of the original gotunnel is not supported",
                 "config.yaml:2: client: heartbeat_interval, heartbeat_timeout, health_check_interval: shorter by default than the "
                     + "original's 10s, 30s and 30s",
-                "config.yaml:4: client.token: this token is weak, and a weak token is refused at start: put one here from "
+                "config.yaml:4: client.token: this token is weak, and will be rejected at startup: generate one with "
                     + "openssl rand -hex 32 or gotunnelctl token new (the same on both ends), or write allow_weak_token: true",
                 "config.yaml:6: client.local_ports: the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; "
-                    + "the original took every address",
-                "config.yaml:6: client.local_ports: 6443 here is this machine's own port, shown to the server; if its programs are to "
+                    + "the original listened on every address",
+                "config.yaml:6: client.local_ports: 6443 exposes this machine's own port to the server; to let local programs "
                     + "reach the controllers' kube-apiserver, write forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}] instead",
             ])
     }
@@ -110,8 +110,8 @@ import Testing
         #expect(
             problems(text) == [
                 "config.yaml:2: client.server_addrs: there is no server to connect to; write server_addrs: [\"203.0.113.11:17000\"]",
-                "config.yaml:2: client.token_file: there is no token; write token_file: /etc/gotunnel/token (gotunnelctl token new makes "
-                    + "a token) or set $GOTUNNEL_TOKEN",
+                "config.yaml:2: client.token_file: there is no token; write token_file: /etc/gotunnel/token (gotunnelctl token new "
+                    + "generates one) or set $GOTUNNEL_TOKEN",
             ])
     }
 
@@ -150,7 +150,7 @@ import Testing
                     + "mapped port: port-8080, port-9090"))
         #expect(
             checked.notices.map(\.rendered).contains(
-                "config.yaml:5: server.log_lang: messages are English; log_lang changes nothing"))
+                "config.yaml:5: server.log_lang: messages are English; log_lang has no effect"))
     }
 
     /// A beat of 10 s makes the timeout that is not written 30 s, as it was.
@@ -159,10 +159,10 @@ import Testing
         ("heartbeat_interval: 10", "health_check_interval: 30s"),
         ("heartbeat_timeout: 30", "heartbeat_interval, health_check_interval: 10s and 30s"),
     ])
-    func onlyDefaultsThatApplyAreCompared(_ written: String, _ says: String) throws {
+    func onlyDefaultsThatApplyAreCompared(_ written: String, _ message: String) throws {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\", \(written)}"
         let notices = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment()).notices
-        #expect(notices.map(\.text).contains(says.replacing(": ", with: ": shorter by default than the original's ")))
+        #expect(notices.map(\.text).contains(message.replacing(": ", with: ": shorter by default than the original's ")))
     }
 
     @Test func aRemotePortOfZeroWasUnset() throws {
@@ -182,7 +182,7 @@ import Testing
     func anyLanguageIsTaken(_ language: String) throws {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\", log_lang: \(language)}"
         let notices = try SettingsLoader.check(text: text, name: "config.yaml", in: configEnvironment()).notices
-        #expect(notices.contains { $0.key == "client.log_lang" && $0.text == "messages are English; log_lang changes nothing" })
+        #expect(notices.contains { $0.key == "client.log_lang" && $0.text == "messages are English; log_lang has no effect" })
     }
 
     @Test(arguments: ["", ", local_ports: []", ", remote_port: 20022"])
@@ -193,7 +193,7 @@ import Testing
         #expect(
             checked.notices.filter { $0.key != "client" }.map(\.rendered) == [
                 "config.yaml:1: client.local_ports: without a port here the original mapped port 22 of this machine to remote_port "
-                    + "(10022 if unset); now nothing is exposed: write local_ports: [22] to have that back"
+                    + "(10022 if unset); now nothing is exposed: write local_ports: [22] to restore that"
             ])
     }
 
@@ -222,12 +222,12 @@ import Testing
         #expect(loaded.settings.tokens == [TokenSettings(source: .inline(Secret(strongToken)))])
         #expect(loaded.notices.allSatisfy { $0.key.hasPrefix("server") })
         let error = #expect(throws: SettingsError.self) { try SettingsLoader.loadClient(path: "config.yaml", in: around) }
-        let wrong = [
+        let invalid = [
             "config.yaml:10: client.server_addr: \"<server_ip>:17000\": its host is neither a name nor an IP address; correct the host"
         ]
-        #expect(error?.lines == wrong)
+        #expect(error?.lines == invalid)
         // Nobody says which of the two will run.
-        #expect(problems(text) == wrong)
+        #expect(problems(text) == invalid)
     }
 
     @Test func theVariableOfTheGuideIsTheTokenWhenTheFileHasNone() throws {

@@ -4,20 +4,20 @@ import Testing
 /// A table of files in place of a disk.
 struct MemoryFiles: FileAccess {
     var files: [String: FileContents] = [:]
-    var troubles: [String: FileError] = [:]
+    var errors: [String: FileError] = [:]
 
     init(_ texts: [String: String] = [:], mode: UInt32 = 0o600) {
         for (path, text) in texts { files[path] = FileContents(bytes: Array(text.utf8), mode: mode) }
     }
 
     func read(_ path: String, limit: Int) throws(FileError) -> FileContents {
-        if let trouble = troubles[path] { throw trouble }
+        if let error = errors[path] { throw error }
         guard let contents = files[path] else { throw .missing }
         guard contents.bytes.count <= limit else { throw .tooLarge(limit: limit) }
         return contents
     }
 
-    func exists(_ path: String) -> Bool { files[path] != nil || troubles[path] != nil }
+    func exists(_ path: String) -> Bool { files[path] != nil || errors[path] != nil }
 }
 
 /// 64 hex digits, as `openssl rand -hex 32` prints them.
@@ -41,12 +41,12 @@ func problems(_ text: String, in around: ConfigEnvironment = configEnvironment()
     }
 }
 
-/// The `server` section of a text that must be right.
+/// The `server` section of a text that must be valid.
 func server(_ text: String, in around: ConfigEnvironment = configEnvironment()) throws -> ServerSettings {
     try #require(SettingsLoader.check(text: text, name: "config.yaml", in: around).server)
 }
 
-/// The `client` section of a text that must be right.
+/// The `client` section of a text that must be valid.
 func client(_ text: String, in around: ConfigEnvironment = configEnvironment()) throws -> ClientSettings {
     try #require(SettingsLoader.check(text: text, name: "config.yaml", in: around).client)
 }

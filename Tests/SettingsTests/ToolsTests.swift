@@ -25,7 +25,7 @@ import Testing
         }
     }
 
-    /// What is commented out must be right as well: each such key, taken in, gives a file that loads.
+    /// What is commented out must be valid too: each such key, uncommented, gives a file that loads.
     @Test func loadsWithWhatIsCommentedOut() {
         // Names, state directories, pins: of both processes.
         #expect(ConfigExamples.Kind.allCases.reduce(0) { $0 + taken(from: $1) } >= 5)

@@ -115,8 +115,8 @@ import Testing
         #expect(!odd.contains(try #require(IPAddress("fd00:7fff::1"))))
         #expect(CIDR("0.0.0.0/0")?.contains(try #require(IPAddress("8.8.8.8"))) == true)
         #expect(pods.description == "10.244.0.0/16" && CIDR(pods.description) == pods)
-        for wrong in ["10.0.0.0", "10.0.0.0/33", "10.0.0.1/8", "10.0.0.0/08", "10.0.0.0/-1", "/8", "::/129", "10.0.0.0/8/8"] {
-            #expect(CIDR(wrong) == nil, "\(wrong)")
+        for invalid in ["10.0.0.0", "10.0.0.0/33", "10.0.0.1/8", "10.0.0.0/08", "10.0.0.0/-1", "/8", "::/129", "10.0.0.0/8/8"] {
+            #expect(CIDR(invalid) == nil, "\(invalid)")
         }
     }
 
@@ -124,8 +124,8 @@ import Testing
         let range = PortRange("20000-20999")
         #expect(range?.first == 20_000 && range?.last == 20_999 && range?.description == "20000-20999")
         #expect(PortRange("443")?.description == "443")
-        for wrong in ["", "-", "0", "1-", "-1", "2-1", "1-65536", "1-2-3", "a", "1 -2"] {
-            #expect(PortRange(wrong) == nil, "\(wrong)")
+        for invalid in ["", "-", "0", "1-", "-1", "2-1", "1-65536", "1-2-3", "a", "1 -2"] {
+            #expect(PortRange(invalid) == nil, "\(invalid)")
         }
     }
 
@@ -145,8 +145,8 @@ import Testing
         #expect(Names.processName("K8s-Worker-01.Example") == "k8s-worker-01.example")
         #expect(Names.label("Kubelet") == "kubelet")
         #expect(Names.label("a.b") == nil)
-        for wrong in ["", "-a", "a-", "a_b", "a..b", ".a", "a b", "\u{e9}", String(repeating: "a", count: 64)] {
-            #expect(Names.processName(wrong) == nil, "\(wrong)")
+        for invalid in ["", "-a", "a-", "a_b", "a..b", ".a", "a b", "\u{e9}", String(repeating: "a", count: 64)] {
+            #expect(Names.processName(invalid) == nil, "\(invalid)")
         }
     }
 

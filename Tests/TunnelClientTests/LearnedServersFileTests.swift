@@ -73,10 +73,10 @@ import Testing
     }
 
     @Test(arguments: [
-        ("", "damaged"), ("{", "damaged"), ("[]", "damaged"), ("{\"format\":1}", "damaged"), ("{\"format\":\"1\"}", "damaged"),
-        ("{\"format\":2,\"news\":[]}", "has format 2, and this version knows format 1"),
+        ("", "corrupt"), ("{", "corrupt"), ("[]", "corrupt"), ("{\"format\":1}", "corrupt"), ("{\"format\":\"1\"}", "corrupt"),
+        ("{\"format\":2,\"news\":[]}", "has format 2, but this version reads format 1"),
         ("{\"format\":0,\"announcers\":[]}", "has format 0"),
-        ("\u{0}\u{1}\u{fffd}", "damaged"), (String(repeating: "[", count: 50_000), "damaged"),
+        ("\u{0}\u{1}\u{fffd}", "corrupt"), (String(repeating: "[", count: 50_000), "corrupt"),
     ])
     func whatCannotBeUsedIsOneLineAndNothing(_ text: String, _ reason: String) throws {
         try self.put(text)
@@ -101,7 +101,7 @@ import Testing
         #expect(spoilt != text)
         try self.put(spoilt)
         let (read, problem) = self.file.load(at: Self.now)
-        #expect(read.isEmpty && problem?.contains("holds a name or an address that is none") == true)
+        #expect(read.isEmpty && problem?.contains("contains an invalid name or address") == true)
     }
 
     @Test func somethingElseInItsPlaceIsSaid() throws {

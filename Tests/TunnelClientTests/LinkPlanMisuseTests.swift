@@ -8,16 +8,16 @@ import TunnelSession
 /// What servers that mean no good, or do not work, can make a plan do.
 @Suite struct LinkPlanMisuseTests {
     /// A server that tells of hundreds of addresses where nobody answers must not keep a client from its own list.
-    @Test func whatIsConfiguredComesBeforeHearsay() throws {
+    @Test func configuredAddressesComeBeforeLearnedOnes() throws {
         let configured = try literal(1)
-        let hearsay = try (2...200).map(literal)
+        let learned = try (2...200).map(literal)
         for seed in 0..<50 as Range<UInt64> {
             var script = PlanScript(links: 1, [configured], seed: seed)
-            script.plan.setEntries([configured] + hearsay, configured: 1, now: script.now, using: &script.rng)
+            script.plan.setEntries([configured] + learned, configured: 1, now: script.now, using: &script.rng)
             let first = try script.firstDial()
             #expect(first.entry == configured)
             script.fail(first)
-            // Hearsay is tried while the configured server is not due, and the configured one again as soon as it is.
+            // Learned addresses are tried while the configured server is not due, and the configured one again as soon as it is.
             let dialled = script.pass(.seconds(2))
             #expect(dialled.contains { $0.endpoint.entry == configured })
             #expect(dialled.contains { $0.endpoint.entry != configured })

@@ -185,7 +185,7 @@ import TunnelSession
         #expect(script.steps().isEmpty)
     }
 
-    @Test func hopelessOnlyWhenEveryEndpointRefusedAndNoneEverAccepted() throws {
+    @Test func givesUpOnlyWhenEveryEndpointRefusedAndNoneEverAccepted() throws {
         var script = PlanScript(links: 1, try [literal(1), literal(2)])
         script.fail(try script.firstDial(), .refused)
         #expect(!script.plan.isRefusedEverywhere)

@@ -244,9 +244,9 @@ struct PlanWorld {
         let known = plan.endpoints
         self.neglectedSince = self.neglectedSince.filter { known.contains($0.key) }
         for endpoint in known {
-            let isShunned = plan.endpointStates[endpoint]?.server.map { plan.avoidedUntil[$0] != nil } ?? false
+            let isAvoided = plan.endpointStates[endpoint]?.server.map { plan.avoidedUntil[$0] != nil } ?? false
             let isLookedUp = plan.names[endpoint.entry]?.lookup != nil
-            guard isLacking, !isShunned, !isLookedUp, !plan.isTaken(endpoint), !plan.isAlias(endpoint) else {
+            guard isLacking, !isAvoided, !isLookedUp, !plan.isTaken(endpoint), !plan.isAlias(endpoint) else {
                 self.neglectedSince[endpoint] = nil
                 continue
             }

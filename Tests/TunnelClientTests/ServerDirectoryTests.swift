@@ -119,7 +119,7 @@ import Testing
         #expect(directory.learned.allSatisfy { $0.announcement.addresses.count == 256 })
     }
 
-    @Test func anEarlierLifeIsRestoredAsFarAsItIsCredible() throws {
+    @Test func unexpiredEntriesOfAnEarlierRunAreRestored() throws {
         let now = self.start
         func entry(_ name: String, _ heard: Int64, _ number: Int) throws -> LearnedServers {
             LearnedServers(

@@ -72,7 +72,7 @@ enum FaultReader {
     }
 
     private static func between(_ section: Section, _ action: FaultAction) -> (Target?, Target?) {
-        func problem(_ message: String, _ hint: String) -> (Target?, Target?) {
+        func problem(_ wrong: String, _ hint: String) -> (Target?, Target?) {
             section.report.problem(section.line(of: "between"), section.keyPath("between"), wrong, hint)
             return (nil, nil)
         }

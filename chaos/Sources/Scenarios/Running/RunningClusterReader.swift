@@ -129,8 +129,8 @@ extension Rule where Value == String {
     /// One service, named in full; no pattern, which systemctl would apply to every service that matches it.
     fileprivate static let unit = Rule("the name of a service", example: "gotunnel-server.service") { text, _ in
         let allowed = text.utf8.allSatisfy { Self.isWordByte($0) || "-._@:\\".utf8.contains($0) }
-        guard (1...255).contains(text.utf8.count), allowed, !text.hasPrefix("-") else { return .failure(Complaint()) }
-        return text.hasSuffix(".service") ? .success(text) : .failure(Complaint(suggestion: "\(text).service"))
+        guard (1...255).contains(text.utf8.count), allowed, !text.hasPrefix("-") else { return .failure(Rejection()) }
+        return text.hasSuffix(".service") ? .success(text) : .failure(Rejection(suggestion: "\(text).service"))
     }
 
     private static func isWordByte(_ byte: UInt8) -> Bool {
