@@ -31,13 +31,13 @@ import TunnelWire
                 let named = String(buffer: record.payload).replacing(#""entry":"#, with: #""address":"[::1]:1","entry":"#)
                 try self.expectRoundTrip(FrozenLink.self, HandoffRecord(.link, ByteBuffer(string: named)))
                 connections += try input.readDriver().connections.count
-            case .board:
+            case .clientState:
                 try self.expectRoundTrip(FrozenExposures.self, record)
                 _ = try input.readConnections()
             default: Issue.record("a record of kind 0x\(record.kind) was left over")
             }
         }
-        #expect(kinds == [.header, .link, .board])
+        #expect(kinds == [.header, .link, .clientState])
         #expect(connections >= 3, "a forward, a mapped port and a relayed stream were open")
     }
 

@@ -29,7 +29,7 @@ enum FaultReader {
             return .failure(
                 .init(
                     message: "there is no fault \(PrintableText.quoted(text))",
-                    right: Spelling.nearest(to: text, among: names),
+                    suggestion: Spelling.nearest(to: text, among: names),
                     hint: Spelling.nearest(to: text, among: names) == nil
                         ? "there are: \(names.sorted().joined(separator: ", "))" : nil))
         }
@@ -124,6 +124,6 @@ extension Rule where Value == Target {
         return .failure(
             .init(
                 message: "\(PrintableText.quoted(text)) is neither a name nor one of \(words.joined(separator: ", "))",
-                right: Spelling.nearest(to: text, among: words)))
+                suggestion: Spelling.nearest(to: text, among: words)))
     }
 }

@@ -49,7 +49,7 @@ package enum ScenarioReader {
         if let root = ConfigDocument.parse(text, report: report), let section = Section(root, path: "", line: 1, report: report) {
             scenario = self.scenario(section, name: name)
         }
-        try report.throwIfAnything()
+        try report.throwProblems()
         return scenario
     }
 

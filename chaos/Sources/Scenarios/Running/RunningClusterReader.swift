@@ -32,12 +32,12 @@ package enum RunningClusterReader {
         guard let root = ConfigDocument.parse(text, report: report),
             let section = Section(root, path: "", line: 1, report: report)
         else {
-            try report.throwIfAnything()
+            try report.throwProblems()
             throw Problem(file: file, line: nil, key: nil, message: "it is no cluster file", hint: "write cluster: and servers:")
         }
         let cluster = self.cluster(section)
         section.finish()
-        try report.throwIfAnything()
+        try report.throwProblems()
         return cluster
     }
 
