@@ -135,7 +135,7 @@ let package = Package(
             "Scenarios", in: "chaos/Sources",
             [
                 "AdminClient", "AdminModel", "Identity", "Settings", "Support", "TestKit", "TunnelClient", "TunnelServer",
-                "TunnelWire", "Workloads", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
+                "TunnelWire", "Workloads", "Logging", "NIOCore", "NIOPosix",
             ]),
         library("Simulation", in: "chaos/Sources", ["ClusterCore", "Support", "TunnelWire", "DequeModule"]),
         library("TestKit", in: "chaos/Sources", ["AdminClient", "AdminModel", "Support", "DequeModule", "NIOCore", "NIOPosix"]),
@@ -148,8 +148,8 @@ let package = Package(
         program(
             "gotunnel-chaos", in: "chaos/Sources",
             [
-                "ClusterCore", "Identity", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads",
-                "ArgumentParser", "NIOCore", "UnixSignals",
+                "ClusterCore", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser",
+                "NIOCore", "UnixSignals",
             ]),
 
         // Benchmarks.

@@ -1,14 +1,14 @@
 # The apiserver behind the active server dies: the others serve its clients. Then all of them stand still: whoever asks has to wait.
 title: Apiservers die
 
-stage: {servers: 3, clients: 2}
+topology: {servers: 3, clients: 2}
 
 duration: 70s
 faults:
   - {do: kill, who: active apiserver, every: 14s, first: 2s, for: 4s}
   - {do: stop, who: all apiservers, at: 65s, for: 2s}
 
-promises:
+expectations:
   failed_new: 5 per fault
   longest_silence: 3s
   latest_event: 12s

@@ -1,14 +1,14 @@
 # A worker's client crashes, and a worker loses its power and comes back as another instance: its old self must not keep it out.
 title: Workers crash and reboot
 
-stage: {network: namespaces, servers: 3, clients: 2}
+topology: {network: namespaces, servers: 3, clients: 2}
 
 duration: 80s
 faults:
   - {do: kill, who: worker-2, every: 25s, first: 2s, for: 1s}
   - {do: reboot, who: worker-2, every: 25s, first: 14s, for: 3s}
 
-promises:
+expectations:
   failed_new: 12%              # the worker that is away
   longest_silence: 6s
   leaderless: 1s

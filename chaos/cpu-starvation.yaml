@@ -1,12 +1,12 @@
 # A server gets a twentieth of a CPU for some seconds: late, and not dead.
 title: A server starves for CPU
 
-stage: {servers: 3, clients: 2}
+topology: {servers: 3, clients: 2}
 
 faults:
   - {do: starve, who: each server, share: 5%, every: 15s, first: 3s, for: 8s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   longest_silence: 3s
   latest_event: 5s

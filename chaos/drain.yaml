@@ -1,12 +1,12 @@
 # A server is drained and taken back: new streams go elsewhere, old ones finish.
 title: Servers are drained and taken back
 
-stage: {servers: 3, clients: 2, server: ["drain_timeout: 6s"]}
+topology: {servers: 3, clients: 2, server: ["drain_timeout: 6s"]}
 
 faults:
   - {do: drain, who: each server, every: 15s, first: 2s, for: 8s}
 
-promises:
+expectations:
   failed_new: 0
   slowest_new: 300ms
   longest_silence: 500ms

@@ -1,7 +1,7 @@
 # Everything at once, at random moments, for an hour: the seed says which. A majority of servers is always left untouched.
 title: Everything at once
 
-stage: {network: namespaces, servers: 5, clients: 3, disk: 8MiB, server: ["drain_timeout: 3s"]}
+topology: {network: namespaces, servers: 5, clients: 3, disk: 8MiB, server: ["drain_timeout: 3s"]}
 traffic: {new: 10, get: 10, watches: 6, execs: 3, lists: 0.2, uploads: 0.2}
 
 duration: 1h
@@ -25,7 +25,7 @@ faults:
   - {do: kill, who: any client, random: 90s..240s, for: 1s..3s}
 
 without: [clean_logs]
-promises:
+expectations:
   failed_new: 2%
   failed_get: 5%
   longest_silence: 12s

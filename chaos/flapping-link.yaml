@@ -1,12 +1,12 @@
 # The link between a worker and its active server comes and goes.
 title: A link that flaps
 
-stage: {network: namespaces, servers: 3, clients: 2}
+topology: {network: namespaces, servers: 3, clients: 2}
 
 faults:
   - {do: flap, between: [worker-1, active], period: 700ms, every: 20s, first: 3s, for: 10s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   longest_silence: 2s
   latest_event: 11s

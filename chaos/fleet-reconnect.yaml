@@ -1,14 +1,14 @@
 # 300 further workers lose their links at once and come back; a server that holds a third of all is killed. Nobody else notices.
 title: A fleet reconnects
 
-stage: {servers: 3, clients: 2, fleet: 300}
+topology: {servers: 3, clients: 2, fleet: 300}
 
 settle: 20s
 faults:
   - {do: drop_fleet, who: all clients, every: 30s, first: 3s, for: 2s}
   - {do: kill, who: each server, every: 30s, first: 18s, for: 2s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   longest_silence: 1s
   latest_event: 3s

@@ -2,12 +2,12 @@
 # A stream that ran through what was killed ends at once and visibly; nothing else is touched.
 title: Each peer is killed in turn
 
-stage: {servers: 3, clients: 2}
+topology: {servers: 3, clients: 2}
 
 faults:
   - {do: kill, who: each peer, every: 10s, first: 2s, for: 2s}
 
-promises:
+expectations:
   # A worker whose client is killed has no tunnel for two seconds: that is its own requests in two of five faults.
   failed_new: 6%
   failed_get: 6%

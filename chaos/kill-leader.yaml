@@ -2,12 +2,12 @@
 # one leader in a term.
 title: The leader is killed every 5 s
 
-stage: {servers: 3, clients: 2}
+topology: {servers: 3, clients: 2}
 
 faults:
   - {do: kill, who: leader, every: 5s, first: 1s, for: 1500ms}
 
-promises:
+expectations:
   failed_new: 2 per fault
   longest_silence: 1s
   leaderless: 1s               # replaced well within the election timeout of 1 s

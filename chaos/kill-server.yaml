@@ -1,12 +1,12 @@
 # The server that carries the traffic is killed, again and again: the clients' other links take over.
 title: The active server is killed every 8 s
 
-stage: {servers: 3, clients: 2}
+topology: {servers: 3, clients: 2}
 
 faults:
   - {do: kill, who: active, every: 8s, first: 2s, for: 3s}
 
-promises:
+expectations:
   failed_new: 2 per fault      # those under way on it at that moment
   slowest_new: 300ms
   longest_silence: 500ms

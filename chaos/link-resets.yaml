@@ -2,14 +2,14 @@
 # reset. What was under way is lost with them; the sessions send it again over new ones, byte for byte.
 title: The TCP connections of a worker's links are reset
 
-stage: {network: namespaces, servers: 3, clients: 2}
+topology: {network: namespaces, servers: 3, clients: 2}
 traffic: {lists: 2, list_bytes: 4MiB, execs: 8}
 
 faults:
   - {do: cut, between: [worker-1, all servers], every: 2s, first: 1800ms, for: 400ms}
   - {do: reset, who: worker-1, every: 2s, first: 2s}
 
-promises:
+expectations:
   failed_new: 0
   failed_get: 0
   failed_list: 0

@@ -1,12 +1,12 @@
 # A server is killed and comes back without its disk: it has no vote until it is added again, and everything else goes on.
 title: A server loses its disk
 
-stage: {servers: 3, clients: 2}
+topology: {servers: 3, clients: 2}
 
 faults:
   - {do: kill_and_lose_disk, who: controller-2, at: 5s, for: 3s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   longest_silence: 1s
   leaderless: 2s

@@ -1,14 +1,14 @@
 # What the active server sends to a worker is lost, what the worker sends arrives; then the other way round.
 title: Links that are dead in one direction
 
-stage: {network: namespaces, servers: 3, clients: 2}
+topology: {network: namespaces, servers: 3, clients: 2}
 
 duration: 80s
 faults:
   - {do: cut_one_way, between: [active, worker-1], every: 40s, first: 3s, for: 8s}
   - {do: cut_one_way, between: [worker-1, active], every: 40s, first: 23s, for: 8s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   slowest_new: 300ms
   longest_silence: 500ms

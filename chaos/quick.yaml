@@ -1,7 +1,7 @@
 # A short mixture for every day: the leader is killed, an apiserver dies, a server hangs, a server is restarted in order.
 title: A bit of everything, in a minute
 
-stage: {servers: 3, clients: 2, server: ["drain_timeout: 5s"]}
+topology: {servers: 3, clients: 2, server: ["drain_timeout: 5s"]}
 
 duration: 45s
 faults:
@@ -10,7 +10,7 @@ faults:
   - {do: stop, who: active, at: 21s, for: 5s}
   - {do: restart, who: follower, at: 34s}
 
-promises:
+expectations:
   failed_new: 2 per fault      # those that were under way on what was taken away
   longest_silence: 1s          # a stopped server gives no sign: the other link is tried after a moment
   latest_event: 6s

@@ -1,12 +1,12 @@
 # Each server and each client is replaced by another process of itself (gotunnelctl upgrade): every stream goes on.
 title: A rolling upgrade of everything
 
-stage: {servers: 3, clients: 2}
+topology: {servers: 3, clients: 2}
 
 faults:
   - {do: upgrade, who: each peer, every: 8s, first: 2s}
 
-promises:
+expectations:
   failed_new: 0
   failed_get: 0
   failed_list: 0

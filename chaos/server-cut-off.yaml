@@ -1,12 +1,12 @@
 # A server is cut off from everybody, the leader as well; then it comes back.
 title: A server is alone in its network
 
-stage: {network: namespaces, servers: 3, clients: 2}
+topology: {network: namespaces, servers: 3, clients: 2}
 
 faults:
   - {do: cut, who: leader, from: everyone, every: 25s, first: 3s, for: 8s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   longest_silence: 1s
   failed_get: 25%              # those of the connection that was on the dead link, until it is found dead

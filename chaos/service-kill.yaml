@@ -1,14 +1,14 @@
 # Services of a genuine systemd are killed: it starts them again by itself. Then each is restarted: connections are handed over.
 title: Services are killed and restarted under systemd
 
-stage: {servers: 3, clients: 2, supervised: true}
+topology: {servers: 3, clients: 2, supervised: true}
 
 duration: 80s
 faults:
   - {do: kill, who: each server, every: 20s, first: 2s, for: 1s}
   - {do: restart, who: each peer, every: 20s, first: 12s}
 
-promises:
+expectations:
   failed_new: 5 per fault
   longest_silence: 2s
   restarted_within: 5s

@@ -1,13 +1,13 @@
 # Every server and every client is restarted in turn, as `systemctl restart` does it: the next process takes over all connections.
 title: Services are restarted in turn under systemd
 
-stage: {servers: 3, clients: 2, supervised: true}
+topology: {servers: 3, clients: 2, supervised: true}
 
 duration: 80s
 faults:
   - {do: restart, who: each peer, every: 10s, first: 2s}
 
-promises:
+expectations:
   failed_new: 0
   failed_get: 0
   failed_list: 0

@@ -2,12 +2,12 @@
 # connections within moments; what runs over the dead one ends when it is known to be dead.
 title: The link to the active server goes silent
 
-stage: {network: namespaces, servers: 3, clients: 2}
+topology: {network: namespaces, servers: 3, clients: 2}
 
 faults:
   - {do: cut, between: [worker-1, active], every: 30s, first: 3s, for: 14s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   slowest_new: 300ms
   longest_silence: 500ms

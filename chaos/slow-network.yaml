@@ -1,14 +1,14 @@
 # Every host is 40 ms away from every other, and now and then packets are lost or a host can only send little.
 title: A slow and lossy network
 
-stage: {network: namespaces, servers: 3, clients: 2, round_trip: 40ms}
+topology: {network: namespaces, servers: 3, clients: 2, round_trip: 40ms}
 traffic: {lists: 0.2, uploads: 0.2}
 
 faults:
   - {do: loss, who: any server, share: 2%, every: 20s, first: 2s, for: 10s}
   - {do: rate, who: worker-1, bytes_per_second: 500KiB, every: 30s, first: 12s, for: 10s}
 
-promises:
+expectations:
   failed_new: 0
   failed_get: 0
   broken: 0

@@ -2,7 +2,7 @@
 # it again.
 title: A server hangs under its watchdog
 
-stage: {servers: 3, clients: 2, supervised: true, faults_build: true}
+topology: {servers: 3, clients: 2, supervised: true, faults_build: true}
 # Little of it: a build that can break itself is a debug build, which takes ten times as long for everything.
 traffic: {new: 4, get: 4, lists: 0.1, list_bytes: 64KiB, uploads: 0.1, upload_bytes: 64KiB}
 
@@ -12,7 +12,7 @@ faults:
   - {do: hang, part: control, who: leader, at: 50s, for: 1s}
 
 without: [clean_logs]
-promises:
+expectations:
   failed_new: 5 per fault
   longest_silence: 3s
   restarted_within: 20s

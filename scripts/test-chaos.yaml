@@ -2,7 +2,7 @@
 # its time limits only catch a hang. The scenarios in chaos/ hold the release programs to the real limits.
 title: Kill, stop, upgrade and restart under light traffic
 
-stage: {servers: 3, clients: 1, server: ["drain_timeout: 3s"]}
+topology: {servers: 3, clients: 1, server: ["drain_timeout: 3s"]}
 traffic: {new: 2, get: 4, lists: 0.2, list_bytes: 128KiB, uploads: 0.2, upload_bytes: 64KiB, watches: 2, execs: 1, mapped: 1}
 
 duration: 40s
@@ -12,7 +12,7 @@ faults:
   - {do: upgrade, who: active, at: 22s}
   - {do: restart, who: follower, at: 30s}
 
-promises:
+expectations:
   failed_new: 2 per fault
   latest_event: 15s
   ports: kept

@@ -8,28 +8,28 @@ import Testing
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().appending(path: "chaos").path
 
-    @Test("every scenario of the project reads", arguments: try ScenarioReader.names(in: folder))
+    @Test("every shipped scenario is valid", arguments: try ScenarioReader.names(in: folder))
     func allRead(_ name: String) throws {
         let scenario = try ScenarioReader.read(path: "\(Self.folder)/\(name).yaml")
         #expect(scenario.name == name && !scenario.title.isEmpty && !scenario.faults.isEmpty)
-        // It has faults at the duration that rehearsals use.
+        // scripts/chaos runs each for two minutes.
         #expect(!Schedule.make(scenario, duration: .seconds(120), seed: 1).isEmpty)
         #expect(!Schedule.make(scenario, duration: scenario.duration, seed: 1).isEmpty)
     }
 
-    @Test("none of those that operators were promised is missing")
+    @Test("no documented scenario is missing")
     func allAreThere() throws {
         let names = Set(try ScenarioReader.names(in: Self.folder))
-        let promised: Set = [
+        let documented: Set = [
             "kill-each-peer", "kill-leader", "rolling-restart", "silent-cut", "one-way-cut", "ring-of-majorities",
             "flapping-link",
             "slow-network", "cpu-starvation", "disk-full", "fd-exhaustion", "watchdog-hang", "apiserver-death", "client-reboot",
             "fleet-reconnect", "token-rotation", "voter-replaced", "everything",
         ]
-        #expect(names.isSuperset(of: promised), "\(promised.subtracting(names))")
+        #expect(names.isSuperset(of: documented), "\(documented.subtracting(names))")
     }
 
-    @Test func thoseOfACheckoutComeBeforeThoseThatAreInstalled() {
+    @Test func aCheckoutTakesPrecedenceOverAnInstallation() {
         let installed = "/usr/local/share/gotunnel/chaos"
         func folder(_ there: String...) -> String {
             ScenarioReader.folder(program: "/usr/local/bin/gotunnel-chaos") { there.contains($0) }
@@ -43,19 +43,19 @@ import Testing
         let scenario = try self.read(
             """
             title: A title
-            stage: {network: namespaces, servers: 5, spares: 1, clients: 3, links: 3, disk: 8MiB, round_trip: 40ms, server: ["drain_timeout: 3s"]}
-            traffic: {new: 10, get: 2.5, watches: 6, event_interval: 100ms, execs: 3, lists: 0.2, list_bytes: 1MiB, patience: 5s}
+            topology: {network: namespaces, servers: 5, spares: 1, clients: 3, links: 3, disk: 8MiB, round_trip: 40ms, server: ["drain_timeout: 3s"]}
+            traffic: {new: 10, get: 2.5, watches: 6, event_interval: 100ms, execs: 3, lists: 0.2, list_bytes: 1MiB, timeout: 5s}
             duration: 2m
             faults:
               - {do: kill, who: any server, random: 10s..40s, for: 500ms..5s}
               - {do: cut, between: [worker-1, active], every: 20s, first: 3s, for: 8s}
               - {do: loss, share: 2%, who: any client, at: 5s, for: 1s}
             without: [clean_logs]
-            promises: {failed_new: 2 per fault, failed_get: 1%, slowest_new: 300ms, broken: 0, ports: kept, memory: 64MiB}
+            expectations: {failed_new: 2 per fault, failed_get: 1%, slowest_new: 300ms, broken: 0, ports: kept, memory: 64MiB}
             """)
-        #expect(scenario.stage.network == .namespaces && scenario.stage.servers == 5 && scenario.stage.disk == 8 << 20)
-        #expect(scenario.stage.roundTrip == .milliseconds(40) && scenario.stage.serverLines == ["drain_timeout: 3s"])
-        #expect(scenario.traffic.get == 2.5 && scenario.traffic.eventInterval == 100 && scenario.traffic.patience == 5)
+        #expect(scenario.topology.network == .namespaces && scenario.topology.servers == 5 && scenario.topology.disk == 8 << 20)
+        #expect(scenario.topology.roundTrip == .milliseconds(40) && scenario.topology.serverLines == ["drain_timeout: 3s"])
+        #expect(scenario.traffic.get == 2.5 && scenario.traffic.eventInterval == 100 && scenario.traffic.timeout == 5)
         #expect(scenario.duration == .seconds(120))
         #expect(
             scenario.faults == [
@@ -67,12 +67,13 @@ import Testing
                 FaultPlan(.loss(0.02), .anyClient, .at(.seconds(5)), lasts: .seconds(1)...(.seconds(1)), line: 8),
             ])
         #expect(
-            scenario.promises.contains(.failed(.new, .perFault(2))) && scenario.promises.contains(.failed(.get, .share(0.01))))
-        #expect(scenario.promises.contains(.memory(64 << 20)) && scenario.promises.contains(.noHarm))
-        #expect(!scenario.promises.contains(.cleanLogs))
+            scenario.expectations.contains(.failed(.new, .perFault(2)))
+                && scenario.expectations.contains(.failed(.get, .share(0.01))))
+        #expect(scenario.expectations.contains(.memory(64 << 20)) && scenario.expectations.contains(.noHarm))
+        #expect(!scenario.expectations.contains(.cleanLogs))
     }
 
-    @Test func promisesAreWrittenAsTheyAreRead() throws {
+    @Test func expectationsRoundTrip() throws {
         let lines = [
             "failed_new: 2 per fault", "failed_get: 1.5%", "slowest_new: 300ms", "p99_get: 50ms", "longest_silence: 2s",
             "latest_event: 5s",
@@ -80,9 +81,9 @@ import Testing
             "restarted_within: 15s", "open_files: 50", "memory: 64MiB",
         ]
         let scenario = try self.read(
-            "title: A title\nstage: {supervised: true}\npromises:\n" + lines.map { "  \($0)\n" }.joined())
+            "title: A title\ntopology: {supervised: true}\nexpectations:\n" + lines.map { "  \($0)\n" }.joined())
         #expect(
-            Set(scenario.promises.map(\.line))
+            Set(scenario.expectations.map(\.line))
                 == Set(lines + ["no_harm", "one_leader_per_term", "all_alive", "clean_logs", "streams_go_on"]))
     }
 
@@ -90,13 +91,21 @@ import Testing
         try ScenarioReader.read(text: text, name: "made", file: "made.yaml")
     }
 
-    @Test("beside a genuine control plane, kubectl's commands are judged like other requests")
-    func kubectlIsJudged() {
+    @Test("with --kubernetes, kubectl gets the failure budget of other requests")
+    func kubectlBudget() {
         var scenario = Scenario(name: "made", title: "Made up")
-        #expect(scenario.withKubectl().promises == [.failed(.kubectl, .atMost(0))])
-        scenario.promises = [.failed(.new, .share(0.1)), .failed(.get, .perFault(1))]
-        #expect(scenario.withKubectl().promises.last == .failed(.kubectl, .perFault(1)))
-        scenario.promises = [.failed(.kubectl, .atMost(7))]
+        #expect(scenario.withKubectl().expectations == [.failed(.kubectl, .atMost(0))])
+        scenario.expectations = [.failed(.new, .share(0.1)), .failed(.get, .perFault(1))]
+        #expect(scenario.withKubectl().expectations.last == .failed(.kubectl, .perFault(1)))
+        scenario.expectations = [.failed(.kubectl, .atMost(7))]
         #expect(scenario.withKubectl() == scenario)
+    }
+
+    @Test("stage, promises and patience mean the same as topology, expectations and timeout")
+    func olderSpellings() throws {
+        let older = try self.read("title: A\nstage: {servers: 5}\ntraffic: {patience: 3s}\npromises: {failed_new: 1}")
+        #expect(try older == self.read("title: A\ntopology: {servers: 5}\ntraffic: {timeout: 3s}\nexpectations: {failed_new: 1}"))
+        #expect(
+            older.topology.servers == 5 && older.traffic.timeout == 3 && older.expectations.first == .failed(.new, .atMost(1)))
     }
 }

@@ -1,21 +1,11 @@
 import Foundation
 import NIOCore
-import Synchronization
 import Testing
 
 @testable import Workloads
 
 @Suite("Plans and results of traffic")
 struct TrafficPlanTests {
-    @Test("requests alternate between the tunnel and the control, half an interval apart")
-    func schedule() throws {
-        let address = try SocketAddress(ipAddress: "127.0.0.1", port: 1)
-        let plan = RequestsPlan(forward: address, control: address, interval: .milliseconds(10), duration: .milliseconds(25))
-        #expect(plan.count == 6)
-        #expect((0..<6).map { plan.due($0).nanoseconds / 1_000_000 } == [0, 5, 10, 15, 20, 25])
-        #expect((0..<6).map(plan.path) == [.forward, .control, .forward, .control, .forward, .control])
-    }
-
     @Test("streams finish spread over the range, the first and the last at its ends")
     func finishes() throws {
         let address = try SocketAddress(ipAddress: "127.0.0.1", port: 1)
@@ -25,32 +15,12 @@ struct TrafficPlanTests {
         #expect(StreamsPlan(forward: address, count: 3, duration: .seconds(9), seed: 1).finish(2) == nil)
     }
 
-    @Test("the longest gap is the longest time between two moments, with its begin")
+    @Test("the longest gap is found with its start")
     func gaps() {
         var meter = GapMeter()
-        for moment in [100, 110, 150, 170, 190] { meter.note(.uptimeNanoseconds(UInt64(moment))) }
+        for time in [100, 110, 150, 170, 190] { meter.note(.uptimeNanoseconds(UInt64(time))) }
         #expect(meter.longest == .nanoseconds(40))
         #expect(meter.longestBegan == .uptimeNanoseconds(110))
-    }
-
-    @Test("an order to stop is obeyed once, whether it comes before the run or in it, and not after it")
-    func stopOrder() {
-        let calls = Mutex(0)
-        let inTime = StopOrder()
-        inTime.whenGiven { calls.withLock { $0 += 1 } }
-        #expect(calls.withLock { $0 } == 0)
-        inTime.give()
-        inTime.give()
-        #expect(calls.withLock { $0 } == 1)
-        let early = StopOrder()
-        early.give()
-        early.whenGiven { calls.withLock { $0 += 1 } }
-        #expect(calls.withLock { $0 } == 2)
-        let late = StopOrder()
-        late.whenGiven { calls.withLock { $0 += 1 } }
-        late.forget()
-        late.give()
-        #expect(calls.withLock { $0 } == 2)
     }
 
     @Test("result files are snake case with every key, and can be read back")

@@ -10,7 +10,7 @@ import Testing
 
 @Suite("Requests and the backend")
 struct TrafficRequestTests {
-    @Test("every request is answered, over a connection of its own, and the backend counts the same")
+    @Test("every request succeeds on its own connection, and the backend counts the same")
     func answered() async throws {
         try await withBackend("one") { one in
             try await withBackend("two") { two in
@@ -23,6 +23,7 @@ struct TrafficRequestTests {
                     let secured = try #require(request.tlsMs)
                     #expect(connected <= secured && secured <= request.tookMs)
                 }
+                #expect(report.requests.map(\.path) == (0..<20).map { $0.isMultiple(of: 2) ? .forward : .control })
                 #expect(report.requests.map(\.atMs) == (0..<20).map { Double($0) * 10 })
                 for backend in [one, two] {
                     #expect(backend.stats.requests == 10)
@@ -32,7 +33,7 @@ struct TrafficRequestTests {
         }
     }
 
-    @Test("a backend that goes away makes its requests fail, and the others' not")
+    @Test("only the requests to a stopped backend fail")
     func backendGone() async throws {
         let struck = try await Backend.start(name: "struck", https: loopback(), pattern: loopback())
         try await withBackend("control") { control in
@@ -54,8 +55,8 @@ struct TrafficRequestTests {
         }
     }
 
-    @Test("says at which stage a request failed")
-    func stages() async throws {
+    @Test("reports the phase in which a request failed")
+    func phases() async throws {
         let refusing = try await refusedAddress()
         let closing = try await Listener.start { $0.close(promise: nil) }
         let silent = try await Listener.start { _ in }
@@ -70,11 +71,11 @@ struct TrafficRequestTests {
         let late = try await RequestTraffic(
             RequestsPlan(
                 forward: silent.address, control: silent.address, interval: .milliseconds(50), duration: .milliseconds(100),
-                limit: .milliseconds(200))
+                timeout: .milliseconds(200))
         ).run()
         #expect(late.requests.count == 4)
-        // On a busy machine also before the connection stands.
-        #expect(late.requests.allSatisfy { $0.error?.hasSuffix(": nothing within 200 ms") == true })
+        // On a busy machine the phase may be any.
+        #expect(late.requests.allSatisfy { $0.error?.hasSuffix(": timed out after 200 ms") == true })
         try await closing.stop()
         try await silent.stop()
     }
@@ -86,12 +87,12 @@ struct TrafficRequestTests {
         #expect(try await traffic.run().requests.isEmpty)
     }
 
-    @Test("health checks are no requests, and their connections are told apart")
+    @Test("health checks are counted apart from requests")
     func probes() throws {
-        let tally = BackendTally()
+        let counters = BackendCounters()
         func ask(_ paths: [String]) throws -> [String] {
-            let channel = EmbeddedChannel(handler: BackendHTTPHandler(name: "one", tally: tally))
-            #expect(tally.accept(channel, at: .https))
+            let channel = EmbeddedChannel(handler: BackendHTTPHandler(name: "one", counters: counters))
+            #expect(counters.accept(channel, at: .https))
             var bodies: [String] = []
             for path in paths {
                 try channel.writeInbound(
@@ -109,7 +110,7 @@ struct TrafficRequestTests {
         _ = try ask([])
         let stats = try ask(["/stats"])
         let counted = try JSONDecoder().decode(BackendStats.self, from: Data(#require(stats.first).utf8))
-        #expect(counted == tally.stats)
+        #expect(counted == counters.stats)
         #expect(counted.requests == 2)
         // One that asked for objects, and one that asked for nothing.
         #expect(counted.httpsConnections == 2)

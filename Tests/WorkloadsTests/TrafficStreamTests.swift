@@ -5,12 +5,12 @@ import Testing
 
 @testable import Workloads
 
-@Suite("Streams and the pattern server")
+@Suite("Pattern streams and the backend")
 struct TrafficStreamTests {
     /// Faster than a real run, so that a test is short.
     private static let pace = PatternPace(chunk: 1024, interval: .milliseconds(10))
 
-    @Test("streams that finish have every byte, at both ends")
+    @Test("finished streams are complete at both ends")
     func finished() async throws {
         try await withBackend("one", pace: Self.pace) { backend in
             let opened = Mutex<[Int]>([])
@@ -24,7 +24,7 @@ struct TrafficStreamTests {
                 #expect(stream.openedAtMs != nil && stream.endedAtMs != nil && stream.error == nil)
                 #expect(stream.bytesUp > 0)
             }
-            // A stream that finishes before the backend's first turn has got nothing, and that is in order.
+            // A stream may finish before the backend's first write.
             #expect(report.streams.contains { $0.bytesDown > 0 })
             try await until { backend.stats.finished == 20 }
             #expect(backend.stats.patternStreams == 20)
@@ -32,9 +32,9 @@ struct TrafficStreamTests {
         }
     }
 
-    @Test("streams that run at the end are open, and their last gap counts")
+    @Test("streams still running at the end are reported as open, with their last gap")
     func open() async throws {
-        // Nothing comes after the greeting.
+        // Nothing arrives after the header.
         let pace = PatternPace(chunk: 8, interval: .hours(1))
         try await withBackend("one", pace: pace) { backend in
             let traffic = StreamTraffic(plan(backend.patternAddress, count: 3, pace: pace))
@@ -47,7 +47,7 @@ struct TrafficStreamTests {
         }
     }
 
-    @Test("streams that are open at the end finish if they are to, and have every byte at both ends")
+    @Test("finish-at-end closes open streams cleanly")
     func finishedAtEnd() async throws {
         try await withBackend("one", pace: Self.pace) { backend in
             let traffic = StreamTraffic(plan(backend.patternAddress, count: 20, finishesAtEnd: true))
@@ -58,7 +58,7 @@ struct TrafficStreamTests {
         }
     }
 
-    @Test("the other end sends at the pace that it is asked for")
+    @Test("the backend sends at the requested pace")
     func askedPace() async throws {
         try await withBackend("one", pace: PatternPace(chunk: 8, interval: .hours(1))) { backend in
             let traffic = StreamTraffic(
@@ -83,7 +83,7 @@ struct TrafficStreamTests {
     }
 
     @Test(
-        "a relay that harms the bytes down is found, where it harms them, and what it did",
+        "downstream damage is located and diagnosed",
         arguments: [
             (Tampering.flip(at: 5000), 5000, "changed"), (.lose(at: 5000, count: 8), 5000, "lost"),
             (.repeat(at: 5000, count: 8), 5008, "doubled"),
@@ -101,7 +101,7 @@ struct TrafficStreamTests {
     }
 
     @Test(
-        "a relay that harms the bytes up is found by the backend, which resets",
+        "upstream damage is detected by the backend, which resets the stream",
         arguments: [Tampering.flip(at: 5000), .lose(at: 5000, count: 1), .repeat(at: 5000, count: 1)])
     func harmedUp(_ tampering: Tampering) async throws {
         let (streams, stats) = try await run(up: tampering)
@@ -110,13 +110,13 @@ struct TrafficStreamTests {
         #expect(stats.harms.values.reduce(0, +) == streams.count && stats.harms["unknown"] == nil, "\(stats.harms)")
     }
 
-    @Test("an end that was not announced is no end in order")
+    @Test("a FIN without a trailer is not a clean end")
     func unexpectedEnd() async throws {
         let (streams, _) = try await run(down: .end(at: 5000))
         #expect(streams.allSatisfy { $0.end == .eof && $0.bytesDown > 0 }, "\(streams)")
     }
 
-    @Test("an unannounced end is seen while a stream waits for the answer to its own")
+    @Test("a FIN without a trailer is detected after the stream sent its own")
     func unexpectedEndAfterFinish() async throws {
         // The backend's trailer is lost, its FIN is not.
         try await withBackend("one", pace: PatternPace(chunk: 8, interval: .hours(1))) { backend in
@@ -131,7 +131,7 @@ struct TrafficStreamTests {
         }
     }
 
-    @Test("a reset is a reset")
+    @Test("a reset is reported as one")
     func reset() async throws {
         let (streams, _) = try await run(down: .reset(at: 5000))
         #expect(streams.allSatisfy { $0.end == .reset && $0.error == "connection reset" }, "\(streams)")
@@ -151,10 +151,10 @@ struct TrafficStreamTests {
         #expect(try await report.streams.map(\.end) == Array(repeating: .reset, count: 5))
     }
 
-    @Test("streams that never open are told apart: no connection, or nothing came back")
+    @Test("a refused connection and a missing header are told apart")
     func neverOpened() async throws {
         let silent = try await Listener.start { _ in }
-        let late = try await StreamTraffic(plan(silent.address, count: 2, openLimit: .milliseconds(200))).run()
+        let late = try await StreamTraffic(plan(silent.address, count: 2, openTimeout: .milliseconds(200))).run()
         #expect(late.streams.allSatisfy { $0.end == .timeout && $0.openedAtMs == nil && $0.endedAtMs != nil })
         try await silent.stop()
         let opened = Mutex<[Int]>([])
@@ -165,7 +165,7 @@ struct TrafficStreamTests {
         #expect(opened.withLock { $0 } == [0])
     }
 
-    @Test("what connects without introducing itself is no stream")
+    @Test("a connection without a header is not a stream")
     func healthCheck() async throws {
         try await withBackend("one", pace: Self.pace) { backend in
             let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -178,7 +178,7 @@ struct TrafficStreamTests {
 
     // MARK: Helpers
 
-    /// Three streams through a relay that harms each of them in the same way, and what the backend counted.
+    /// Runs three streams through a relay that damages each in the same way.
     private func run(
         up: Tampering = .none, down: Tampering = .none
     ) async throws -> (streams: [StreamResult], stats: BackendStats) {
@@ -195,11 +195,12 @@ struct TrafficStreamTests {
     }
 
     private func plan(
-        _ address: SocketAddress, count: Int, finishAfter: ClosedRange<TimeAmount>? = nil, openLimit: TimeAmount = .seconds(20),
+        _ address: SocketAddress, count: Int, finishAfter: ClosedRange<TimeAmount>? = nil, openTimeout: TimeAmount = .seconds(20),
         pace: PatternPace = Self.pace, isPaceForBoth: Bool = false, finishesAtEnd: Bool = false
     ) -> StreamsPlan {
         StreamsPlan(
-            forward: address, count: count, duration: .seconds(60), finishAfter: finishAfter, openLimit: openLimit, pace: pace,
+            forward: address, count: count, duration: .seconds(60), finishAfter: finishAfter, openTimeout: openTimeout,
+            pace: pace,
             isPaceForBoth: isPaceForBoth, finishesAtEnd: finishesAtEnd, seed: 42)
     }
 }

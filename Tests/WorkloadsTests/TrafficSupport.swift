@@ -7,7 +7,7 @@ import Testing
 /// Any free port of loopback.
 func loopback() throws -> SocketAddress { try SocketAddress(ipAddress: "127.0.0.1", port: 0) }
 
-/// Waits for a condition; bounded, so that a test never hangs.
+/// Waits for a condition, for at most 20 s.
 func until(
     _ condition: @Sendable () -> Bool, location: SourceLocation = #_sourceLocation
 ) async throws {
@@ -67,7 +67,7 @@ enum Tampering: Sendable {
     case reset(at: Int)
 }
 
-/// A relay that harms what it carries.
+/// A relay that damages what it carries.
 func withRelay<Result>(
     to target: SocketAddress, up: Tampering = .none, down: Tampering = .none, _ body: (SocketAddress) async throws -> Result
 ) async throws -> Result {
@@ -147,6 +147,6 @@ private final class TamperingHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { other.reset() }
 
-    /// NIO tells of a write that met a reset by this alone.
+    /// This is NIO's only notice of a write that hit a reset.
     func channelInactive(context: ChannelHandlerContext) { if hasEnded { other.close(promise: nil) } else { other.reset() } }
 }

@@ -7,18 +7,17 @@ import Workloads
 struct BackendCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backend",
-        abstract: "A stand-in apiserver with a pattern server, for rehearsals.",
+        abstract: "Runs the server for `traffic requests` and `traffic streams`.",
         discussion: """
-            Serves HTTPS with a certificate made at the start: /readyz, /stats (what it
-            counted, as JSON), and a small object for every other path. The pattern server
-            keeps streams busy with a counted pattern and verifies the one that comes
-            back.
+            Serves HTTPS with a new certificate at each start: /readyz, /stats (counters
+            as JSON), and a small object on every other path. The pattern listener sends
+            a known byte pattern on each stream and verifies the one that it receives.
 
-            Prints `ready` when it listens. Stops on SIGTERM, on SIGINT, and when its
-            standard input is a pipe that is closed; streams that still run are reset.
+            Prints `ready` once it is bound. Stops on SIGTERM, on SIGINT, and when a pipe
+            on its standard input closes; open streams are then reset.
             """)
 
-    @Option(help: ArgumentHelp("What it calls itself: X-Server, and the greeting of streams.", valueName: "name"))
+    @Option(help: ArgumentHelp("Its name in X-Server and in the header of streams.", valueName: "name"))
     var name: String
 
     @Option(
@@ -44,17 +43,15 @@ struct BackendCommand: AsyncParsableCommand {
     }
 }
 
-/// Notices that whoever started the program is gone.
+/// Detects that the parent process is gone.
 private enum StandardInput {
-    /// Finishes when standard input is a pipe or socket and the other end has closed it; never otherwise.
-    ///
-    /// A terminal or `/dev/null` says nothing about who started the program.
+    /// Finishes at end of file on a pipe or socket. A terminal or `/dev/null` says nothing about the parent, so it never does.
     static func end() -> AsyncStream<Never> {
         AsyncStream { continuation in
-            var facts = stat()
-            let kind = fstat(STDIN_FILENO, &facts) == 0 ? facts.st_mode & S_IFMT : 0
+            var status = stat()
+            let kind = fstat(STDIN_FILENO, &status) == 0 ? status.st_mode & S_IFMT : 0
             guard kind == S_IFIFO || kind == S_IFSOCK else { return }
-            // A thread of its own, because the read waits; it ends with the process.
+            // The read blocks, so it gets a thread, which ends with the process.
             Thread.detachNewThread {
                 var bytes = [UInt8](repeating: 0, count: 256)
                 while true {

@@ -158,11 +158,3 @@ struct ContinuityCommand: AsyncParsableCommand {
 
     private static func say(_ text: String) { FileHandle.standardError.write(Data("continuity: \(text)\n".utf8)) }
 }
-
-/// The machine that the figures are from.
-enum Machine {
-    static var description: String {
-        let info = ProcessInfo.processInfo
-        return "\(info.activeProcessorCount) cores, \(info.physicalMemory >> 30) GiB, \(info.operatingSystemVersionString)"
-    }
-}

@@ -11,150 +11,120 @@ import Workloads
 struct RunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Rehearses a scenario and says whether its promises held.",
+        abstract: "Runs a chaos scenario and checks its expectations.",
         discussion: """
-            Raises servers, clients and apiservers of its own, lets traffic flow, makes
-            the faults of the scenario, and judges what was seen. The report goes to a
-            folder: summary.md, results.json, timeline.svg and .png, the logs of every
-            process.
+            Starts a test cluster of servers, clients and apiservers, sends traffic,
+            injects the scenario's faults, and checks the recorded history. The report is
+            a directory with summary.md, results.json, timeline.svg, timeline.png and the
+            log of every process.
 
-            Exit code 0: every promise held; 1: one was broken, or an operation was
-            refused or never done; 75: this machine cannot run it, or was too busy to
-            judge by; 130: stopped by a signal, after everything that was started has
-            been ended.
+            Exit code 0: all expectations held. 1: one was broken, or an operation was
+            refused or timed out. 75: inconclusive, because this machine lacks a
+            prerequisite or was overloaded. 130: interrupted by a signal, after cleanup.
             """)
 
-    @Argument(help: ArgumentHelp("The scenario: a name that `list` shows, or a file.", valueName: "scenario"))
+    @Argument(help: ArgumentHelp("A name from `list`, or a YAML file.", valueName: "scenario"))
     var scenario: String
 
-    @Option(help: ArgumentHelp("Repeats a run: the same faults at the same times. Default: a new one.", valueName: "number"))
+    @Option(help: ArgumentHelp("The same seed gives the same faults at the same times. Default: random.", valueName: "number"))
     var seed: UInt64?
 
-    @Option(help: ArgumentHelp("Where the report goes. Default: reports/chaos/SCENARIO-SEED.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory for the report. Default: reports/chaos/SCENARIO-SEED.", valueName: "folder"))
     var report: String?
 
-    @Option(help: ArgumentHelp("How long faults come, such as 2m. Default: what the scenario says.", valueName: "time"))
+    @Option(help: ArgumentHelp("How long faults are injected, such as 2m. Default: the scenario's.", valueName: "time"))
     var duration: String?
 
-    @Option(help: ArgumentHelp("The folder with the scenarios.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory of the scenarios.", valueName: "folder"))
     var scenarios = Paths.scenarios
 
-    @Option(help: ArgumentHelp("The folder with the programs.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory of the programs under test.", valueName: "folder"))
     var programs = Paths.programs
 
     @Option(
         help: ArgumentHelp(
-            "The folder with programs that can break themselves, for scenarios that ask for them.", valueName: "folder"))
+            "The directory of a build with fault hooks, for --mutant and for faults_build.", valueName: "folder"))
     var faultsPrograms = ".build/debug"
 
-    @Option(help: ArgumentHelp("Break the programs in this way from the start, to see whether it is noticed.", valueName: "name"))
+    @Option(help: ArgumentHelp("Enable a deliberate bug, to see whether the scenario catches it.", valueName: "name"))
     var mutant: String?
 
     @Option(
-        help: ArgumentHelp("Rehearse on a cluster that runs: its servers and clients. See chaos/README.md.", valueName: "file"))
+        help: ArgumentHelp("Run against the running cluster in this file. See chaos/README.md.", valueName: "file"))
     var cluster: String?
 
-    @Option(help: ArgumentHelp("The cluster's name: where nobody can be asked, whether it may be done.", valueName: "name"))
+    @Option(help: ArgumentHelp("Confirm --cluster without a prompt, by giving the cluster's name.", valueName: "name"))
     var yes: String?
 
-    @Flag(help: "Use genuine kube-apiservers as well, where kube-apiserver, etcd and kubectl are on the PATH.")
+    @Flag(help: "Also use real kube-apiservers, if kube-apiserver, etcd and kubectl are on the PATH.")
     var kubernetes = false
 
-    @Flag(help: "Say nothing but the verdict.")
+    @Flag(help: "Print only the verdicts.")
     var quiet = false
 
     func run() async throws {
         OpenFiles.raiseLimit()
-        let plan = try self.plan()
-        let seed = self.seed ?? UInt64.random(in: 1...999_999)
-        let folder = Paths.absolute(self.report ?? "reports/chaos/\(plan.name)-\(seed)")
-        let screen = LiveScreen(name: plan.name, isQuiet: self.quiet)
+        let scenario = try Self.reading {
+            try ScenarioReader.read(
+                path: self.scenario.hasSuffix(".yaml") ? self.scenario : "\(self.scenarios)/\(self.scenario).yaml")
+        }
+        var chaos = ChaosRun(scenario, duration: try self.length(), seed: self.seed ?? UInt64.random(in: 1...999_999))
+        let folder = Paths.absolute(self.report ?? "reports/chaos/\(scenario.name)-\(chaos.seed)")
+        let screen = LiveScreen(name: scenario.name, isQuiet: self.quiet)
+        (chaos.log, chaos.progress) = (screen.say, screen.progress)
         let outcome =
-            if let cluster {
-                try await self.rehearse(plan, onCluster: cluster, seed, folder, screen)
-            } else {
-                try await self.rehearse(plan, seed, folder, screen)
+            if let cluster { try await self.run(chaos, onCluster: cluster, folder) } else {
+                try await self.runOnTestCluster(chaos, folder)
             }
         guard let outcome else {
-            screen.say("stopped; everything that was started is ended")
+            screen.say("interrupted; cleanup is complete")
             throw ExitCode(130)
         }
-        let report = ChaosReport(outcome, command: self.command(seed), machine: Machine.description, version: Version.current)
+        let report = ChaosReport(
+            outcome, command: self.command(chaos.seed), machine: Machine.description, version: Version.current)
         try report.write(to: folder)
         Plot.draw(folder, scenarios: Paths.absolute(self.scenarios), say: screen.say)
-        FileHandle.standardOutput.write(Data(report.verdictText.utf8))
-        FileHandle.standardOutput.write(Data("report: \(folder)/summary.md\n".utf8))
+        FileHandle.standardOutput.write(Data("\(report.verdictText)report: \(folder)/summary.md\n".utf8))
         if outcome.isBroken { throw ExitCode(1) }
-        if outcome.isVoid { throw ExitCode(75) }
+        if outcome.isInconclusive { throw ExitCode(75) }
     }
 
-    /// On a stage of its own; nil: stopped.
-    private func rehearse(
-        _ plan: Scenario, _ seed: UInt64, _ folder: String, _ screen: LiveScreen
-    ) async throws -> ChaosOutcome? {
-        var setting = ChaosStage.Setting(
-            programs: Paths.absolute(plan.stage.needsFaultsBuild || self.mutant != nil ? self.faultsPrograms : self.programs),
-            harness: CommandLine.arguments.first.map { Paths.program($0) } ?? "gotunnel-chaos", folder: folder)
-        setting.eventInterval = plan.traffic.eventInterval
-        if let mutant { setting.environment["GOTUNNEL_FAULT"] = mutant }
-        try Paths.checkPrograms(setting.programs)
-        if self.kubernetes { setting.kubernetes = self.programsOfKubernetes(screen) }
-        let run = ChaosRun(
-            setting.kubernetes == nil ? plan : plan.withKubectl(), duration: try self.length(), seed: seed, setting: setting)
-        return try await Self.untilStopped { try await run.run(say: screen.say, progress: screen.progress) }
-    }
-
-    private func programsOfKubernetes(_ screen: LiveScreen) -> KubernetesPrograms? {
-        let found = KubernetesPrograms.find()
-        if let remark = found.remark { screen.say(remark) }
-        guard case .all(let programs) = found else { return nil }
-        return programs
-    }
-
-    /// On servers and clients that run, after somebody has agreed; nil: stopped.
-    private func rehearse(
-        _ plan: Scenario, onCluster file: String, _ seed: UInt64, _ folder: String, _ screen: LiveScreen
-    ) async throws -> ChaosOutcome? {
-        let cluster: RunningCluster
-        do {
-            cluster = try RunningClusterReader.read(path: file)
-        } catch let error as SettingsError {
-            FileHandle.standardError.write(Data("\(error)\n".utf8))
-            throw ExitCode(78)
-        } catch let error as Problem {
-            throw Refusal.of(error.rendered)
+    /// Nil if interrupted.
+    private func runOnTestCluster(_ chaos: ChaosRun, _ folder: String) async throws -> ChaosOutcome? {
+        let needsHooks = chaos.scenario.topology.needsFaultsBuild || self.mutant != nil
+        var options = TestCluster.Options(
+            programs: Paths.absolute(needsHooks ? self.faultsPrograms : self.programs), harness: Paths.own, folder: folder)
+        options.environment["GOTUNNEL_FAULT"] = self.mutant
+        try Paths.checkPrograms(options.programs)
+        var chaos = chaos
+        if self.kubernetes {
+            let found = KubernetesPrograms.find()
+            if let remark = found.remark { chaos.log(remark) }
+            if case .all(let programs) = found { (options.kubernetes, chaos.scenario) = (programs, chaos.scenario.withKubectl()) }
         }
-        let rehearsal = RunningRehearsal(cluster, plan, duration: try self.length() ?? plan.duration, seed: seed)
-        let objections = rehearsal.objections
-        guard objections.isEmpty else {
-            FileHandle.standardError.write(Data((objections.joined(separator: "\n") + "\n").utf8))
-            throw ExitCode(78)
-        }
-        FileHandle.standardOutput.write(Data((rehearsal.announcement.joined(separator: "\n") + "\n").utf8))
-        let consent = rehearsal.guardian.consent(yes: self.yes, isTerminal: isatty(STDIN_FILENO) == 1) { question in
-            FileHandle.standardOutput.write(Data(question.utf8))
+        return try await Self.untilStopped { [chaos, options] in try await chaos.run(onTestCluster: options) }
+    }
+
+    /// Asks for the operator's consent first. Nil if interrupted.
+    private func run(_ chaos: ChaosRun, onCluster file: String, _ folder: String) async throws -> ChaosOutcome? {
+        let run = RunningClusterRun(chaos, on: try Self.reading { try RunningClusterReader.read(path: file) })
+        guard run.objections.isEmpty else { throw Refusal.exit(78, run.objections.joined(separator: "\n")) }
+        FileHandle.standardOutput.write(Data((run.announcement.joined(separator: "\n") + "\n").utf8))
+        let consent = run.guardian.consent(yes: self.yes, isTerminal: isatty(STDIN_FILENO) == 1) { prompt in
+            FileHandle.standardOutput.write(Data(prompt.utf8))
             return readLine()
         }
-        if case .refused(let line) = consent {
-            FileHandle.standardError.write(Data("\(line)\n".utf8))
-            throw ExitCode(77)
-        }
+        if case .refused(let reason) = consent { throw Refusal.exit(77, reason) }
         do { try ReportFolder.prepare(folder) } catch let error as TestError { throw Refusal.of(error.description) }
-        let evidence = try await Self.untilStopped { try await rehearsal.run(say: screen.say, progress: screen.progress) }
-        return evidence.map { evidence in
-            ChaosOutcome(
-                scenario: rehearsal.judged, duration: rehearsal.duration, seed: seed,
-                verdicts: Judge.judge(rehearsal.judged, evidence), evidence: evidence)
-        }
+        return try await Self.untilStopped { try await run.run() }
     }
 
-    private func plan() throws -> Scenario {
-        let path = self.scenario.hasSuffix(".yaml") ? self.scenario : "\(self.scenarios)/\(self.scenario).yaml"
+    /// Turns the errors of a file reader into messages and exit codes.
+    static func reading<Value>(_ read: () throws -> Value) throws -> Value {
         do {
-            return try ScenarioReader.read(path: path)
+            return try read()
         } catch let error as SettingsError {
-            FileHandle.standardError.write(Data("\(error)\n".utf8))
-            throw ExitCode(78)
+            throw Refusal.exit(78, "\(error)")
         } catch let error as Problem {
             throw Refusal.of(error.rendered)
         }
@@ -168,7 +138,7 @@ struct RunCommand: AsyncParsableCommand {
         return length
     }
 
-    /// With which this run can be repeated.
+    /// The command that repeats this run.
     private func command(_ seed: UInt64) -> String {
         var words = ["gotunnel-chaos run \(self.scenario) --seed \(seed)"]
         if let duration { words.append("--duration \(duration)") }
@@ -178,8 +148,8 @@ struct RunCommand: AsyncParsableCommand {
         return words.joined(separator: " ")
     }
 
-    /// Runs `body`; when a signal asks the program to end, cancels it, waits until it has put its things away, and gives nil.
-    private static func untilStopped<Result: Sendable>(
+    /// Runs `body`. On SIGTERM, SIGINT or SIGHUP it cancels it, waits for its cleanup, and returns nil.
+    static func untilStopped<Result: Sendable>(
         _ body: @escaping @Sendable () async throws -> Result
     ) async throws -> Result? {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
@@ -190,8 +160,7 @@ struct RunCommand: AsyncParsableCommand {
             return try await work.value
         } catch let error as TestError {
             if work.isCancelled { return nil }
-            FileHandle.standardError.write(Data("chaos: \(error)\n".utf8))
-            throw ExitCode(error.isUnsupported ? 75 : 1)
+            throw Refusal.exit(error.isUnsupported ? 75 : 1, "chaos: \(error)")
         } catch {
             if work.isCancelled { return nil }
             throw error
@@ -201,21 +170,16 @@ struct RunCommand: AsyncParsableCommand {
 
 /// `gotunnel-chaos list`.
 struct ListCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "list", abstract: "Names the scenarios.")
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "Lists the scenarios and their prerequisites.")
 
-    @Option(help: ArgumentHelp("The folder with the scenarios.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory of the scenarios.", valueName: "folder"))
     var scenarios = Paths.scenarios
 
-    @Flag(help: "The names alone, for scripts.")
+    @Flag(help: "Print only the names.")
     var names = false
 
     func run() throws {
-        let names: [String]
-        do {
-            names = try ScenarioReader.names(in: self.scenarios)
-        } catch let error as Problem {
-            throw Refusal.of(error.rendered)
-        }
+        let names = try RunCommand.reading { try ScenarioReader.names(in: self.scenarios) }
         let width = names.map(\.count).max() ?? 0
         for name in names {
             if self.names {
@@ -227,7 +191,7 @@ struct ListCommand: ParsableCommand {
                 let scenario = try ScenarioReader.read(path: "\(self.scenarios)/\(name).yaml")
                 text = scenario.title + (scenario.needs.isEmpty ? "" : " (\(scenario.needs.joined(separator: ", ")))")
             } catch {
-                text = "not readable: gotunnel-chaos run \(name) says why"
+                text = "invalid: gotunnel-chaos run \(name) shows the errors"
             }
             FileHandle.standardOutput.write(
                 Data("\(name.padding(toLength: width + 2, withPad: " ", startingAt: 0))\(text)\n".utf8))

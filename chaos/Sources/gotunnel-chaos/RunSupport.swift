@@ -3,48 +3,46 @@ import Foundation
 import Scenarios
 import Synchronization
 
-/// An order that cannot be carried out.
+/// Prints why a command cannot proceed, and gives the exit code to throw.
 enum Refusal {
-    /// Says why in one line, and gives the exit code for wrong usage.
-    static func of(_ line: String) -> ExitCode {
-        FileHandle.standardError.write(Data("gotunnel-chaos: \(line)\n".utf8))
-        return ExitCode(64)
+    /// A usage error.
+    static func of(_ line: String) -> ExitCode { self.exit(64, "gotunnel-chaos: \(line)") }
+
+    static func exit(_ code: Int32, _ message: String) -> ExitCode {
+        FileHandle.standardError.write(Data("\(message)\n".utf8))
+        return ExitCode(code)
     }
 }
 
-/// Where things are.
+/// Default locations.
 enum Paths {
     static func absolute(_ path: String) -> String {
         path.hasPrefix("/") ? path : "\(FileManager.default.currentDirectoryPath)/\(path)"
     }
 
-    /// This program itself, however it was called.
-    static func program(_ called: String) -> String {
-        let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
-        return own.isEmpty ? self.absolute(called) : own
+    /// This executable.
+    static var own: String {
+        (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? self.absolute(CommandLine.arguments[0])
     }
 
-    /// The folder with the other programs, unless the command line names another: the build's, or the one that this one is in.
+    /// `bin` in a checkout, else the directory of this executable.
     static var programs: String {
         guard !FileManager.default.isExecutableFile(atPath: "bin/gotunnel-server") else { return "bin" }
         return URL(filePath: self.own).deletingLastPathComponent().path
     }
 
-    /// The folder with the scenarios, unless the command line names another.
     static var scenarios: String { ScenarioReader.folder(program: self.own) }
-
-    private static var own: String { self.program(CommandLine.arguments.first ?? "gotunnel-chaos") }
 
     static func checkPrograms(_ folder: String) throws {
         for program in ["gotunnel-server", "gotunnel-client", "gotunnelctl"] {
             guard FileManager.default.isExecutableFile(atPath: "\(folder)/\(program)") else {
-                throw Refusal.of("\(folder)/\(program) is missing: run make build, or name the folder with --programs")
+                throw Refusal.of("\(folder)/\(program) is missing: run make build, or pass their directory with --programs")
             }
         }
     }
 }
 
-/// What is shown while a run goes on: events a line each, and below them, on a terminal, a line that changes.
+/// Prints events line by line and, on a terminal, a progress line below them.
 final class LiveScreen: Sendable {
     private let name: String
     private let isQuiet: Bool
@@ -64,7 +62,7 @@ final class LiveScreen: Sendable {
         }
     }
 
-    /// - Parameter text: at most 80 columns; nil: there is nothing more to follow.
+    /// - Parameter text: at most 80 columns; nil ends the progress line.
     func progress(_ text: String?) {
         guard !self.isQuiet, self.isTerminal else { return }
         self.hasLine.withLock { hasLine in
@@ -81,25 +79,33 @@ final class LiveScreen: Sendable {
     private func write(_ text: String) { FileHandle.standardError.write(Data(text.utf8)) }
 }
 
-/// Has the time line drawn, by the script beside the scenarios.
+/// Draws the timeline with the `plot` script beside the scenarios.
 enum Plot {
     static func draw(_ folder: String, scenarios: String, say: (String) -> Void) {
         let script = "\(scenarios)/plot"
         guard FileManager.default.isExecutableFile(atPath: script) else {
-            return say("no picture: \(script) is not there")
+            return say("no timeline: \(script) is missing")
         }
         let process = Process()
         process.executableURL = URL(filePath: script)
         process.arguments = ["\(folder)/results.json", "--output", "\(folder)/timeline.svg", "--png", "\(folder)/timeline.png"]
         process.standardInput = FileHandle.nullDevice
-        // Where it is installed, nothing is to lie beside it that uninstalling would leave.
+        // No __pycache__ in an installation: uninstalling would leave it behind.
         process.environment = ProcessInfo.processInfo.environment.merging(["PYTHONDONTWRITEBYTECODE": "1"]) { $1 }
         do {
             try process.run()
             process.waitUntilExit()
-            if process.terminationStatus != 0 { say("no picture: \(script) failed (is python3-matplotlib installed?)") }
+            if process.terminationStatus != 0 { say("no timeline: \(script) failed") }
         } catch {
-            say("no picture: \(script) cannot be run")
+            say("no timeline: cannot run \(script)")
         }
+    }
+}
+
+/// The host, for reports.
+enum Machine {
+    static var description: String {
+        let info = ProcessInfo.processInfo
+        return "\(info.activeProcessorCount) cores, \(info.physicalMemory >> 30) GiB, \(info.operatingSystemVersionString)"
     }
 }

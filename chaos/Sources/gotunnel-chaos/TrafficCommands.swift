@@ -1,6 +1,5 @@
 import ArgumentParser
 import Foundation
-import Identity
 import NIOCore
 import Settings
 import Support
@@ -11,8 +10,8 @@ import Workloads
 struct TrafficCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "traffic",
-        abstract: "Sends traffic through a tunnel and accounts for it.",
-        discussion: "SIGTERM and SIGINT end a run early and in order: the file is written.",
+        abstract: "Sends verified traffic through a tunnel to a `backend`.",
+        discussion: "SIGTERM and SIGINT end a run early; the results are still written.",
         subcommands: [TrafficRequestsCommand.self, TrafficStreamsCommand.self])
 }
 
@@ -20,16 +19,16 @@ struct TrafficCommand: ParsableCommand {
 struct TrafficRequestsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "requests",
-        abstract: "Short HTTPS requests by a fixed schedule, each over a new connection.",
+        abstract: "Sends HTTPS requests at a fixed rate, each on a new connection.",
         discussion: """
-            Every request through the tunnel has a twin straight to a backend, half an
-            interval later. Times count from the moment a request was due, whenever it
-            could really start. The stand-ins' certificates are not verified.
+            Each request through the tunnel is followed, half an interval later, by a
+            control request that bypasses it. Latency counts from the time at which a
+            request was due. Certificates are not verified.
 
-            Prints `started` when the schedule stands.
+            Prints `started` when the schedule begins.
             """)
 
-    @Option(help: ArgumentHelp("Where the tunnel's client listens.", valueName: "ip:port"), transform: TrafficArguments.address)
+    @Option(help: ArgumentHelp("The client's listen address.", valueName: "ip:port"), transform: TrafficArguments.address)
     var forward: TrafficAddress
 
     @Option(
@@ -38,7 +37,7 @@ struct TrafficRequestsCommand: AsyncParsableCommand {
     var control: TrafficAddress
 
     @Option(
-        help: ArgumentHelp("Between two requests of one path, at least 1ms.", valueName: "time"),
+        help: ArgumentHelp("The time between requests on each path, at least 1ms.", valueName: "time"),
         transform: TrafficArguments.duration)
     var interval: Duration = .milliseconds(10)
 
@@ -72,16 +71,16 @@ struct TrafficRequestsCommand: AsyncParsableCommand {
 struct TrafficStreamsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "streams",
-        abstract: "Long streams that carry a counted pattern both ways.",
+        abstract: "Holds long streams that carry a known byte pattern both ways.",
         discussion: """
-            Both ends verify every byte. The run is over after --duration, or earlier when
-            no stream is left; what runs then is reported as open, or, with
-            --finish-at-end, finishes, so that its last bytes are accounted for as well.
+            Both sides verify every byte. The run ends after --duration, or when no stream
+            is left. Remaining streams are reported as open; with --finish-at-end they are
+            closed cleanly, which verifies their last bytes too.
 
             Prints `opened N` once each stream has opened or failed.
             """)
 
-    @Option(help: ArgumentHelp("Where the tunnel's client listens.", valueName: "ip:port"), transform: TrafficArguments.address)
+    @Option(help: ArgumentHelp("The client's listen address.", valueName: "ip:port"), transform: TrafficArguments.address)
     var forward: TrafficAddress
 
     @Option(help: ArgumentHelp("How many streams, at most \(StreamsPlan.streamLimit).", valueName: "number"))
@@ -92,22 +91,22 @@ struct TrafficStreamsCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "When streams finish in order after they opened: `5s`, or `5s..15s` for evenly in between. Default: none does.",
+            "Close streams this long after they open: `5s`, or `5s..15s` to spread them evenly. Default: never.",
             valueName: "time"),
         transform: TrafficArguments.range)
     var finishAfter: ClosedRange<Duration>?
 
-    @Flag(help: "Streams finish in order when the run is over.")
+    @Flag(help: "Close the streams cleanly at the end of the run.")
     var finishAtEnd = false
 
     @Option(
         help: ArgumentHelp(
-            "How fast both ends send: bytes of a write and time between two, `1024/200ms`. Default: 4096/125ms.",
+            "The bytes per write and the time between writes, on both sides: `1024/200ms`. Default: 4096/125ms.",
             valueName: "bytes/time"),
         transform: TrafficArguments.pace)
     var pace: PatternPace?
 
-    @Option(help: ArgumentHelp("From what the streams' bytes are made. Default: another one each time.", valueName: "number"))
+    @Option(help: ArgumentHelp("The seed of the patterns. Default: random.", valueName: "number"))
     var seed: UInt64?
 
     @Option(help: ArgumentHelp("The file for the results (JSON).", valueName: "file"), transform: TrafficArguments.output)
@@ -134,13 +133,13 @@ struct TrafficStreamsCommand: AsyncParsableCommand {
     }
 }
 
-/// An address that is no name: a lookup would be part of every connection's time.
+/// An IP address and port. Names are refused because the lookup would count towards every connection's latency.
 struct TrafficAddress: CustomStringConvertible, Sendable {
     let socket: SocketAddress
     let description: String
 }
 
-/// How the values of options are read.
+/// Parsers for option values.
 enum TrafficArguments {
     static func address(_ text: String) throws -> TrafficAddress {
         guard let parsed = HostPort(text), case .address(let address) = parsed.host,
@@ -151,7 +150,7 @@ enum TrafficArguments {
 
     static func duration(_ text: String) throws -> Duration {
         guard let duration = DurationText.parse(text), duration > .zero else {
-            throw ValidationError("\(shown(text)) is not a time: write 500ms, 20s or 5m")
+            throw ValidationError("\(shown(text)) is not a duration: write 500ms, 20s or 5m")
         }
         guard duration <= .seconds(86_400) else { throw ValidationError("\(shown(text)) is too long: at most 24h") }
         return duration
@@ -159,8 +158,8 @@ enum TrafficArguments {
 
     static func range(_ text: String) throws -> ClosedRange<Duration> {
         guard let dots = text.firstRange(of: "..") else {
-            let moment = try duration(text)
-            return moment...moment
+            let time = try duration(text)
+            return time...time
         }
         let from = try duration(String(text[..<dots.lowerBound]))
         let to = try duration(String(text[dots.upperBound...]))
@@ -171,7 +170,7 @@ enum TrafficArguments {
     static func pace(_ text: String) throws -> PatternPace {
         let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
         guard parts.count == 2, let chunk = Int(parts[0]), (8...65_536).contains(chunk) else {
-            throw ValidationError("\(shown(text)) is no pace: write 1024/200ms, with 8 to 65536 bytes")
+            throw ValidationError("\(shown(text)) is not a pace: write 1024/200ms, with 8 to 65536 bytes")
         }
         let interval = try duration(parts[1])
         guard interval >= .milliseconds(1), interval <= .seconds(3_600) else {
@@ -180,11 +179,11 @@ enum TrafficArguments {
         return PatternPace(chunk: chunk, interval: TimeAmount(interval))
     }
 
-    /// Refused now rather than after the run.
+    /// Fails now rather than after the run.
     static func output(_ text: String) throws -> String {
         let directory = URL(fileURLWithPath: text).deletingLastPathComponent().path
         guard FileManager.default.isWritableFile(atPath: directory) else {
-            throw ValidationError("\(shown(directory)) cannot be written to: make the directory, or name a file elsewhere")
+            throw ValidationError("\(shown(directory)) is not writable: create the directory, or choose another file")
         }
         return text
     }
@@ -192,14 +191,14 @@ enum TrafficArguments {
     private static func shown(_ text: String) -> String { "\"\(PrintableText.clean(text, limit: 100))\"" }
 }
 
-/// What the commands print and leave behind.
+/// The output of the workload commands.
 enum TrafficOutput {
-    /// One line on standard output, at once. That nobody reads it is no error.
+    /// Prints a line unbuffered. A closed standard output is not an error.
     static func line(_ text: String) {
         try? FileHandle.standardOutput.write(contentsOf: Data("\(text)\n".utf8))
     }
 
-    /// Runs `body`, and calls `stop` when a signal asks the program to end.
+    /// Runs `body`, and calls `stop` on SIGTERM or SIGINT.
     static func stopping<Result: Sendable>(
         _ stop: @escaping @Sendable () -> Void, _ body: @Sendable () async throws -> Result
     ) async throws -> Result {
@@ -213,7 +212,7 @@ enum TrafficOutput {
         do {
             try TrafficFile.write(report, to: path)
         } catch {
-            throw TrafficProblem(
+            throw WorkloadError(
                 "the results cannot be written to \(PrintableText.clean(path)): \(error.localizedDescription); choose another --output"
             )
         }

@@ -104,14 +104,14 @@ package final class ConnectionProbe: Sendable {
     }
 
     private func attempt(_ target: Int, due: NIODeadline, on loop: any EventLoop) {
-        let dueAt = TrafficClock.milliseconds(due)
+        let dueAt = Double(due.uptimeNanoseconds) / 1e6
         let number = self.state.with { state in
             state.next += 1
             state.underWay[state.next] = (target, dueAt)
             return state.next
         }
         let ended: @Sendable (String?) -> Void = { [state] failure in
-            let took = TrafficClock.now() - dueAt
+            let took = (monotonicSeconds() * 1_000) - dueAt
             state.with { state in
                 guard state.underWay.removeValue(forKey: number) != nil else { return }
                 state.attempts.append(Attempt(target: target, due: dueAt, took: took, failure: failure))
@@ -130,7 +130,7 @@ package final class ConnectionProbe: Sendable {
                 }
             }
             .connect(to: self.targets[target])
-            .whenFailure { ended("connecting: \(TrafficFailure.text($0))") }
+            .whenFailure { ended("connecting: \("\($0)")") }
     }
 
     private final class FirstByte: ChannelInboundHandler {
@@ -150,14 +150,14 @@ package final class ConnectionProbe: Sendable {
         }
 
         func errorCaught(context: ChannelHandlerContext, error: any Error) {
-            self.ended("waiting: \(TrafficFailure.text(error))")
+            self.ended("waiting: \("\(error)")")
             context.close(promise: nil)
         }
     }
 
     /// The slowest attempt that was due in a time, in milliseconds; one under way counts with the time so far.
     func slowest(from start: Double, to end: Double) -> Double {
-        let now = TrafficClock.now()
+        let now = (monotonicSeconds() * 1_000)
         return self.state.with { state in
             let done = state.attempts.lazy.filter { (start...end).contains($0.due) }.map(\.took).max() ?? 0
             let waiting = state.underWay.values.filter { (start...end).contains($0.due) }.map { now - $0.due }.max() ?? 0

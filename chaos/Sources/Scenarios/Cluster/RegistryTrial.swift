@@ -138,7 +138,7 @@ struct RegistryTrial {
         let control = try await Control.start()
         let start = FaultMoment.now()
         let (spread, seconds) = try await self.spread(clients, made, control)
-        let took = (TrafficClock.now() - start.monotonic) / 1000
+        let took = ((monotonicSeconds() * 1_000) - start.monotonic) / 1000
         let cpu = zip(pids, before).map { ((ProcessTable.cpuSeconds(of: $0) ?? 0) - $1) / took * 100 }
         await control.stop()
         outcome.rows.append(spread.row)
@@ -163,28 +163,28 @@ struct RegistryTrial {
         let end = start.monotonic + Double(self.size.registrySeconds) * 1000 + 10_000
         var (next, last) = (0, start.monotonic)
         while next < count || !pending.isEmpty {
-            let now = TrafficClock.now()
+            let now = (monotonicSeconds() * 1_000)
             while next < count, start.monotonic + Double(next) * 1000 / Double(Self.rate) <= now {
                 let since = clients.since + 1 + UInt64(next)
-                pending.append(Pending(number: next, since: since, at: TrafficClock.now()))
+                pending.append(Pending(number: next, since: since, at: (monotonicSeconds() * 1_000)))
                 made[MadeUpClients.owner(next)].server.rehearse(
                     client: MadeUpClients.name(next), clients.record(next, since: since))
                 next += 1
-                last = TrafficClock.now()
+                last = (monotonicSeconds() * 1_000)
             }
             pending.removeAll { change in
                 let other = made[1 - MadeUpClients.owner(change.number)].server
                 guard other.knownElsewhere(client: MadeUpClients.name(change.number)).first?.since == change.since else {
                     return false
                 }
-                measurement.add(Sample(took: TrafficClock.now() - change.at, control: 0))
+                measurement.add(Sample(took: (monotonicSeconds() * 1_000) - change.at, control: 0))
                 return true
             }
             guard now < end else { break }
             try await Task.sleep(for: .milliseconds(1))
         }
         for _ in pending { measurement.add(Sample(took: nil, control: 0)) }
-        let cost = control.slowest(since: start, lasting: TrafficClock.now() - start.monotonic)
+        let cost = control.slowest(since: start, lasting: (monotonicSeconds() * 1_000) - start.monotonic)
         return (measurement.with(control: cost), max(0.001, last - start.monotonic) / 1000)
     }
 

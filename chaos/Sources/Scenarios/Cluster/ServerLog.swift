@@ -66,7 +66,7 @@ package struct FaultMoment: Sendable {
     let monotonic: Double
 
     static func now() -> FaultMoment {
-        FaultMoment(wall: Date.now.timeIntervalSince1970 * 1000, monotonic: TrafficClock.now())
+        FaultMoment(wall: Date.now.timeIntervalSince1970 * 1000, monotonic: (monotonicSeconds() * 1_000))
     }
 
     /// How long after the fault something was logged: at most, because logs cut the time to the millisecond.

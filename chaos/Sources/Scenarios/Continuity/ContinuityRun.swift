@@ -82,9 +82,9 @@ package struct ContinuityRun: Sendable {
         try await Task.sleep(for: .seconds(before))
         let struck = try await stage.active()
         say("strikes \(struck.name)")
-        let began = TrafficClock.now()
+        let began = (monotonicSeconds() * 1_000)
         let there = MutexBox(began)
-        try await scenario.fault(stage, struck) { there.with { $0 = TrafficClock.now() } }
+        try await scenario.fault(stage, struck) { there.with { $0 = (monotonicSeconds() * 1_000) } }
         guard await stage.cast["requests"]?.waitForEnd(within: .seconds(seconds + 15)) == true else {
             throw TestError("the requests did not end; see \(stage.plan.folder)")
         }

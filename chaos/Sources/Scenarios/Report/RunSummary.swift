@@ -1,13 +1,14 @@
+import AdminModel
 import Workloads
 
-/// The figures of a run, for people. Times in seconds.
+/// The figures of `summary.md`. Times in seconds.
 package struct RunSummary: Codable, Sendable, Equatable {
-    /// One kind of request, through the tunnel and past it.
+    /// One kind of request, through the tunnel and bypassing it.
     package struct Row: Codable, Sendable, Equatable {
         package var kind: Observation.Kind
         package var done: Int
         package var failed: Int
-        /// Of those that were answered.
+        /// Of successful requests.
         package var p50: Double?
         package var p99: Double?
         package var slowest: Double?
@@ -20,47 +21,47 @@ package struct RunSummary: Codable, Sendable, Equatable {
         package var kind: Observation.Kind
         package var opened: Int
         package var broken: Int
-        /// Events or blocks.
+        /// Messages received.
         package var pieces: Int
         package var latest: Double?
     }
 
-    /// What the traffic noticed of a fault.
+    /// The impact of one fault.
     package struct Effect: Codable, Sendable, Equatable {
         package var at: Double
         package var action: String
         package var victims: [String]
         package var lasted: Double?
-        /// Short requests that failed, and long streams that broke, from its beginning until 5 s after its end.
+        /// The failed requests and reset streams attributed to this fault and no other.
         package var failed: Int
         package var broken: Int
-        /// The slowest short request meanwhile, answered or not.
+        /// The slowest short request, successful or not, until 5 s after the fault.
         package var slowest: Double?
-        /// From its end until the last short request that failed or was slow began; nil: another fault was at work then.
+        /// The recovery time; nil if another fault was active when this one ended.
         package var normalAfter: Double?
     }
 
     package var requests: [Row] = []
     package var streams: [StreamRow] = []
     package var effects: [Effect] = []
-    /// Terms that somebody led.
+    /// Terms that had a leader.
     package var leaders: Int
-    /// The share of the short requests that were answered; nil: there were none.
+    /// The share of short requests that succeeded; nil without any.
     package var answered: Double?
-    /// The share of the seconds in which no short request failed; nil: there were none.
+    /// The share of seconds in which no short request failed; nil without any.
     package var cleanSeconds: Double?
-    /// The longest time in which a client got no answer.
+    /// The longest time in which a client got no response.
     package var longestSilence: Double?
 
+    /// Seconds after its end for which a fault is still considered a cause.
     private static let aftermath = 5.0
 
-    package init(_ scenario: Scenario, _ evidence: Evidence) {
-        let run = JudgedRun(scenario, evidence)
+    package init(_ scenario: Scenario, _ history: History) {
+        let run = RunAnalysis(scenario, history)
         self.requests = Observation.Kind.allCases.compactMap { Self.row($0, run) }
         self.streams = [.watch, .exec].compactMap { Self.streamRow($0, run) }
-        let broken = run.brokenStreams
-        self.effects = evidence.faults.map { Self.effect($0, broken, run) }
-        self.leaders = Set(evidence.claims.filter { $0.t >= evidence.began }.map(\.term)).count
+        self.effects = Self.effects(run)
+        self.leaders = Set(history.claims.filter { $0.t >= history.began }.map(\.term)).count
         let short = run.shortRequests
         guard !short.isEmpty else { return }
         let failed = short.filter { $0.what == .failed }
@@ -70,33 +71,46 @@ package struct RunSummary: Codable, Sendable, Equatable {
         self.longestSilence = run.clients.map { run.longestSilence(of: $0).seconds }.max()
     }
 
-    private static func row(_ kind: Observation.Kind, _ run: JudgedRun) -> Row? {
+    private static func row(_ kind: Observation.Kind, _ run: RunAnalysis) -> Row? {
         let all = run.requests(kind)
         guard !all.isEmpty else { return nil }
         let times = Quantiles(all.filter { $0.what == .done }.compactMap(\.took))
-        let past = Quantiles(run.controls(kind).filter { $0.what == .done }.compactMap(\.took))
+        let control = Quantiles(run.controls(kind).filter { $0.what == .done }.compactMap(\.took))
         return Row(
             kind: kind, done: all.count { $0.what == .done }, failed: all.count { $0.what == .failed }, p50: times.value(0.5),
-            p99: times.value(0.99), slowest: times.max, controlP99: past.value(0.99), controlSlowest: past.max)
+            p99: times.value(0.99), slowest: times.max, controlP99: control.value(0.99), controlSlowest: control.max)
     }
 
-    private static func streamRow(_ kind: Observation.Kind, _ run: JudgedRun) -> StreamRow? {
-        let own = run.evidence.observations.filter { $0.kind == kind }
+    private static func streamRow(_ kind: Observation.Kind, _ run: RunAnalysis) -> StreamRow? {
+        let own = run.history.observations.filter { $0.kind == kind }
         guard !own.isEmpty else { return nil }
-        let flows = own.filter { $0.what == .flow && $0.t >= run.evidence.began }
+        let flows = own.filter { $0.what == .flow && $0.t >= run.history.began }
         return StreamRow(
             kind: kind, opened: own.count { $0.what == .opened }, broken: run.brokenStreams.count { $0.kind == kind },
             pieces: flows.reduce(0) { $0 + ($1.count ?? 0) }, latest: flows.compactMap(\.took).max())
     }
 
-    private static func effect(_ fault: FaultRecord, _ broken: [Observation], _ run: JudgedRun) -> Effect {
-        let span = fault.began...max(fault.began, fault.over + Self.aftermath)
-        let met = run.shortRequests(from: span.lowerBound, to: span.upperBound)
-        let bad = run.lastBad(after: fault, control: run.controlSlowestShort)
-        return Effect(
-            at: fault.began - run.evidence.began, action: fault.action, victims: fault.victims,
-            lasted: fault.ended.map { $0 - fault.began }, failed: met.count { $0.what == .failed },
-            broken: broken.count { span.contains($0.t) }, slowest: met.compactMap(\.took).max(),
-            normalAfter: run.overlaps(fault) ? nil : bad.map { $0.t - fault.over } ?? 0)
+    private static func effects(_ run: RunAnalysis) -> [Effect] {
+        let faults = run.history.faults
+        var effects = faults.map { fault in
+            let recovery = run.lastBad(after: fault, control: run.controlSlowestShort).map { $0.t - fault.over } ?? 0
+            return Effect(
+                at: fault.began - run.history.began, action: fault.action, victims: fault.victims,
+                lasted: fault.ended.map { $0 - fault.began }, failed: 0, broken: 0,
+                slowest: run.shortRequests(from: fault.began, to: fault.over + Self.aftermath).compactMap(\.took).max(),
+                normalAfter: run.overlaps(fault) ? nil : recovery)
+        }
+        // Faults overlap, so each failure goes to the most recent one that can have caused it. That makes the rows add up.
+        func cause(from start: Double, to end: Double) -> Int? {
+            faults.indices.filter { faults[$0].began <= end && start <= faults[$0].over + Self.aftermath }
+                .max { faults[$0].began < faults[$1].began }
+        }
+        for request in Observation.Kind.allCases.flatMap(run.requests) where request.what == .failed {
+            if let index = cause(from: request.t, to: request.t + (request.took ?? 0)) { effects[index].failed += 1 }
+        }
+        for stream in run.brokenStreams {
+            if let index = cause(from: stream.t, to: stream.t) { effects[index].broken += 1 }
+        }
+        return effects
     }
 }

@@ -1,17 +1,17 @@
 import Support
 
-/// A fault with its time.
+/// One occurrence of a `FaultPlan`.
 package struct ScheduledFault: Sendable, Equatable {
-    /// Its place in the schedule, from 0.
+    /// Its index in the schedule.
     package var number: Int
     package var plan: FaultPlan
-    /// From the end of the warm-up.
+    /// Relative to the end of the warm-up.
     package var at: Duration
-    /// Until it is undone; nil: it has no end.
+    /// The time until it is undone; nil for a one-shot fault.
     package var lasts: Duration?
-    /// Decides what the plan leaves open: which of several it meets.
+    /// A seeded random number that picks the victim.
     package var draw: UInt64
-    /// The plan's place in the scenario, from 0; `each …` has turns of its own in every plan.
+    /// The index of the plan in the scenario; each plan has its own round robin.
     package var planIndex: Int
 
     package init(number: Int, plan: FaultPlan, at: Duration, lasts: Duration?, draw: UInt64, planIndex: Int = 0) {
@@ -23,21 +23,19 @@ package struct ScheduledFault: Sendable, Equatable {
         self.draw = draw
     }
 
-    /// What is done, as the file calls it.
     package var name: String { self.plan.action.name }
 }
 
-/// Turns the plans of a scenario into times. Pure: the same seed gives the same schedule.
+/// Expands the fault plans of a scenario. The same seed always gives the same schedule.
 package enum Schedule {
-    /// No plan comes more often than this in one run.
+    /// The most occurrences of one plan.
     private static let most = 10_000
 
-    /// All faults of a run, in the order of their times. A longer duration brings more faults, not other distances between
-    /// them; one that could not end within the duration does not begin.
+    /// The faults in time order. A longer duration appends faults without moving any; one that could not end in time is omitted.
     package static func make(_ scenario: Scenario, duration: Duration, seed: UInt64) -> [ScheduledFault] {
         var all: [ScheduledFault] = []
         for (index, plan) in scenario.faults.enumerated() {
-            // Each plan draws from numbers of its own: a further plan in the file leaves the others as they were.
+            // One generator per plan, so that adding a plan does not change the others.
             var rng = SeededGenerator(seed: seed &+ UInt64(index) &* 0xd134_2543_de82_ef95)
             all += self.times(plan, index, duration, &rng)
         }
@@ -76,13 +74,7 @@ package enum Schedule {
 
     /// A whole number of milliseconds.
     private static func draw(_ range: ClosedRange<Duration>, _ rng: inout SeededGenerator) -> Duration {
-        let (low, high) = (range.lowerBound.inMilliseconds, range.upperBound.inMilliseconds)
+        let (low, high) = (range.lowerBound.wholeMilliseconds, range.upperBound.wholeMilliseconds)
         return .milliseconds(Int64.random(in: low...max(low, high), using: &rng))
-    }
-}
-
-extension Duration {
-    var inMilliseconds: Int64 {
-        self.components.seconds * 1_000 + self.components.attoseconds / 1_000_000_000_000_000
     }
 }

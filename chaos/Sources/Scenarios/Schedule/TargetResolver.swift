@@ -1,5 +1,5 @@
-/// Who can be met at the moment.
-package struct TargetCast: Sendable, Equatable {
+/// The processes that a fault can target.
+package struct TargetCandidates: Sendable, Equatable {
     package var servers: [String]
     package var clients: [String]
     package var apiservers: [String]
@@ -10,7 +10,7 @@ package struct TargetCast: Sendable, Equatable {
         self.apiservers = apiservers
     }
 
-    /// The server beside which an apiserver runs, and the other way round: they have the same number.
+    /// A server's apiserver, or an apiserver's server: they share their number.
     func partner(of name: String) -> String? {
         let others = self.servers.contains(name) ? self.apiservers : self.apiservers.contains(name) ? self.servers : []
         return others.first { Self.number($0) == Self.number(name) }
@@ -19,26 +19,26 @@ package struct TargetCast: Sendable, Equatable {
     private static func number(_ name: String) -> Substring? { name.split(separator: "-").last }
 }
 
-/// Whose turn it is with `each …`, by plan.
-package struct TargetTurns: Sendable {
-    private var turns: [Int: Int] = [:]
+/// The round-robin position of each plan with an `each …` target.
+package struct RoundRobin: Sendable {
+    private var positions: [Int: Int] = [:]
 
     package init() {}
 
     mutating func next(_ plan: Int, of count: Int) -> Int {
-        let turn = self.turns[plan, default: 0]
-        self.turns[plan] = turn + 1
+        let turn = self.positions[plan, default: 0]
+        self.positions[plan] = turn + 1
         return count > 0 ? turn % count : 0
     }
 }
 
-/// Finds out whom a fault meets. Pure.
+/// Picks the victims of a fault. Pure.
 package enum TargetResolver {
-    package struct Met: Sendable, Equatable {
+    package struct Selection: Sendable, Equatable {
         package var victims: [String]
-        /// The other side, of what happens between two.
+        /// The far side of a two-sided fault.
         package var others: [String]
-        /// Why nobody is met.
+        /// Why there is no victim.
         package var reason: String?
 
         package init(victims: [String], others: [String] = [], reason: String? = nil) {
@@ -48,76 +48,79 @@ package enum TargetResolver {
         }
     }
 
-    /// - Parameter struck: who suffers something already. Nobody is struck twice at a time, except by what happens to links; and
-    ///   a fault that takes a server or its apiserver away is left out while it would leave no majority of servers untouched,
-    ///   the apiservers beside them included, unless it names all of them itself: a rehearsal of single failures should not
-    ///   become one of the loss of a quorum by chance. A ring needs every server untouched: it spares none a link to lose.
+    /// A fault that makes its victim unavailable is skipped if the victim has a fault already, or if it would leave no majority
+    /// of servers (with their apiservers) untouched, unless it names all of them: a test of single failures must not become a
+    /// test of quorum loss by chance. A ring has no redundant link, so it needs every server untouched.
+    ///
+    /// - Parameter struck: the victims of the active faults.
     package static func resolve(
-        _ fault: ScheduledFault, cast: TargetCast, view: ClusterView?, struck: [String], turns: inout TargetTurns
-    ) -> Met {
-        let victims = self.names(fault.plan.who, fault, cast, view, struck, &turns)
-        guard !victims.isEmpty else { return Met(victims: [], reason: "there is no \(fault.plan.who.name) now") }
+        _ fault: ScheduledFault, candidates: TargetCandidates, view: ClusterView?, faulted: [String], roundRobin: inout RoundRobin
+    ) -> Selection {
+        let victims = self.names(fault.plan.who, fault, candidates, view, faulted, &roundRobin)
+        guard !victims.isEmpty else { return Selection(victims: [], reason: "there is no \(fault.plan.who.name) now") }
         let others = fault.plan.other.map { other in
-            var none = TargetTurns()
-            return self.names(other, fault, cast, view, [], &none).filter { !victims.contains($0) }
+            var none = RoundRobin()
+            return self.names(other, fault, candidates, view, [], &none).filter { !victims.contains($0) }
         }
         if fault.plan.other != nil, others?.isEmpty ?? true {
-            return Met(victims: [], reason: "there is nobody on the other side")
+            return Selection(victims: [], reason: "the far side is empty")
         }
-        if fault.plan.action.takesAway {
-            if let one = victims.first(where: { struck.contains($0) }) {
-                return Met(victims: [], reason: "\(one) suffers something already")
+        if fault.plan.action.makesUnavailable {
+            if let one = victims.first(where: { faulted.contains($0) }) {
+                return Selection(victims: [], reason: "\(one) already has a fault")
             }
-            if self.leavesNoMajority(victims, fault.plan.who, cast, struck) {
-                return Met(victims: [], reason: "it would leave no majority of servers")
+            if self.leavesNoMajority(victims, fault.plan.who, candidates, faulted) {
+                return Selection(victims: [], reason: "it would leave no majority of servers")
             }
-        } else if case .ring = fault.plan.action, let one = cast.servers.first(where: { struck.contains($0) }) {
-            return Met(victims: [], reason: "\(one) suffers something already")
+        } else if case .ring = fault.plan.action, let one = candidates.servers.first(where: { faulted.contains($0) }) {
+            return Selection(victims: [], reason: "\(one) already has a fault")
         }
-        return Met(victims: victims, others: others ?? [])
+        return Selection(victims: victims, others: others ?? [])
     }
 
-    private static func leavesNoMajority(_ victims: [String], _ who: Target, _ cast: TargetCast, _ struck: [String]) -> Bool {
+    private static func leavesNoMajority(
+        _ victims: [String], _ who: Target, _ candidates: TargetCandidates, _ faulted: [String]
+    ) -> Bool {
         func touched(_ names: [String]) -> Set<String> {
-            Set(names.compactMap { cast.servers.contains($0) ? $0 : cast.partner(of: $0) })
+            Set(names.compactMap { candidates.servers.contains($0) ? $0 : candidates.partner(of: $0) })
         }
         let more = touched(victims)
-        guard !more.isEmpty, cast.servers.count > 2, who != .allServers, who != .allApiservers else { return false }
-        let left = cast.servers.count - touched(struck).union(more).count
-        return left * 2 <= cast.servers.count
+        guard !more.isEmpty, candidates.servers.count > 2, who != .allServers, who != .allApiservers else { return false }
+        let left = candidates.servers.count - touched(faulted).union(more).count
+        return left * 2 <= candidates.servers.count
     }
 
     private static func names(
-        _ target: Target, _ fault: ScheduledFault, _ cast: TargetCast, _ view: ClusterView?, _ struck: [String],
-        _ turns: inout TargetTurns
+        _ target: Target, _ fault: ScheduledFault, _ candidates: TargetCandidates, _ view: ClusterView?, _ faulted: [String],
+        _ roundRobin: inout RoundRobin
     ) -> [String] {
         func one(_ names: [String]) -> [String] {
-            // Of those that suffer nothing, if there are any.
-            let free = names.filter { !struck.contains($0) }
+            // Prefer those without a fault.
+            let free = names.filter { !faulted.contains($0) }
             let choice = free.isEmpty ? names : free
             return choice.isEmpty ? [] : [choice[Int(fault.draw % UInt64(choice.count))]]
         }
-        func inTurn(_ names: [String], _ turns: inout TargetTurns) -> [String] {
-            names.isEmpty ? [] : [names[turns.next(fault.planIndex, of: names.count)]]
+        func inTurn(_ names: [String], _ roundRobin: inout RoundRobin) -> [String] {
+            names.isEmpty ? [] : [names[roundRobin.next(fault.planIndex, of: names.count)]]
         }
-        let active = view?.clients.first?.active.flatMap { cast.servers.contains($0) ? $0 : nil }
+        let active = view?.clients.first?.active.flatMap { candidates.servers.contains($0) ? $0 : nil }
         switch target {
         case .named(let name): return [name]
-        case .anyServer: return one(cast.servers)
-        case .anyClient: return one(cast.clients)
-        case .anyApiserver: return one(cast.apiservers)
-        case .eachServer: return inTurn(cast.servers, &turns)
-        case .eachClient: return inTurn(cast.clients, &turns)
-        case .eachApiserver: return inTurn(cast.apiservers, &turns)
-        case .eachPeer: return inTurn(cast.servers + cast.clients, &turns)
-        case .allServers: return cast.servers
-        case .allClients: return cast.clients
-        case .allApiservers: return cast.apiservers
+        case .anyServer: return one(candidates.servers)
+        case .anyClient: return one(candidates.clients)
+        case .anyApiserver: return one(candidates.apiservers)
+        case .eachServer: return inTurn(candidates.servers, &roundRobin)
+        case .eachClient: return inTurn(candidates.clients, &roundRobin)
+        case .eachApiserver: return inTurn(candidates.apiservers, &roundRobin)
+        case .eachPeer: return inTurn(candidates.servers + candidates.clients, &roundRobin)
+        case .allServers: return candidates.servers
+        case .allClients: return candidates.clients
+        case .allApiservers: return candidates.apiservers
         case .leader: return view?.leader.map { [$0] } ?? []
-        case .follower: return one(cast.servers.filter { $0 != view?.leader })
+        case .follower: return one(candidates.servers.filter { $0 != view?.leader })
         case .active: return active.map { [$0] } ?? []
-        case .activeApiserver: return active.flatMap { cast.partner(of: $0) }.map { [$0] } ?? []
-        case .everyone: return cast.servers + cast.clients
+        case .activeApiserver: return active.flatMap { candidates.partner(of: $0) }.map { [$0] } ?? []
+        case .everyone: return candidates.servers + candidates.clients
         }
     }
 }

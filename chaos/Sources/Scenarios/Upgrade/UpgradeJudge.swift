@@ -1,3 +1,4 @@
+import TestKit
 import Workloads
 
 /// What traffic and processes left behind, to be judged.
@@ -42,7 +43,7 @@ package struct UpgradeJudge: Sendable {
 
     /// Where a connection without the tunnel takes longer, one through it that gets no answer in time says nothing. Milliseconds.
     static let busyMs = 1_000.0
-    static let requestLimitMs = TrafficClock.milliseconds(RequestsPlan.defaultLimit)
+    static let requestLimitMs = 10_000.0
 
     package init(_ plan: UpgradePlan) { self.plan = plan }
 

@@ -1,4 +1,6 @@
 import NIOCore
+import Support
+import TestKit
 import Workloads
 
 /// How one process is put in the place of another.
@@ -68,7 +70,8 @@ package struct UpgradePlan: Sendable {
 
     /// Between 3/4 and 5/4 of ``pause``, so that no two upgrades meet the traffic at the same beat.
     func pause(after round: Int) -> Duration {
-        let draw = PatternWords(stream: self.seed, direction: .up).word(UInt64(round)) % 512
+        var generator = SeededGenerator(seed: self.seed &+ UInt64(round))
+        let draw = generator.next() % 512
         return self.pause * 3 / 4 + self.pause * Int(draw) / 1_024
     }
 }

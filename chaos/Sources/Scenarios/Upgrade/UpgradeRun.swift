@@ -128,7 +128,7 @@ package struct UpgradeRun: Sendable {
         let socket = place?.socket ?? stage.clientSocket
         let who = place.map { stage.places.count > 1 ? $0.name : "server" } ?? "client"
         let before = try await self.process(socket)
-        let began = TrafficClock.now()
+        let began = (monotonicSeconds() * 1_000)
         var problem: String?
         switch self.plan.carrier {
         case .exec: problem = try await Command.result(of: [stage.program("gotunnelctl"), "upgrade", "--socket", socket]).failure
@@ -140,7 +140,7 @@ package struct UpgradeRun: Sendable {
         }
         try await stage.waitReady(socket, who)
         let after = try await self.process(socket)
-        var round = UpgradeReport.Round(who: who, server: place?.name, beganMs: began, endedMs: TrafficClock.now())
+        var round = UpgradeReport.Round(who: who, server: place?.name, beganMs: began, endedMs: (monotonicSeconds() * 1_000))
         if after.startedAt != before.startedAt, let handoff = after.handoff {
             (round.carried, round.lost, round.waitedMs) = (handoff.carried, handoff.lost, handoff.pauseSeconds * 1_000)
         }

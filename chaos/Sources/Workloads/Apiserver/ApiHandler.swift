@@ -1,156 +1,116 @@
 import NIOCore
 import NIOHTTP1
 
-/// What an apiserver needs to know to answer.
-struct ApiFacts: Sendable {
-    let name: String
-    let clock: EventClock
-    let recorder: Recorder
-
-    /// Notes that a connection's bytes were damaged on their way here.
-    func note(_ harm: FoundHarm) {
-        self.recorder.note(
-            Observation(
-                t: NIODeadline.now().inSeconds, who: self.name, kind: .get, http: "TLS", what: .harm, why: harm.why,
-                harm: harm.harm, count: harm.count))
-    }
-}
-
-/// Answers one connection's or stream's requests.
+/// Serves the requests of one HTTP/1.1 connection or HTTP/2 stream.
 final class ApiHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// A block of a list.
-    static let listBlock = 16 << 10
-    private static let mostBlocks: UInt64 = 8_192
-
-    private let facts: ApiFacts
-    private let requests: SeenRequests
+    private let server: ServerSide
+    private let clock: EventClock
     private let http: String
     private var request: ApiPath?
-    private var upload: UploadCheck?
-    /// Blocks of an answer that are still to be written.
-    private var rest: (key: UInt64, next: UInt64, count: UInt64)?
+    private var upload: PatternChecker?
+    /// The response body in progress.
+    private var body: (writer: PatternWriter, size: Int)?
     private var watch: Scheduled<Void>?
-    private var nextEvent: UInt64 = 0
 
-    init(_ facts: ApiFacts, _ requests: SeenRequests, http: String) {
-        self.facts = facts
-        self.requests = requests
+    init(_ server: ServerSide, clock: EventClock, http: String) {
+        self.server = server
+        self.clock = clock
         self.http = http
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch self.unwrapInboundIn(data) {
         case .head(let head):
-            let path = ApiPath(head.uri)
-            self.request = path
-            if case .upload(let id)? = path {
-                self.requests.accept(id, .upload)
-                self.upload = UploadCheck(id: id)
+            self.request = ApiPath(head.uri)
+            if case .upload(let id)? = self.request {
+                self.server.accept(id, .upload)
+                self.upload = PatternChecker(Pattern(named: id))
             }
         case .body(let bytes): self.upload?.read(bytes)
-        case .end: self.answer(context)
+        case .end: self.respond(context)
         }
     }
 
-    private func answer(_ context: ChannelHandlerContext) {
+    private func respond(_ context: ChannelHandlerContext) {
         switch self.request {
-        case .ready?: self.reply("ok\n", .ok, context)
-        case .echo(let id)?:
-            var body = context.channel.allocator.buffer(capacity: 512)
-            ApiPath.echoBlock(id).write(to: &body)
-            self.reply(body, .ok, context)
-        case .list(let id, let blocks)?:
-            guard blocks <= Self.mostBlocks else { return self.reply("too large a list\n", .badRequest, context) }
-            self.writeHead(.ok, length: Int(blocks) * (Block.headerLength + Self.listBlock), context)
-            self.rest = (Block.key(of: id), 1, blocks)
-            self.writeMore(context)
+        case .ready?: self.reply(.ok, "ok\n", context)
+        case .echo(let id)?: self.replyWithPattern(id, size: ApiPath.echoSize, context)
+        case .list(let id, let blocks)?: self.replyWithPattern(id, size: blocks * ApiPath.blockSize, context)
         case .watch(let from)?:
             self.writeHead(.ok, length: nil, context)
             context.flush()
-            self.nextEvent = from &+ 1
-            self.watchNext(context)
-        case .upload?: self.answerUpload(context)
-        case nil: self.reply("there is nothing here\n", .notFound, context)
+            self.writeEvents(from: from + 1, context)
+        case .upload(let id)?:
+            self.upload?.expectEnd()
+            defer { self.upload = nil }
+            guard let mismatch = self.upload?.mismatch else { return self.reply(.ok, "ok\n", context) }
+            self.server.recorder.record(.upload, self.http, mismatch.integrityError, id: id)
+            self.reply(.unprocessableEntity, "\(mismatch)\n", context)
+        case nil: self.reply(.notFound, "not found\n", context)
         }
     }
-
-    private func answerUpload(_ context: ChannelHandlerContext) {
-        guard var upload = self.upload else { return }
-        self.upload = nil
-        let (text, harms) = upload.conclude()
-        for harm in harms {
-            self.facts.recorder.note(
-                Observation(
-                    t: NIODeadline.now().inSeconds, who: self.facts.name, kind: .upload, http: self.http, what: .harm,
-                    why: "\(upload.id): \(harm.why)", harm: harm.harm, count: harm.count, id: upload.id))
-        }
-        self.reply(text, harms.isEmpty ? .ok : .unprocessableEntity, context)
-    }
-
-    // MARK: Writing
 
     private func writeHead(_ status: HTTPResponseStatus, length: Int?, _ context: ChannelHandlerContext) {
-        var headers = HTTPHeaders([("x-apiserver", self.facts.name), ("content-type", "application/octet-stream")])
+        var headers = HTTPHeaders([("x-apiserver", self.server.recorder.who), ("content-type", "application/octet-stream")])
         if let length { headers.add(name: "content-length", value: "\(length)") }
         context.write(
             self.wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: status, headers: headers))), promise: nil)
     }
 
-    private func reply(_ text: String, _ status: HTTPResponseStatus, _ context: ChannelHandlerContext) {
-        self.reply(ByteBuffer(string: text), status, context)
+    private func write(_ bytes: ByteBuffer, isLast: Bool = false, _ context: ChannelHandlerContext) {
+        context.write(self.wrapOutboundOut(.body(.byteBuffer(bytes))), promise: nil)
+        if isLast { context.write(self.wrapOutboundOut(.end(nil)), promise: nil) }
     }
 
-    private func reply(_ body: ByteBuffer, _ status: HTTPResponseStatus, _ context: ChannelHandlerContext) {
-        self.writeHead(status, length: body.readableBytes, context)
-        context.write(self.wrapOutboundOut(.body(.byteBuffer(body))), promise: nil)
-        context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
+    private func reply(_ status: HTTPResponseStatus, _ text: String, _ context: ChannelHandlerContext) {
+        self.writeHead(status, length: text.utf8.count, context)
+        self.write(ByteBuffer(string: text), isLast: true, context)
+        context.flush()
     }
 
-    /// Writes of a list what the other end can take.
-    private func writeMore(_ context: ChannelHandlerContext) {
-        while var rest = self.rest, context.channel.isWritable {
-            guard rest.next <= rest.count else {
-                self.rest = nil
-                return context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
-            }
-            self.write(Block(key: rest.key, number: rest.next, length: Self.listBlock), context)
-            rest.next += 1
-            self.rest = rest
+    private func replyWithPattern(_ id: String, size: Int, _ context: ChannelHandlerContext) {
+        self.writeHead(.ok, length: size + Pattern.trailerSize, context)
+        self.body = (PatternWriter(Pattern(named: id)), size)
+        self.continueBody(context)
+    }
+
+    /// Writes until backpressure sets in. A write can re-enter this method, so `body` is updated first.
+    private func continueBody(_ context: ChannelHandlerContext) {
+        while var body = self.body, context.channel.isWritable {
+            var chunk = body.writer.next(min(ApiPath.blockSize, body.size - Int(body.writer.offset)))
+            let isLast = body.writer.offset == body.size
+            if isLast { chunk.writeImmutableBuffer(body.writer.trailer) }
+            self.body = isLast ? nil : body
+            self.write(chunk, isLast: isLast, context)
             context.flush()
         }
-    }
-
-    private func write(_ block: Block, _ context: ChannelHandlerContext) {
-        var buffer = context.channel.allocator.buffer(capacity: Block.headerLength + block.length)
-        block.write(to: &buffer)
-        context.write(self.wrapOutboundOut(.body(.byteBuffer(buffer))), promise: nil)
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        self.writeMore(context)
+        self.continueBody(context)
         context.fireChannelWritabilityChanged()
     }
 
-    /// Writes the events that have happened, and waits for the next. A reader that is too slow gets them later.
-    private func watchNext(_ context: ChannelHandlerContext) {
-        let latest = self.facts.clock.latest(at: .now())
-        // One that was given a number of the future waits for it.
-        while self.nextEvent <= latest, context.channel.isWritable {
-            self.write(EventClock.block(self.nextEvent), context)
+    /// Writes the events that are due, as far as backpressure allows, and schedules the next.
+    private func writeEvents(from first: UInt64, _ context: ChannelHandlerContext) {
+        var (next, writer) = (first, PatternWriter(EventClock.pattern, from: EventClock.offset(of: first)))
+        let latest = self.clock.latest(at: .now())
+        while next <= latest, context.channel.isWritable {
+            self.write(writer.next(EventClock.eventSize), context)
             context.flush()
-            self.nextEvent += 1
+            next += 1
         }
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        let due = max(self.facts.clock.due(self.nextEvent), .now() + .milliseconds(5))
-        self.watch = context.eventLoop.scheduleTask(deadline: due) { bound.value.0.watchNext(bound.value.1) }
+        guard context.channel.isActive else { return }
+        let due = max(self.clock.due(next), .now() + .milliseconds(5))
+        self.watch = context.eventLoop.assumeIsolated().scheduleTask(deadline: due) { self.writeEvents(from: next, context) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         self.watch?.cancel()
-        self.rest = nil
+        self.body = nil
         context.fireChannelInactive()
     }
 

@@ -1,16 +1,20 @@
 import NIOCore
 
-/// What is asked of an apiserver.
+/// A request to the stand-in apiserver.
 enum ApiPath: Sendable, Equatable {
     case ready
     case echo(id: String)
-    case list(id: String, blocks: UInt64)
+    case list(id: String, blocks: Int)
     case watch(from: UInt64)
     case upload(id: String)
 
-    private static let longestID = 200
+    static let exec = "/api/v1/exec"
+    static let echoSize = 256
+    /// The unit of lists and uploads.
+    static let blockSize = 16 << 10
+    private static let maxBlocks = 8_192
+    private static let maxIDLength = 200
 
-    /// Nil: none of them.
     init?(_ uri: String) {
         let parts = uri.split(separator: "?", maxSplits: 1)
         var fields: [Substring: Substring] = [:]
@@ -18,15 +22,15 @@ enum ApiPath: Sendable, Equatable {
             let pair = field.split(separator: "=", maxSplits: 1)
             if pair.count == 2 { fields[pair[0]] = pair[1] }
         }
-        let id = String((fields["id"] ?? "").prefix(Self.longestID))
+        let id = String((fields["id"] ?? "").prefix(Self.maxIDLength))
         switch parts.first {
         case "/readyz": self = .ready
         case "/api/v1/echo": self = .echo(id: id)
         case "/api/v1/list":
-            guard let blocks = fields["blocks"].flatMap({ UInt64($0) }), blocks > 0 else { return nil }
+            guard let blocks = fields["blocks"].flatMap({ Int($0) }), (1...Self.maxBlocks).contains(blocks) else { return nil }
             self = .list(id: id, blocks: blocks)
         case "/api/v1/watch":
-            guard let from = fields["from"].flatMap({ UInt64($0) }) else { return nil }
+            guard let from = fields["from"].flatMap({ UInt64($0) }), from < EventClock.maxEvent else { return nil }
             self = .watch(from: from)
         case "/api/v1/upload": self = .upload(id: id)
         default: return nil
@@ -42,9 +46,21 @@ enum ApiPath: Sendable, Equatable {
         case .upload(let id): "/api/v1/upload?id=\(id)"
         }
     }
+}
 
-    static let exec = "/api/v1/exec"
+/// The events of all watches: event *n* happens at *n* × `interval` of CLOCK_MONOTONIC and is the *n*th slice of one pattern.
+/// Every stand-in on a host therefore serves the same events without coordination.
+struct EventClock: Sendable {
+    static let pattern = Pattern(named: "watch")
+    static let eventSize = 256
+    /// Keeps offsets into the pattern far from overflow.
+    static let maxEvent: UInt64 = 1 << 48
 
-    /// The whole answer to an echo.
-    static func echoBlock(_ id: String) -> Block { Block(key: Block.key(of: id), number: 1, length: 256) }
+    let interval: TimeAmount
+
+    func latest(at now: NIODeadline) -> UInt64 { now.uptimeNanoseconds / UInt64(max(1, self.interval.nanoseconds)) }
+
+    func due(_ event: UInt64) -> NIODeadline { .uptimeNanoseconds(event &* UInt64(max(1, self.interval.nanoseconds))) }
+
+    static func offset(of event: UInt64) -> UInt64 { event * UInt64(self.eventSize) }
 }

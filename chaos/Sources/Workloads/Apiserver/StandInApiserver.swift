@@ -1,5 +1,3 @@
-import Foundation
-import Identity
 import NIOCore
 import NIOHTTP1
 import NIOHTTP2
@@ -7,128 +5,72 @@ import NIOPosix
 import NIOSSL
 import NIOTLS
 
-/// A stand-in for the kube-apiserver beside a controller: TLS, HTTP/2 and HTTP/1.1, with answers of which every byte is known
-/// beforehand (see `Block`). All stand-ins are alike, so that what one began another can go on with.
+/// Stands in for kube-apiserver, with TLS, HTTP/2 and HTTP/1.1. Every payload is a `Pattern`, and all instances serve the same
+/// data, so a watch can resume on any of them.
 ///
 /// - `GET /readyz`
-/// - `GET /api/v1/echo?id=ID`: one block with the id's key
-/// - `GET /api/v1/list?id=ID&blocks=N`: N blocks of 16 KiB
-/// - `GET /api/v1/watch?from=N`: the events after N, each when it happens, for ever
-/// - `POST /api/v1/upload?id=ID`: takes blocks; answers how many came, and what was wrong
-/// - `GET /api/v1/exec` with an upgrade to `gotunnel-exec`: a two-way stream
+/// - `GET /api/v1/echo?id=ID`: 256 bytes
+/// - `GET /api/v1/list?id=ID&blocks=N`: N × 16 KiB
+/// - `GET /api/v1/watch?from=N`: the events after N, each when it is due
+/// - `POST /api/v1/upload?id=ID`: verifies the body; status 422 if it is damaged
+/// - `GET /api/v1/exec` with `Upgrade: gotunnel-exec`: a bidirectional pattern stream
 package final class StandInApiserver: Sendable {
     package let address: SocketAddress
     private let group: MultiThreadedEventLoopGroup
-    private let channels: OpenChannels
 
-    /// - Parameter interval: between two events.
-    package static func start(
-        name: String, listen: SocketAddress, interval: TimeAmount, recorder: Recorder
-    ) async throws -> StandInApiserver {
-        let tls = try Self.tls(name: name)
-        let facts = ApiFacts(name: name, clock: EventClock(interval: interval), recorder: recorder)
+    /// - Parameter interval: the time between two watch events.
+    package init(listen: SocketAddress, interval: TimeAmount, recorder: Recorder) async throws {
+        let tls = try Sockets.serverTLS(name: recorder.who, protocols: ["h2", "http/1.1"])
+        let clock = EventClock(interval: interval)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
-        let requests = try await loop.submit {
-            NIOLoopBound(SeenRequests(who: name, recorder: recorder), eventLoop: loop)
-        }.get()
-        let channels = OpenChannels()
+        self.group = group
         do {
-            let listener = try await ServerBootstrap(group: group)
-                .serverChannelOption(.backlog, value: 4096)
-                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-                .childChannelInitializer { channel in
-                    channels.add(channel)
-                    return channel.eventLoop.makeCompletedFuture {
-                        let pipeline = channel.pipeline.syncOperations
-                        try pipeline.addHandler(NIOSSLServerHandler(context: tls))
-                        try pipeline.addHandler(DamageNote(facts.note))
-                        try pipeline.addHandler(Self.negotiation(facts, requests))
+            let server = try await loop.submit { NIOLoopBound(ServerSide(recorder, on: loop), eventLoop: loop) }.get()
+            self.address = try await Sockets.listen(on: listen, loop: loop) { channel in
+                let negotiation = ApplicationProtocolNegotiationHandler { result, channel in
+                    channel.eventLoop.makeCompletedFuture {
+                        try (result == .negotiated("h2") ? Self.serveHTTP2 : Self.serveHTTP1)(channel, server, clock)
                     }
                 }
-                .bind(to: listen).get()
-            guard let address = listener.localAddress else { throw ChannelError.alreadyClosed }
-            return StandInApiserver(address, group, channels)
+                try channel.pipeline.syncOperations.addHandlers(
+                    NIOSSLServerHandler(context: tls), TLSIntegrityHandler { recorder.record(.get, "TLS", $0) }, negotiation)
+            }
         } catch {
             try? await group.shutdownGracefully()
-            let place = "\(listen.ipAddress ?? "?"):\(listen.port ?? 0)"
-            throw TrafficTrouble("cannot listen on \(place): \(Trouble.text(error)); choose another address or port")
+            throw error
         }
     }
 
-    private init(_ address: SocketAddress, _ group: MultiThreadedEventLoopGroup, _ channels: OpenChannels) {
-        self.address = address
-        self.group = group
-        self.channels = channels
-    }
-
+    /// Closes the listener and every connection.
     package func stop() async throws { try await self.group.shutdownGracefully() }
 
-    /// Resets nothing, but closes every connection: what an apiserver does that ends.
-    func dropConnections() { for channel in self.channels.all { channel.close(promise: nil) } }
-
-    private static func tls(name: String) throws -> NIOSSLContext {
-        let now = Date()
-        let issued = try CertificateAuthority.create(cluster: "rehearsal", at: now).issue(role: .server, name: name, at: now)
-        var configuration = TLSConfiguration.makeServerConfiguration(
-            certificateChain: try NIOSSLCertificate.fromPEMBytes(Array(issued.certificatePEM.utf8)).map { .certificate($0) },
-            privateKey: .privateKey(try NIOSSLPrivateKey(bytes: Array(issued.keyPEM.utf8), format: .pem)))
-        configuration.applicationProtocols = ["h2", "http/1.1"]
-        configuration.shutdownTimeout = .milliseconds(500)
-        return try NIOSSLContext(configuration: configuration)
-    }
-
-    private static func negotiation(
-        _ facts: ApiFacts, _ requests: NIOLoopBound<SeenRequests>
-    ) -> ApplicationProtocolNegotiationHandler {
-        ApplicationProtocolNegotiationHandler { result, channel in
-            channel.eventLoop.makeCompletedFuture {
-                if case .negotiated("h2") = result {
-                    try self.serveHTTP2(channel, facts, requests)
-                } else {
-                    try self.serveHTTP1(channel, facts, requests)
-                }
-            }
-        }
-    }
-
-    private static func serveHTTP2(
-        _ channel: any Channel, _ facts: ApiFacts, _ requests: NIOLoopBound<SeenRequests>
-    ) throws {
+    private static func serveHTTP2(_ channel: any Channel, _ server: NIOLoopBound<ServerSide>, _ clock: EventClock) throws {
         _ = try channel.pipeline.syncOperations.configureHTTP2Pipeline(
-            mode: .server, connectionConfiguration: FlowControl.server.connection,
-            streamConfiguration: FlowControl.server.stream
+            mode: .server, connectionConfiguration: FlowControl.server.connection, streamConfiguration: FlowControl.server.stream
         ) { stream in
             stream.eventLoop.makeCompletedFuture {
-                let pipeline = stream.pipeline.syncOperations
-                try pipeline.addHandler(HTTP2FramePayloadToHTTP1ServerCodec())
-                try pipeline.addHandler(ApiHandler(facts, requests.value, http: "2"))
+                try stream.pipeline.syncOperations.addHandlers(
+                    HTTP2FramePayloadToHTTP1ServerCodec(), ApiHandler(server.value, clock: clock, http: "2"))
             }
         }
     }
 
-    private static func serveHTTP1(
-        _ channel: any Channel, _ facts: ApiFacts, _ requests: NIOLoopBound<SeenRequests>
-    ) throws {
-        let handler = ApiHandler(facts, requests.value, http: "1.1")
-        let upgrader = ExecUpgrader {
-            ExecHandler(answering: ExecCallee(who: facts.name, recorder: facts.recorder, requests: requests.value))
-        }
-        let bound = NIOLoopBound(handler, eventLoop: channel.eventLoop)
+    private static func serveHTTP1(_ channel: any Channel, _ server: NIOLoopBound<ServerSide>, _ clock: EventClock) throws {
+        let handler = NIOLoopBound(ApiHandler(server.value, clock: clock, http: "1.1"), eventLoop: channel.eventLoop)
         try channel.pipeline.syncOperations.configureHTTPServerPipeline(
             withServerUpgrade: (
-                upgraders: [upgrader],
-                completionHandler: { context in context.pipeline.syncOperations.removeHandler(bound.value, promise: nil) }
+                upgraders: [ExecUpgrader(server: server.value)],
+                completionHandler: { context in context.pipeline.syncOperations.removeHandler(handler.value, promise: nil) }
             ))
-        try channel.pipeline.syncOperations.addHandler(handler)
+        try channel.pipeline.syncOperations.addHandler(handler.value)
     }
 }
 
-/// The two-way streams of `exec`.
+/// Upgrades an HTTP/1.1 connection to a pattern stream.
 struct ExecUpgrader: HTTPServerProtocolUpgrader {
     static let name = "gotunnel-exec"
-    let make: () -> ExecHandler
+    let server: ServerSide
 
     var supportedProtocol: String { Self.name }
     var requiredUpgradeHeaders: [String] { [] }
@@ -138,6 +80,6 @@ struct ExecUpgrader: HTTPServerProtocolUpgrader {
     ) -> EventLoopFuture<HTTPHeaders> { channel.eventLoop.makeSucceededFuture(initialResponseHeaders) }
 
     func upgrade(context: ChannelHandlerContext, upgradeRequest: HTTPRequestHead) -> EventLoopFuture<Void> {
-        context.eventLoop.makeCompletedFuture { try context.pipeline.syncOperations.addHandler(self.make()) }
+        context.eventLoop.makeCompletedFuture { try context.pipeline.syncOperations.addHandler(self.server.execHandler()) }
     }
 }

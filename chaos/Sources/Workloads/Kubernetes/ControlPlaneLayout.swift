@@ -1,38 +1,22 @@
 import TestKit
 
-/// Where the parts of a genuine control plane are, and how they are called. Pure.
-package struct ControlPlaneLayout: Sendable, Equatable {
-    /// One kube-apiserver.
-    package struct Apiserver: Sendable, Equatable {
-        package var name: String
-        package var host: TestHost
-        package var port: Int
-
-        package init(name: String, host: TestHost, port: Int) {
-            self.name = name
-            self.host = host
-            self.port = port
-        }
+/// The addresses, files and command lines of a control plane. Pure.
+struct ControlPlaneLayout: Sendable, Equatable {
+    struct Apiserver: Sendable, Equatable {
+        var name: String
+        var host: TestHost
+        var port: Int
 
         var address: String { "\(self.host.address):\(self.port)" }
     }
 
-    /// Where etcd runs: it should not be on a host that is struck, since all apiservers need it.
-    package var etcdHost: TestHost
-    package var etcdPort: Int
-    package var etcdPeerPort: Int
-    /// One beside each controller.
-    package var apiservers: [Apiserver]
+    /// All apiservers depend on etcd, so it should not share a host with a server.
+    var etcdHost: TestHost
+    var etcdPort: Int
+    var etcdPeerPort: Int
+    var apiservers: [Apiserver]
     /// Holds certificates, data and logs.
-    package var folder: String
-
-    package init(etcdHost: TestHost, etcdPort: Int, etcdPeerPort: Int, apiservers: [Apiserver], folder: String) {
-        self.etcdHost = etcdHost
-        self.etcdPort = etcdPort
-        self.etcdPeerPort = etcdPeerPort
-        self.apiservers = apiservers
-        self.folder = folder
-    }
+    var folder: String
 
     func file(_ name: String) -> String { "\(self.folder)/\(name)" }
 
@@ -41,9 +25,9 @@ package struct ControlPlaneLayout: Sendable, Equatable {
     func etcdCommand(_ programs: KubernetesPrograms) -> [String] {
         let peers = "http://\(self.etcdHost.address):\(self.etcdPeerPort)"
         return [
-            programs.etcd, "--name", "rehearsal", "--data-dir", self.file("etcd"), "--listen-client-urls", self.etcdURL,
+            programs.etcd, "--name", "chaos", "--data-dir", self.file("etcd"), "--listen-client-urls", self.etcdURL,
             "--advertise-client-urls", self.etcdURL, "--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
-            "--initial-cluster", "rehearsal=\(peers)",
+            "--initial-cluster", "chaos=\(peers)",
         ]
     }
 
@@ -56,26 +40,24 @@ package struct ControlPlaneLayout: Sendable, Equatable {
             "--service-account-signing-key-file=\(self.file("service-accounts.key"))",
             "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
             "--authorization-mode=RBAC",
-            // It would write its own address for pods to find, and may not: there are none, and loopback is not allowed.
+            // The reconciler would publish the apiserver's address, and rejects a loopback address.
             "--endpoint-reconciler-type=none",
         ]
     }
 
-    /// What the apiservers' certificate is valid for. Forwards listen on addresses of their own: kubectl asks for a name.
+    /// The subject alternative names. A forward has its own address, so kubectl verifies the name `kubernetes` instead.
     var names: [String] {
         let addresses = Set(self.apiservers.map(\.host.address) + ["127.0.0.1"]).sorted()
         return ["DNS:localhost", "DNS:kubernetes", "DNS:kubernetes.default.svc"] + addresses.map { "IP:\($0)" }
     }
 
-    /// A configuration of kubectl, for an administrator.
-    ///
-    /// - Parameter address: `HOST:PORT`: an apiserver's, or that of a forward to them.
+    /// An administrator's kubeconfig for the `HOST:PORT` of an apiserver or a forward.
     func kubeconfig(_ address: String) -> String {
         """
         apiVersion: v1
         kind: Config
         clusters:
-        - name: rehearsal
+        - name: chaos
           cluster:
             server: https://\(address)
             certificate-authority: \(self.file("ca.crt"))
@@ -86,14 +68,14 @@ package struct ControlPlaneLayout: Sendable, Equatable {
             client-certificate: \(self.file("admin.crt"))
             client-key: \(self.file("admin.key"))
         contexts:
-        - name: rehearsal
-          context: {cluster: rehearsal, user: admin}
-        current-context: rehearsal
+        - name: chaos
+          context: {cluster: chaos, user: admin}
+        current-context: chaos
 
         """
     }
 
-    /// The commands that make keys and certificates, in their order; all files go to the folder.
+    /// The openssl commands that create the keys and certificates, in order.
     func certificateCommands(_ programs: KubernetesPrograms) -> [[String]] {
         let key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
         func leaf(_ name: String, subject: String) -> [[String]] {
@@ -111,7 +93,7 @@ package struct ControlPlaneLayout: Sendable, Equatable {
             [programs.openssl, "req", "-x509"] + key
             + ["-days", "30", "-subj", "/CN=gotunnel-chaos", "-keyout", self.file("ca.key"), "-out", self.file("ca.crt")]
         return [authority] + leaf("apiserver", subject: "/CN=kube-apiserver")
-            // RBAC takes this group for administrators.
+            // RBAC grants this group everything.
             + leaf("admin", subject: "/O=system:masters/CN=gotunnel-chaos")
             + [
                 [
@@ -121,7 +103,7 @@ package struct ControlPlaneLayout: Sendable, Equatable {
             ]
     }
 
-    /// What the certificates are for, by file name.
+    /// The X.509 extension files, by name.
     var extensions: [String: String] {
         [
             "apiserver.ext": "subjectAltName=\(self.names.joined(separator: ","))\nextendedKeyUsage=serverAuth\n",

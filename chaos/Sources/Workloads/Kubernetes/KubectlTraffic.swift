@@ -1,126 +1,98 @@
 import Foundation
+import Support
 import TestKit
 
-/// How often kubectl is called. Each call is a process, which costs a tenth of a second of CPU and more.
-package struct KubectlPlan: Sendable, Equatable {
-    /// Per second.
-    package var gets = 0.5
-    /// Per second; each of a megabyte.
-    package var lists = 0.1
-    package var watches = 1
-    /// Between two changes that the watches see.
-    package var tick = Duration.seconds(1)
-    /// After this a request has failed.
-    package var patience = Duration.seconds(10)
-    /// Whose log is read and where a command is run, as often as `gets`; nil: nobody's, for want of a kubelet.
-    package var pod: KubectlPod?
+/// One host's use of a real apiserver: gets, lists and a watch. The rates are low because each kubectl process costs at least
+/// 100 ms of CPU.
+struct KubectlTraffic: Sendable {
+    private static let timeout = Duration.seconds(10)
 
-    package init() {}
-}
+    let who: String
+    let host: TestHost
+    let plane: ControlPlane
+    let kubeconfig: String
+    let record: @Sendable (Observation) -> Void
 
-/// A worker's use of a genuine apiserver with kubectl, as processes on its host.
-package final class KubectlTraffic: Sendable {
-    private let who: String
-    private let host: TestHost
-    private let kubectl: KubectlCommand
-    private let plan: KubectlPlan
-    private let folder: String
-    private let record: @Sendable (Observation) -> Void
-    private let caller = ProgramCaller()
-    private let task = MutexBox<Task<Void, Never>?>(nil)
-
-    /// - Parameters:
-    ///   - who: the worker's name, or `control` for what goes past the tunnel.
-    ///   - kubeconfig: for the worker's forward.
-    ///   - folder: where the output of watches goes.
-    ///   - record: told of each observation, all of kind `kubectl`.
-    package init(
-        who: String, host: TestHost, program: String, kubeconfig: String, plan: KubectlPlan, folder: String,
-        record: @escaping @Sendable (Observation) -> Void
-    ) {
-        self.who = who
-        self.host = host
-        self.kubectl = KubectlCommand(program: program, kubeconfig: kubeconfig, patience: plan.patience)
-        self.plan = plan
-        self.folder = folder
-        self.record = record
+    private var kubectl: KubectlCommand {
+        KubectlCommand(program: self.plane.programs.kubectl, kubeconfig: self.kubeconfig, timeout: Self.timeout)
     }
 
-    package func start() {
-        let task = Task { [self] in
-            await withTaskGroup(of: Void.self) { group in
-                group.addTask { await self.repeatedly(self.plan.gets) { await self.get() } }
-                group.addTask { await self.repeatedly(self.plan.lists) { await self.list() } }
-                if let pod = self.plan.pod {
-                    group.addTask {
-                        await self.repeatedly(self.plan.gets) { await self.ask("logs", self.kubectl.logs(pod)) { _ in nil } }
-                    }
-                    group.addTask {
-                        await self.repeatedly(self.plan.gets) { await self.ask("exec", self.kubectl.exec(pod)) { _ in nil } }
-                    }
-                }
-                for number in 0..<self.plan.watches {
-                    let watch = KubectlWatch(
-                        name: "kubectl-\(self.who)-\(number)", host: self.host, command: self.kubectl.watchTicker(),
-                        folder: self.folder,
-                        note: { self.note($0) })
-                    group.addTask { await watch.run() }
-                }
-            }
-        }
-        self.task.with { $0 = task }
-    }
-
-    /// Breaks off what is under way, which counts as nothing; returns when no process is left.
-    package func stop() async {
-        let task = self.task.with { $0 }
-        task?.cancel()
-        await task?.value
-    }
-
-    private func repeatedly(_ rate: Double, _ body: @escaping @Sendable () async -> Void) async {
-        guard rate > 0 else { return }
-        var due = ContinuousClock.now
+    /// Runs until the task is cancelled. Commands that are interrupted by that are not recorded.
+    func run() async {
         await withDiscardingTaskGroup { group in
-            while !Task.isCancelled {
-                group.addTask(operation: body)
-                due += .seconds(1 / rate)
-                try? await Task.sleep(until: due, clock: .continuous)
+            group.addTask {
+                await atFixedRate(every: .seconds(2)) {
+                    await self.request("get", self.kubectl.getTicker(), KubectlObjects.check(ticker:))
+                }
             }
+            group.addTask {
+                await atFixedRate(every: .seconds(10)) {
+                    await self.request("list", self.kubectl.listBlocks(), KubectlObjects.check(list:))
+                }
+            }
+            var sequence = KubectlSequence()
+            await repeatedly(pausing: .milliseconds(500)) { await self.watch(&sequence) }
         }
     }
 
-    private func get() async {
-        await self.ask("get", self.kubectl.getTicker()) { output in
-            let text = String(decoding: output, as: UTF8.self)
-            return KubectlTick(text) == nil ? (.corrupt, "no ticker: \(text.prefix(60))") : nil
-        }
-    }
-
-    private func list() async { await self.ask("list", self.kubectl.listBlocks(), KubectlObjects.trouble) }
-
-    private func ask(
-        _ verb: String, _ command: [String], _ check: @Sendable ([UInt8]) -> (harm: Observation.Harm, why: String)?
-    ) async {
-        let began = TrafficClock.now() / 1_000
-        // kubectl keeps the time limit itself; this is for one that hangs.
-        let outcome = await self.caller.call(self.host.command(command), within: self.plan.patience + .seconds(5))
-        if Task.isCancelled { return }
-        let took = TrafficClock.now() / 1_000 - began
+    private func request(_ verb: String, _ command: [String], _ check: ([UInt8]) -> IntegrityError?) async {
+        let start = monotonicSeconds()
+        // kubectl enforces the timeout itself; this one is for a kubectl that hangs.
+        let outcome = await ProgramCaller().call(self.host.command(command), within: Self.timeout + .seconds(5))
+        guard !Task.isCancelled else { return }
+        let took = monotonicSeconds() - start
         if let failure = outcome.failure {
-            self.note(.init(t: began, what: .failed, took: took, why: "\(verb): \(failure)"))
-        } else if let trouble = check(outcome.output) {
-            self.note(.init(t: began + took, what: .harm, why: "\(verb): \(trouble.why)", harm: trouble.harm, count: 1))
+            self.note(.failed, at: start, took: took, why: "\(verb): \(failure)")
+        } else if let error = check(outcome.output) {
+            self.note(.harm, at: start + took, why: "\(verb): \(error.why)", harm: error.harm, count: 1)
         } else {
-            self.note(.init(t: began, what: .done, took: took))
+            self.note(.done, at: start, took: took)
         }
     }
 
-    private func note(_ note: KubectlNote) {
+    /// Follows one `kubectl get --watch` until it exits.
+    private func watch(_ sequence: inout KubectlSequence) async {
+        let (name, start) = ("kubectl-\(self.who)", monotonicSeconds())
+        let file = self.plane.layout.file("\(name).out")
+        try? FileManager.default.removeItem(atPath: file)
+        let process: ChildProcess
+        do { process = try ChildProcess.start(self.kubectl.watchTicker(), name: name, log: file, on: self.host) } catch {
+            return self.note(.failed, at: start, took: 0, why: "watch: \(error)")
+        }
+        defer { process.signal(SIGKILL) }
+        sequence.begin()
+        var (output, isOpen, lastMessage) = (LineTail(file), false, String?.none)
+        while !Task.isCancelled {
+            // Checked before reading, so that the last lines of a process that has exited are not missed.
+            let (end, now) = (process.end, monotonicSeconds())
+            for line in output.newLines() {
+                guard let tick = KubectlTick(line) else {
+                    lastMessage = PrintableText.clean(line)
+                    continue
+                }
+                if let error = sequence.take(tick.number) {
+                    self.note(.harm, at: now, why: "watch: number \(tick.number)", harm: error.harm, count: error.count)
+                }
+                // The first line is the current state, which may be old; only changes can be late.
+                if isOpen {
+                    self.note(.flow, at: now, took: max(0, now - tick.at), count: 1)
+                } else {
+                    self.note(.opened, at: start, took: now - start)
+                }
+                isOpen = true
+            }
+            // Not `failed`: a healthy watch has no `done` to count it against.
+            if let end { return self.note(.ended, at: now, took: now - start, why: "watch: \(lastMessage ?? end.description)") }
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+    }
+
+    private func note(
+        _ what: Observation.What, at t: Double, took: Double? = nil, why: String? = nil, harm: Observation.Harm? = nil,
+        count: Int? = nil
+    ) {
         self.record(
             Observation(
-                t: note.t, who: self.who, kind: .kubectl, http: "2", what: note.what, took: note.took, why: note.why,
-                harm: note.harm,
-                count: note.count))
+                t: t, who: self.who, kind: .kubectl, http: "2", what: what, took: took, why: why, harm: harm, count: count))
     }
 }

@@ -1,19 +1,17 @@
 import Foundation
 
-/// The programs of a genuine control plane and its command line, where this machine has them.
+/// The paths of the programs that a real control plane needs.
 package struct KubernetesPrograms: Sendable, Equatable {
     package var apiserver: String
     package var etcd: String
     package var kubectl: String
-    /// Makes the certificates.
     package var openssl: String
 
-    /// Which programs there are, and which are missing.
     package enum Found: Sendable, Equatable {
         case all(KubernetesPrograms)
         case missing([String])
 
-        /// What to tell the operator when not all are there; nil: they are.
+        /// A message for the operator if any is missing.
         package var remark: String? {
             guard case .missing(let names) = self else { return nil }
             let verb = names.count == 1 ? "is" : "are"
@@ -21,11 +19,7 @@ package struct KubernetesPrograms: Sendable, Equatable {
         }
     }
 
-    /// Looks for them.
-    ///
-    /// - Parameters:
-    ///   - path: as the variable `PATH`.
-    ///   - isProgram: whether a file can be executed.
+    /// - Parameter path: a list of directories, as in `PATH`.
     package static func find(
         path: String, isProgram: (String) -> Bool = { FileManager.default.isExecutableFile(atPath: $0) }
     ) -> Found {
@@ -41,6 +35,5 @@ package struct KubernetesPrograms: Sendable, Equatable {
         return missing.isEmpty ? .all(programs) : .missing(missing)
     }
 
-    /// Those of this process's own `PATH`.
     package static func find() -> Found { self.find(path: ProcessInfo.processInfo.environment["PATH"] ?? "") }
 }

@@ -1,15 +1,13 @@
 import NIOCore
 
-/// How long to wait before something is tried again: at once, then 50 ms, doubling to 1 s.
+/// Retry delays: none at first, then 50 ms, doubling up to 1 s.
 struct Backoff: Sendable {
-    private static let first = TimeAmount.milliseconds(50)
-    private static let longest = TimeAmount.seconds(1)
-    private var coming = TimeAmount.zero
+    private var delay = TimeAmount.zero
 
     mutating func next() -> TimeAmount {
-        defer { self.coming = self.coming == .zero ? Self.first : min(self.coming + self.coming, Self.longest) }
-        return self.coming
+        defer { self.delay = min(max(self.delay * 2, .milliseconds(50)), .seconds(1)) }
+        return self.delay
     }
 
-    mutating func reset() { self.coming = .zero }
+    mutating func reset() { self.delay = .zero }
 }

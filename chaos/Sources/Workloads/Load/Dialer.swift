@@ -1,159 +1,114 @@
 import NIOCore
 import NIOHTTP1
 import NIOHTTP2
-import NIOPosix
 import NIOSSL
 
-/// Makes connections to an apiserver. On one event loop.
+/// Opens TLS connections to an apiserver. Bound to its event loop.
 final class Dialer {
     let loop: any EventLoop
-    let address: SocketAddress
+    private let address: SocketAddress
     private let http1: NIOSSLContext
     private let http2: NIOSSLContext
-    private let patience: TimeAmount
-    private let harm: (_ http: String, FoundHarm) -> Void
+    private let timeout: TimeAmount
+    private let onDamage: (_ http: String, IntegrityError) -> Void
 
-    /// - Parameter harm: told of connections whose bytes were damaged on their way.
     init(
-        to address: SocketAddress, patience: TimeAmount, loop: any EventLoop, harm: @escaping (_ http: String, FoundHarm) -> Void
+        to address: SocketAddress, timeout: TimeAmount, loop: any EventLoop,
+        onDamage: @escaping (_ http: String, IntegrityError) -> Void
     ) throws {
-        self.harm = harm
+        self.onDamage = onDamage
         self.address = address
-        self.patience = patience
+        self.timeout = timeout
         self.loop = loop
-        self.http1 = try Self.context("http/1.1")
-        self.http2 = try Self.context("h2")
+        self.http1 = try Sockets.clientTLS(protocol: "http/1.1")
+        self.http2 = try Sockets.clientTLS(protocol: "h2")
     }
 
-    private static func context(_ name: String) throws -> NIOSSLContext {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        // A stand-in makes its certificate anew at each start; what is rehearsed is not whom to trust.
-        configuration.certificateVerification = .none
-        configuration.applicationProtocols = [name]
-        configuration.shutdownTimeout = .milliseconds(500)
-        return try NIOSSLContext(configuration: configuration)
-    }
-
-    /// A connection of HTTP/1.1 with this handler.
-    func connect(_ handler: ExchangeHandler) -> EventLoopFuture<any Channel> {
-        self.connect(self.http1) { pipeline in
-            try pipeline.addHTTPClientHandlers()
-            try pipeline.addHandler(handler)
-        }
-    }
-
-    func connect(
+    private func connect(
         _ tls: NIOSSLContext, _ configure: @escaping (ChannelPipeline.SynchronousOperations) throws -> Void
     ) -> EventLoopFuture<any Channel> {
         let http = tls === self.http2 ? "2" : "1.1"
-        let damage = DamageNote { [harm] in harm(http, $0) }
-        let bound = NIOLoopBound((damage, configure), eventLoop: self.loop)
-        return ClientBootstrap(group: self.loop)
-            .connectTimeout(self.patience)
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(NIOSSLClientHandler(context: tls, serverHostname: nil))
-                    try pipeline.addHandler(bound.value.0)
-                    try bound.value.1(pipeline)
-                }
-            }
-            .connect(to: self.address)
+        return Sockets.client(on: self.loop, timeout: self.timeout) { pipeline in
+            try pipeline.addHandlers(
+                NIOSSLClientHandler(context: tls, serverHostname: nil), TLSIntegrityHandler { self.onDamage(http, $0) })
+            try configure(pipeline)
+        }.connect(to: self.address)
     }
 
-    /// A connection of HTTP/1.1 whose answers go to a handler of any kind.
-    func connect(watching handler: any ChannelInboundHandler) -> EventLoopFuture<any Channel> {
+    /// An HTTP/1.1 connection.
+    func connect(_ handler: any ChannelInboundHandler) -> EventLoopFuture<any Channel> {
         self.connect(self.http1) { pipeline in
             try pipeline.addHTTPClientHandlers()
             try pipeline.addHandler(handler)
         }
     }
 
-    /// A connection that becomes a two-way stream.
-    func connect(exec handler: ExecHandler, refused: @escaping (String) -> Void) -> EventLoopFuture<any Channel> {
+    /// An HTTP/1.1 connection that is upgraded to a pattern stream.
+    func connect(exec handler: PatternHandler, onFailure: @escaping (String) -> Void) {
         let upgrader = ExecClientUpgrader(handler: NIOLoopBound(handler, eventLoop: self.loop))
-        let request = ExecRequest(refused)
-        let bound = NIOLoopBound(request, eventLoop: self.loop)
-        return self.connect(self.http1) { pipeline in
+        let request = NIOLoopBound(ExecRequest(onFailure), eventLoop: self.loop)
+        self.connect(self.http1) { pipeline in
+            // The acceptor's header may arrive in the same read as the 101 response.
             try pipeline.addHTTPClientHandlers(
+                leftOverBytesStrategy: .forwardBytes,
                 withClientUpgrade: (
                     upgraders: [upgrader],
-                    completionHandler: { context in
-                        bound.value.isUpgraded = true
-                        context.pipeline.syncOperations.removeHandler(bound.value, promise: nil)
-                    }
+                    completionHandler: { context in context.pipeline.syncOperations.removeHandler(request.value, promise: nil) }
                 ))
-            try pipeline.addHandler(request)
-        }
+            try pipeline.addHandler(request.value)
+        }.assumeIsolated().whenFailure { onFailure(FailureText.of($0)) }
     }
 
-    /// A connection of HTTP/2, and what makes streams on it.
-    func connectShared(
-        _ health: ConnectionHealth
-    ) -> EventLoopFuture<(any Channel, NIOHTTP2Handler.StreamMultiplexer)> {
-        let made = NIOLoopBoundBox.makeBoxSendingValue(
-            NIOHTTP2Handler.StreamMultiplexer?.none, eventLoop: self.loop)
+    func connectHTTP2(_ keepalive: HTTP2Keepalive) -> EventLoopFuture<(any Channel, NIOHTTP2Handler.StreamMultiplexer)> {
+        let multiplexer = NIOLoopBoundBox.makeBoxSendingValue(NIOHTTP2Handler.StreamMultiplexer?.none, eventLoop: self.loop)
         return self.connect(self.http2) { pipeline in
-            try pipeline.addHandler(health.below)
-            made.value = try pipeline.configureHTTP2Pipeline(
+            try pipeline.addHandler(keepalive.activityHandler)
+            multiplexer.value = try pipeline.configureHTTP2Pipeline(
                 mode: .client, connectionConfiguration: FlowControl.client.connection,
                 streamConfiguration: FlowControl.client.stream
             ) { $0.eventLoop.makeSucceededVoidFuture() }
-            try pipeline.addHandler(health)
+            try pipeline.addHandler(keepalive)
         }.flatMapThrowing { channel in
-            guard let multiplexer = made.value else { throw ChannelError.alreadyClosed }
+            guard let multiplexer = multiplexer.value else { throw ChannelError.alreadyClosed }
             return (channel, multiplexer)
         }
     }
 }
 
-/// Asks for a two-way stream.
+/// Requests the upgrade, and is removed from the pipeline when it succeeds.
 private final class ExecRequest: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPClientResponsePart
-    typealias OutboundOut = HTTPClientRequestPart
 
-    var isUpgraded = false
-    private var refused: ((String) -> Void)?
+    private var onFailure: ((String) -> Void)?
 
-    init(_ refused: @escaping (String) -> Void) { self.refused = refused }
-
-    func handlerAdded(context: ChannelHandlerContext) { if context.channel.isActive { self.ask(context) } }
+    init(_ onFailure: @escaping (String) -> Void) { self.onFailure = onFailure }
 
     func channelActive(context: ChannelHandlerContext) {
-        self.ask(context)
+        context.sendGet(ApiPath.exec, headers: ["host": "apiserver", "content-length": "0"])
         context.fireChannelActive()
     }
 
-    private func ask(_ context: ChannelHandlerContext) {
-        let head = HTTPRequestHead(
-            version: .http1_1, method: .GET, uri: ApiPath.exec,
-            headers: HTTPHeaders([("host", "apiserver"), ("content-length", "0")]))
-        context.write(self.wrapOutboundOut(.head(head)), promise: nil)
-        context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
-    }
-
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if case .head(let head) = self.unwrapInboundIn(data) { self.end("answered with status \(head.status.code)", context) }
+        if case .head(let head) = self.unwrapInboundIn(data) { self.fail("status \(head.status.code)", context) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.end("closed in the middle", context)
+        self.fail(FailureText.closedEarly, context)
         context.fireChannelInactive()
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { self.end(Trouble.text(error), context) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { self.fail(FailureText.of(error), context) }
 
-    private func end(_ why: String, _ context: ChannelHandlerContext) {
-        guard !self.isUpgraded, let refused else { return }
-        self.refused = nil
-        refused(why)
+    private func fail(_ why: String, _ context: ChannelHandlerContext) {
+        guard let onFailure else { return }
+        self.onFailure = nil
+        onFailure(why)
         context.close(promise: nil)
     }
 }
 
 private struct ExecClientUpgrader: NIOHTTPClientProtocolUpgrader, Sendable {
-    let handler: NIOLoopBound<ExecHandler>
+    let handler: NIOLoopBound<PatternHandler>
 
     var supportedProtocol: String { ExecUpgrader.name }
     var requiredUpgradeHeaders: [String] { [] }

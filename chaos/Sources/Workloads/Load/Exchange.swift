@@ -1,94 +1,79 @@
 import NIOCore
 import NIOHTTP1
+import Support
 
-/// One request and what becomes of it. On one event loop.
+/// One request to a stand-in apiserver, and the verification of its response. Bound to its event loop.
 final class Exchange {
-    let kind: Observation.Kind
-    let http: String
-    let path: ApiPath
-    /// Blocks that an upload sends.
-    let upload: UInt64
-    /// When it was to be made; its time counts from here.
-    let due: NIODeadline
-    private var check: AnswerCheck
+    private let path: ApiPath
+    private let uploadBlocks: Int
+    /// Nil if the response body is not a pattern.
+    private var checker: PatternChecker?
+    private var status = HTTPResponseStatus.ok
+    private var errorText = ""
     private var deadline: Scheduled<Void>?
-    private var whenOver: ((Exchange, _ failure: String?) -> Void)?
-    /// Closes what it is on, when its time is over.
+    private var onEnd: ((Exchange, _ failure: String?) -> Void)?
+    /// Closes the connection or stream after a timeout.
     var abandon: (() -> Void)?
+    /// The apiserver that responded.
     private(set) var apiserver: String?
+    /// Set when the exchange ends.
+    private(set) var mismatch: PatternMismatch?
 
-    var isOver: Bool { self.whenOver == nil }
-    var harms: [FoundHarm] { self.check.harms }
+    var hasEnded: Bool { self.onEnd == nil }
 
     init(
-        _ kind: Observation.Kind, http: String, _ path: ApiPath, upload: UInt64 = 0, due: NIODeadline, patience: TimeAmount,
-        loop: any EventLoop, whenOver: @escaping (Exchange, _ failure: String?) -> Void
+        _ path: ApiPath, uploadBlocks: Int = 0, due: NIODeadline, timeout: TimeAmount, loop: any EventLoop,
+        onEnd: @escaping (Exchange, _ failure: String?) -> Void
     ) {
-        self.kind = kind
-        self.http = http
         self.path = path
-        self.upload = upload
-        self.due = due
-        self.check = AnswerCheck(path, upload: upload)
-        self.whenOver = whenOver
-        let bound = NIOLoopBound(self, eventLoop: loop)
-        self.deadline = loop.scheduleTask(deadline: due + patience) {
-            // Its end is told before the connection's: that is only what follows from it.
-            let abandon = bound.value.abandon
-            bound.value.end("no answer within \(patience.inSeconds) s")
+        self.uploadBlocks = uploadBlocks
+        self.onEnd = onEnd
+        switch path {
+        case .echo(let id), .list(let id, _): self.checker = PatternChecker(Pattern(named: id))
+        case .ready, .watch, .upload: break
+        }
+        self.deadline = loop.assumeIsolated().scheduleTask(deadline: due + timeout) {
+            // End first, so that the timeout is the reported reason and not the close.
+            let abandon = self.abandon
+            self.end("no response within \(timeout.inSeconds) s")
             abandon?()
         }
     }
 
     func end(_ failure: String?) {
-        guard let whenOver else { return }
-        self.whenOver = nil
+        guard let onEnd else { return }
+        self.onEnd = nil
         self.deadline?.cancel()
         self.abandon = nil
-        whenOver(self, failure)
+        self.mismatch = self.checker?.mismatch
+        onEnd(self, self.mismatch?.description ?? failure)
     }
-
-    // MARK: The answer
 
     func read(_ part: HTTPClientResponsePart) {
         switch part {
         case .head(let head):
-            self.apiserver = head.headers.first(name: "x-apiserver").map { String($0.prefix(63)) }
-            self.check.begin(status: Int(head.status.code))
-        case .body(let bytes): self.check.read(bytes)
-        case .end: self.end(self.check.conclude())
+            self.apiserver = head.headers.first(name: "x-apiserver").map { PrintableText.clean($0, limit: 63) }
+            self.status = head.status
+            if head.status != .ok { self.checker = nil }
+        case .body(let bytes):
+            self.checker?.read(bytes)
+            if self.status != .ok, self.errorText.isEmpty { self.errorText = PrintableText.clean(String(buffer: bytes)) }
+        case .end:
+            self.checker?.expectEnd()
+            self.end(self.status == .ok ? nil : "status \(self.status.code): \(self.errorText)")
         }
     }
 
-    /// The request, as it is to be written.
-    func write(to context: ChannelHandlerContext, _ wrap: (HTTPClientRequestPart) -> NIOAny) {
-        var headers = HTTPHeaders([("host", "apiserver")])
-        let blocks = (1...max(1, self.upload)).prefix(Int(self.upload)).map {
-            Block(key: Block.key(of: self.path.id), number: $0, length: ApiHandler.listBlock)
-        }
-        if self.upload > 0 {
-            let length = blocks.count * (Block.headerLength + ApiHandler.listBlock) + Block.headerLength
-            headers.add(name: "content-length", value: "\(length)")
-        }
-        let method: HTTPMethod = self.upload > 0 ? .POST : .GET
-        context.write(
-            wrap(.head(HTTPRequestHead(version: .http1_1, method: method, uri: self.path.uri, headers: headers))), promise: nil)
-        if self.upload > 0 {
-            for block in blocks + [Block(key: Block.key(of: self.path.id), number: self.upload, length: 0)] {
-                var buffer = context.channel.allocator.buffer(capacity: Block.headerLength + block.length)
-                block.write(to: &buffer)
-                context.write(wrap(.body(.byteBuffer(buffer))), promise: nil)
-            }
-        }
-        context.writeAndFlush(wrap(.end(nil)), promise: nil)
-    }
-}
-
-extension ApiPath {
-    var id: String {
-        switch self {
-        case .ready, .watch: ""
-        case .echo(let id), .list(let id, _), .upload(let id): id
-        }
+    func writeRequest(to context: ChannelHandlerContext) {
+        guard case .upload(let id) = self.path else { return context.sendGet(self.path.uri) }
+        func write(_ part: HTTPClientRequestPart) { context.write(NIOAny(part), promise: nil) }
+        let length = self.uploadBlocks * ApiPath.blockSize + Pattern.trailerSize
+        let headers: HTTPHeaders = ["host": "apiserver", "content-length": "\(length)"]
+        write(.head(HTTPRequestHead(version: .http1_1, method: .POST, uri: self.path.uri, headers: headers)))
+        var writer = PatternWriter(Pattern(named: id))
+        for _ in 0..<self.uploadBlocks { write(.body(.byteBuffer(writer.next(ApiPath.blockSize)))) }
+        write(.body(.byteBuffer(writer.trailer)))
+        write(.end(nil))
+        context.flush()
     }
 }

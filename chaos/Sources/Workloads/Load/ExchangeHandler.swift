@@ -1,53 +1,29 @@
 import NIOCore
 import NIOHTTP1
 
-/// Makes one request after the other on a connection, or a single one on a stream.
+/// Performs exchanges one at a time on an HTTP/1.1 connection or an HTTP/2 stream.
 final class ExchangeHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPClientResponsePart
-    typealias OutboundOut = HTTPClientRequestPart
 
-    private var waiting: [Exchange]
+    private var queue: [Exchange]
     private var current: Exchange?
-    /// What the channel does when an exchange is over.
-    private let after: After
+    private let closesAfterResponse: Bool
     private var context: ChannelHandlerContext?
 
-    private enum After {
-        case next
-        case close
-        /// A stream ends by itself when both ends have said their last; to close it before would be to reset it.
-        case nothing
+    /// - Parameter closesAfterResponse: false for a kept-alive connection, and for a stream, which closing would reset.
+    init(_ exchange: Exchange, closesAfterResponse: Bool) {
+        self.queue = [exchange]
+        self.closesAfterResponse = closesAfterResponse
     }
 
-    /// For a connection of its own.
-    init(_ exchange: Exchange) {
-        self.waiting = [exchange]
-        self.after = .close
-    }
-
-    /// For a stream of its own.
-    init(onStream exchange: Exchange) {
-        self.waiting = [exchange]
-        self.after = .nothing
-    }
-
-    /// For a connection that is kept.
-    init() {
-        self.waiting = []
-        self.after = .next
-    }
-
-    /// How many are made or to be made.
-    var load: Int { self.waiting.count + (self.current == nil ? 0 : 1) }
-
-    func make(_ exchange: Exchange) {
-        self.waiting.append(exchange)
+    func enqueue(_ exchange: Exchange) {
+        self.queue.append(exchange)
         self.advance()
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        if context.channel.isActive { self.advance() }
+        self.advance()
     }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -57,14 +33,13 @@ final class ExchangeHandler: ChannelInboundHandler, RemovableChannelHandler {
 
     private func advance() {
         guard let context, context.channel.isActive, self.current == nil else { return }
-        self.waiting.removeAll(where: \.isOver)
-        guard !self.waiting.isEmpty else { return }
-        let exchange = self.waiting.removeFirst()
+        self.queue.removeAll(where: \.hasEnded)
+        guard !self.queue.isEmpty else { return }
+        let exchange = self.queue.removeFirst()
         self.current = exchange
-        // A connection with half an exchange on it is of no use any more.
-        let channel = NIOLoopBound(context, eventLoop: context.eventLoop)
-        exchange.abandon = { channel.value.close(promise: nil) }
-        exchange.write(to: context, self.wrapOutboundOut)
+        // A connection with half an exchange on it cannot be reused.
+        exchange.abandon = { context.close(promise: nil) }
+        exchange.writeRequest(to: context)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -72,31 +47,27 @@ final class ExchangeHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.current?.read(part)
         guard case .end = part else { return }
         self.current = nil
-        switch self.after {
-        case .next: self.advance()
-        case .close: context.close(promise: nil)
-        case .nothing: break
-        }
+        if self.closesAfterResponse { context.close(promise: nil) } else { self.advance() }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.fail("closed in the middle")
+        self.fail(FailureText.closedEarly)
         context.fireChannelInactive()
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        self.fail(Trouble.text(error))
+        self.fail(FailureText.of(error))
         context.close(promise: nil)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        self.fail("closed in the middle")
+        self.fail(FailureText.closedEarly)
         self.context = nil
     }
 
-    private func fail(_ why: String) {
-        let all = (self.current.map { [$0] } ?? []) + self.waiting
-        (self.current, self.waiting) = (nil, [])
+    func fail(_ why: String) {
+        let all = (self.current.map { [$0] } ?? []) + self.queue
+        (self.current, self.queue) = (nil, [])
         for exchange in all { exchange.end(why) }
     }
 }

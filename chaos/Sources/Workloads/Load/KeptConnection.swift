@@ -1,35 +1,19 @@
 import NIOCore
 
-/// An HTTP/1.1 connection that is kept between requests; made again when it dies. On one event loop.
+/// A kept-alive HTTP/1.1 connection, redialled by the next request after it closes. Bound to its event loop.
 final class KeptConnection {
     private let dialer: Dialer
     private var handler: ExchangeHandler?
-    private var channel: (any Channel)?
 
     init(_ dialer: Dialer) { self.dialer = dialer }
 
-    func make(_ exchange: Exchange) {
-        if let handler { return handler.make(exchange) }
-        let handler = ExchangeHandler()
+    func perform(_ exchange: Exchange) {
+        if let handler { return handler.enqueue(exchange) }
+        let handler = ExchangeHandler(exchange, closesAfterResponse: false)
         self.handler = handler
-        handler.make(exchange)
-        self.dialer.connect(handler).assumeIsolated().whenComplete { result in
-            switch result {
-            case .success(let channel):
-                self.channel = channel
-                channel.closeFuture.assumeIsolated().whenComplete { _ in self.forget(handler) }
-            case .failure(let error):
-                self.forget(handler)
-                exchange.end(Trouble.text(error))
-            }
+        self.dialer.connect(handler).flatMap(\.closeFuture).assumeIsolated().whenComplete { result in
+            self.handler = nil
+            if case .failure(let error) = result { handler.fail(FailureText.of(error)) }
         }
     }
-
-    private func forget(_ handler: ExchangeHandler) {
-        guard self.handler === handler else { return }
-        self.handler = nil
-        self.channel = nil
-    }
-
-    func close() { self.channel?.close(promise: nil) }
 }

@@ -1,18 +1,17 @@
 import NIOCore
 import NIOHTTP2
 
-/// The one HTTP/2 connection that all of a program's requests share, as client-go has it; made again when it dies. On one event
-/// loop.
+/// The HTTP/2 connection that the requests of a program share, as in client-go, redialled when it closes. Bound to its event loop.
 final class SharedConnection {
     private enum State {
         case none
         case connecting
-        case up(any Channel, NIOHTTP2Handler.StreamMultiplexer, ConnectionHealth)
+        case up(any Channel, NIOHTTP2Handler.StreamMultiplexer, HTTP2Keepalive)
     }
 
-    typealias Outcome = Result<NIOHTTP2Handler.StreamMultiplexer, any Error>
+    private typealias Outcome = Result<NIOHTTP2Handler.StreamMultiplexer, any Error>
 
-    private static let mostWaiting = 1_000
+    private static let maxWaiting = 1_000
 
     private let dialer: Dialer
     private var state = State.none
@@ -23,13 +22,12 @@ final class SharedConnection {
 
     init(_ dialer: Dialer) { self.dialer = dialer }
 
-    /// Gives the connection when there is one, or says why there is none.
-    func use(_ body: @escaping (Outcome) -> Void) {
-        if case .up(let channel, let multiplexer, let health) = self.state, channel.isActive, !health.isLeaving {
+    private func use(_ body: @escaping (Outcome) -> Void) {
+        if case .up(let channel, let multiplexer, let keepalive) = self.state, channel.isActive, !keepalive.isLeaving {
             return body(.success(multiplexer))
         }
-        guard !self.isClosed, self.waiting.count < Self.mostWaiting else {
-            return body(.failure(TrafficTrouble("too much waits for a connection")))
+        guard !self.isClosed, self.waiting.count < Self.maxWaiting else {
+            return body(.failure(WorkloadError("too many requests are waiting for a connection")))
         }
         self.waiting.append(body)
         guard case .connecting = self.state else { return self.connect() }
@@ -44,11 +42,11 @@ final class SharedConnection {
     private func dial() {
         guard !self.isClosed else { return }
         self.notBefore = .now() + self.backoff.next()
-        let health = ConnectionHealth()
-        self.dialer.connectShared(health).assumeIsolated().whenComplete { result in
+        let keepalive = HTTP2Keepalive()
+        self.dialer.connectHTTP2(keepalive).assumeIsolated().whenComplete { result in
             switch result {
             case .success((let channel, let multiplexer)):
-                self.state = .up(channel, multiplexer, health)
+                self.state = .up(channel, multiplexer, keepalive)
                 self.backoff.reset()
                 channel.closeFuture.assumeIsolated().whenComplete { _ in
                     if case .up(let present, _, _) = self.state, present === channel { self.state = .none }
@@ -73,21 +71,20 @@ final class SharedConnection {
         self.answer(.failure(ChannelError.alreadyClosed))
     }
 
-    /// Makes a stream with this handler, for HTTP messages.
-    func stream(with handler: any ChannelInboundHandler, _ failed: @escaping (any Error) -> Void) {
+    /// Opens a stream whose handler sees HTTP/1 message parts.
+    func openStream(_ handler: any ChannelInboundHandler, onFailure: @escaping (any Error) -> Void) {
+        let handler = NIOLoopBound(handler, eventLoop: self.dialer.loop)
         self.use { outcome in
-            guard case .success(let multiplexer) = outcome else {
-                if case .failure(let error) = outcome { failed(error) }
-                return
+            switch outcome {
+            case .failure(let error): onFailure(error)
+            case .success(let multiplexer):
+                multiplexer.createStreamChannel { stream in
+                    stream.eventLoop.makeCompletedFuture {
+                        try stream.pipeline.syncOperations.addHandlers(
+                            HTTP2FramePayloadToHTTP1ClientCodec(httpProtocol: .https), handler.value)
+                    }
+                }.assumeIsolated().whenFailure(onFailure)
             }
-            let bound = NIOLoopBound(handler, eventLoop: self.dialer.loop)
-            multiplexer.createStreamChannel { stream in
-                stream.eventLoop.makeCompletedFuture {
-                    let pipeline = stream.pipeline.syncOperations
-                    try pipeline.addHandler(HTTP2FramePayloadToHTTP1ClientCodec(httpProtocol: .https))
-                    try pipeline.addHandler(bound.value)
-                }
-            }.assumeIsolated().whenFailure(failed)
         }
     }
 }

@@ -1,0 +1,61 @@
+import Workloads
+
+/// A property that must hold during a run: one key of `expectations:`, or one of `always`.
+package enum Expectation: Sendable, Equatable, Hashable {
+    // Traffic. Time limits are extended by the latency of the control.
+    /// At most this many requests of the kind fail.
+    case failed(Observation.Kind, Count)
+    /// No successful request of the kind takes longer.
+    case slowest(Observation.Kind, Duration)
+    /// The 99th percentile of the latency.
+    case p99(Observation.Kind, Duration)
+    /// The longest time in which a client completes no short request.
+    case longestSilence(Duration)
+    /// No watch event or stream message is later than this, including across a reconnect.
+    case latestEvent(Duration)
+    /// At most this many long streams (watches, execs, streams to mapped ports) end prematurely.
+    case broken(Count)
+    /// Requests are back to normal within this time after each fault.
+    case recovered(Duration)
+
+    // Cluster.
+    /// The longest time without a leader.
+    case leaderless(Duration)
+    /// No server that ran and was reachable is declared dead.
+    case noFalseDeath
+    /// Mapped ports never change.
+    case portsKept
+    /// The cluster converges within this time after the last fault.
+    case agreement(Duration)
+
+    // Processes.
+    /// A supervised process that hangs or dies is back within this time.
+    case restartedWithin(Duration)
+    /// No process gains more than this many file descriptors over the run.
+    case openFiles(Int)
+    /// No process gains more than this many bytes of resident memory over the run.
+    case memory(Int)
+
+    // Always checked.
+    /// No delivered data is lost, repeated, reordered or corrupted.
+    case noHarm
+    /// At most one leader per term.
+    case oneLeaderPerTerm
+    /// No process exits unless the harness ends it.
+    case allAlive
+    /// No log has a line at level `error` or above, or unstructured output.
+    case cleanLogs
+    /// Every long stream is open and flowing at the end.
+    case streamsGoOn
+
+    /// Checked in every scenario, unless `without:` names one that a fault is meant to violate.
+    package static let always: [Expectation] = [.noHarm, .oneLeaderPerTerm, .allAlive, .cleanLogs, .streamsGoOn]
+
+    /// A budget of failures.
+    package enum Count: Sendable, Equatable, Hashable {
+        case atMost(Int)
+        /// This share (0 to 1) of all attempts.
+        case share(Double)
+        case perFault(Int)
+    }
+}

@@ -1,0 +1,114 @@
+import Settings
+import Workloads
+
+/// Validates the parts of a scenario against each other.
+struct ScenarioValidator {
+    let scenario: Scenario
+    let file: Section
+
+    private var report: Report { self.file.report }
+    // Problems quote the spelling that the file uses.
+    private var topologyKey: String { self.file.has("stage") ? "stage" : "topology" }
+    private var expectationsKey: String { self.file.has("promises") ? "promises" : "expectations" }
+
+    private var topology: TopologySpec { self.scenario.topology }
+
+    /// - Parameter places: the key path of each fault, such as `faults[1]`.
+    func check(_ places: [String]) {
+        self.checkTopology()
+        for (fault, place) in zip(self.scenario.faults, places) {
+            FaultValidator(fault, place, self.scenario, self.report).check()
+        }
+        self.checkReplacements()
+        self.checkSettle()
+        for expectation in self.scenario.expectations { self.check(expectation) }
+    }
+
+    private func checkTopology() {
+        if self.topology.isSupervised, self.topology.network != .loopback {
+            self.problem(
+                self.topologyKey, "supervised", "systemd services run on loopback only",
+                "write network: loopback, or supervised: false")
+        }
+        if self.topology.roundTrip > .zero, self.topology.network != .namespaces {
+            self.problem(self.topologyKey, "round_trip", "a delay needs network namespaces", "write network: namespaces")
+        }
+        if self.topology.fleet > 0, self.topology.network != .loopback {
+            self.problem(self.topologyKey, "fleet", "a fleet runs on loopback only", "write network: loopback, or fleet: 0")
+        }
+    }
+
+    private func checkReplacements() {
+        let replaced = Schedule.make(self.scenario, duration: self.scenario.duration, seed: 0).count {
+            if case .replaceVoter = $0.plan.action { true } else { false }
+        }
+        if self.topology.spares > 0, replaced > self.topology.spares {
+            self.problem(
+                self.topologyKey, "spares", "\(replaced) voters are replaced, but spares is \(self.topology.spares)",
+                "write spares: \(replaced), or replace fewer")
+        }
+    }
+
+    /// Convergence after the settle time would go unobserved.
+    private func checkSettle() {
+        for case .agreement(let limit) in self.scenario.expectations where limit > self.scenario.settle {
+            self.report.problem(
+                self.file.line(of: "settle"), "settle", "it is shorter than agreement, \(DurationText.format(limit))",
+                "write settle: \(DurationText.format(limit))")
+        }
+    }
+
+    // MARK: Expectations
+
+    /// Rejects expectations that could only ever be inconclusive.
+    private func check(_ expectation: Expectation) {
+        let traffic = self.scenario.traffic
+        switch expectation {
+        case .failed(let kind, _): self.needs(self.isAsked(kind), "\(kind.rawValue) requests", expectation)
+        case .slowest(let kind, _), .p99(let kind, _):
+            self.needs(self.isAsked(kind), "\(kind.rawValue) requests", expectation)
+            self.needsFailed(kind, expectation)
+        case .longestSilence, .recovered: self.needs(self.isAsked(.new) || self.isAsked(.get), "short requests", expectation)
+        case .latestEvent: self.needs(traffic.watches > 0, "watches", expectation)
+        case .broken: self.needs(traffic.watches + traffic.execs + traffic.mapped > 0, "long streams", expectation)
+        case .leaderless where self.topology.servers == 1, .noFalseDeath where self.topology.servers == 1:
+            self.problem(
+                self.expectationsKey, expectation.key, "a single server has no leader and no peers",
+                "write topology: {servers: 3}")
+        case .restartedWithin where !self.topology.isSupervised:
+            self.problem(
+                self.expectationsKey, expectation.key, "only systemd restarts a process on its own",
+                "write topology: {supervised: true}")
+        default: break
+        }
+    }
+
+    private func isAsked(_ kind: Observation.Kind) -> Bool {
+        switch kind {
+        case .new: self.scenario.traffic.new > 0
+        case .get: self.scenario.traffic.get > 0
+        case .list: self.scenario.traffic.lists > 0
+        case .upload: self.scenario.traffic.uploads > 0
+        case .watch, .exec, .kubectl: true
+        }
+    }
+
+    private func needs(_ isThere: Bool, _ what: String, _ expectation: Expectation) {
+        guard !isThere else { return }
+        self.problem(
+            self.expectationsKey, expectation.key, "this traffic has no \(what)", "change traffic, or remove the expectation")
+    }
+
+    /// Latency covers successful requests only, so without a failure budget a run of failures would pass.
+    private func needsFailed(_ kind: Observation.Kind, _ expectation: Expectation) {
+        let isCounted = self.scenario.expectations.contains { if case .failed(kind, _) = $0 { true } else { false } }
+        guard !isCounted else { return }
+        self.problem(
+            self.expectationsKey, expectation.key, "it does not cover failed requests",
+            "write failed_\(kind.rawValue): 0 beside it")
+    }
+
+    private func problem(_ section: String, _ key: String, _ wrong: String, _ hint: String) {
+        self.report.problem(self.file.line(of: section), "\(section).\(key)", wrong, hint)
+    }
+}
