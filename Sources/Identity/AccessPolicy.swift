@@ -1,6 +1,5 @@
 import Support
 
-/// Yes, or no with the reason.
 package enum AccessDecision: Sendable, Equatable {
     case allowed
     /// Printable ASCII, at most 200 bytes; names the configuration key that would allow it.
@@ -21,15 +20,15 @@ package enum RequestedPort: Sendable, Equatable {
     case fixed(UInt16)
 }
 
-/// Who may do what: the section `server.clients`.
+/// The permissions of clients: the section `server.clients`.
 ///
-/// The first entry in the order of the file whose pattern matches the client's name decides alone. Without the section every
-/// client may use any service and offer exposures within the servers' own port rules; with it, a client that no
-/// pattern matches may do nothing. A key left out of an entry has that same default; an empty list allows nothing.
+/// The first entry whose pattern matches the client's name applies, and no other. Without the section, every client may use any
+/// service and offer exposures within the server's own port rules; with it, a client that no pattern matches may do nothing. A
+/// key omitted from an entry has that same permissive default; an empty list allows nothing.
 package struct AccessPolicy: Sendable, Equatable {
     /// One entry of `server.clients`.
     package struct Entry: Sendable, Equatable {
-        /// Which clients it is about.
+        /// The clients it applies to.
         package let clients: NamePattern
         /// The services they may open; `nil`: any.
         package let services: [NamePattern]?
@@ -49,12 +48,12 @@ package struct AccessPolicy: Sendable, Equatable {
         }
     }
 
-    /// Where ports are picked if the configuration names no range.
+    /// The range for dynamic ports if the configuration names none.
     package static let defaultPickedPorts: [ClosedRange<UInt16>] = [20_000...20_999]
-    /// The lowest fixed port that passes while the configuration names no range.
+    /// The lowest fixed port allowed if the configuration names no range.
     package static let lowestUnprivilegedPort: UInt16 = 1024
-    /// What the control plane and the kubelet listen on. A worker that had one of these could keep the program from starting again
-    /// and answer in its place.
+    /// The ports of the control plane and the kubelet. A worker that mapped one could keep that program from restarting and
+    /// impersonate it.
     package static let kubernetesPorts: [UInt16: String] = [
         2379: "etcd", 2380: "etcd", 2381: "etcd", 6443: "kube-apiserver", 10_248: "the kubelet", 10_249: "kube-proxy",
         10_250: "the kubelet", 10_255: "the kubelet", 10_256: "kube-proxy", 10_257: "kube-controller-manager",
@@ -63,10 +62,10 @@ package struct AccessPolicy: Sendable, Equatable {
 
     /// The section `server.clients`; `nil` if there is none.
     package let entries: [Entry]?
-    /// `server.exposures.ports`; `nil` if not set, so that any fixed port from 1024 on passes.
+    /// `server.exposures.ports`; `nil` if not set, which allows any fixed port from 1024 up.
     package let ports: [ClosedRange<UInt16>]?
 
-    /// Ports that are mapped only where the file lists them singly, each with what it is the port of.
+    /// Ports that may be mapped only if the configuration lists them individually, each with the program that uses it.
     package let protectedPorts: [UInt16: String]
 
     package init(
@@ -86,7 +85,7 @@ package struct AccessPolicy: Sendable, Equatable {
     package func mayListen(on port: UInt16, client: String) -> AccessDecision { mayListen(on: port, entry: entry(for: client)) }
 
     private func mayListen(on port: UInt16, entry: Entry?) -> AccessDecision {
-        // Another client's entry does not count: it names the port for that client.
+        // Another client's entry does not count: it allows the port for that client only.
         guard let user = protectedPorts[port], !((entry?.ports ?? []) + (ports ?? [])).contains(port...port) else {
             return .allowed
         }
@@ -115,7 +114,7 @@ package struct AccessPolicy: Sendable, Equatable {
         }
     }
 
-    /// The ranges that a picked port for `client` comes from, in the order of the file; empty if the client may have none.
+    /// The ranges for the dynamic ports of `client`, in configuration order; empty if it may have none.
     package func pickedPorts(client: String) -> [ClosedRange<UInt16>] {
         guard let entry = entry(for: client) else { return [] }
         return pickedPorts(entry: entry)
@@ -129,7 +128,7 @@ package struct AccessPolicy: Sendable, Equatable {
         }
     }
 
-    /// The entry that stands for a missing section.
+    /// The entry that applies when the section is missing.
     private static let unrestricted = Entry(clients: .any)
 
     private func entry(for client: String) -> Entry? {

@@ -3,9 +3,9 @@ import FoundationEssentials
 
 /// What a token is used for. A key for one purpose is of no use for another.
 package enum KeyPurpose: Sendable, Equatable {
-    /// A client and a server prove themselves to each other.
+    /// Mutual authentication of a client and a server.
     case clientToken
-    /// Two servers prove themselves to each other.
+    /// Mutual authentication of two servers.
     case clusterSecret
 
     /// The `info` of HKDF.
@@ -34,7 +34,7 @@ package struct AuthenticationKey: Sendable {
     }
 }
 
-/// What both ends of a session know and nobody else: proof of it is what lets a new link take a session up again.
+/// A secret known only to the two ends of a session. A new link must prove it to resume the session.
 package struct SessionSecret: Sendable {
     /// In bytes.
     package static let length = 32
@@ -43,14 +43,14 @@ package struct SessionSecret: Sendable {
 
     init(_ key: SymmetricKey) { self.key = key }
 
-    /// A secret that one side chose and the other received inside TLS, or one that was frozen; `nil` unless 32 bytes.
+    /// A secret received inside TLS or read from a handoff; `nil` unless 32 bytes.
     package init?(_ bytes: some Sequence<UInt8>) {
         let bytes = Array(bytes.prefix(SessionSecret.length + 1))
         guard bytes.count == SessionSecret.length else { return nil }
         self.init(SymmetricKey(data: bytes))
     }
 
-    /// A secret from `generator`, which has to be a cryptographic one outside tests. The acceptor chooses it.
+    /// A new secret, chosen by the acceptor. `generator` must be cryptographically secure outside tests.
     package static func generate(using generator: inout some RandomNumberGenerator) -> SessionSecret {
         SessionSecret(SymmetricKey(data: generator.bytes(length)))
     }

@@ -3,33 +3,33 @@ import FoundationEssentials
 import SwiftASN1
 import X509
 
-/// A certificate authority of one cluster's own, for links that authenticate by certificates instead of tokens.
+/// A cluster's own certificate authority (CA), for links that authenticate with certificates instead of tokens.
 package struct CertificateAuthority: Sendable {
-    /// The authority's certificate: `tls.client_ca` of the servers.
+    /// The CA certificate: `tls.client_ca` of the servers.
     package let certificatePEM: String
-    /// Its private key: whoever holds it can be any client and any server.
+    /// The private key. Its holder can impersonate any client and any server.
     package let keyPEM: String
     package let cluster: String
 
     private let certificate: Certificate
     private let key: Certificate.PrivateKey
 
-    /// How long an authority is valid: ten years.
+    /// The CA's validity: ten years.
     package static let validDays = 3653
-    /// How long the certificates it issues are valid unless told otherwise.
+    /// The default validity of issued certificates.
     package static let issuedDays = 825
 
-    /// A new authority.
+    /// Creates a CA.
     ///
     /// - Parameters:
-    ///   - cluster: the cluster's name (RFC 1123), which every issued certificate names.
-    ///   - now: valid from a day before it.
+    ///   - cluster: the cluster's name (RFC 1123), which every issued certificate contains.
+    ///   - now: the certificate is valid from a day earlier.
     package static func create(
         cluster: String, at now: Date, validDays: Int = CertificateAuthority.validDays
     ) throws(IdentityProblem) -> CertificateAuthority {
         try HostName.check(cluster, what: "cluster name")
         let key = P256.Signing.PrivateKey()
-        // The cluster is kept in a name of the authority's own, because a common name is too short for some.
+        // The cluster name goes into a subject alternative name, because it may be too long for the common name.
         let template = CertificateTemplate(
             commonName: "gotunnel CA \(cluster)", use: .authority,
             alternativeNames: [.uniformResourceIdentifier(authorityURI(cluster))], validDays: validDays)
@@ -42,7 +42,7 @@ package struct CertificateAuthority: Sendable {
         }
     }
 
-    /// An authority that ``create(cluster:at:validDays:)`` made.
+    /// Loads a CA made by ``create(cluster:at:validDays:)``.
     ///
     /// - Parameter place: where both came from, for messages.
     package static func load(
@@ -62,14 +62,14 @@ package struct CertificateAuthority: Sendable {
             certificatePEM: certificatePEM, keyPEM: keyPEM, cluster: cluster, certificate: certificate, key: key)
     }
 
-    /// A new key and a certificate for it, which names `gotunnel://CLUSTER/ROLE/NAME`.
+    /// Issues a new key and a certificate for `gotunnel://CLUSTER/ROLE/NAME`.
     ///
-    /// A client's is for dialling; a server's for accepting and, because servers are peers of each other, for dialling too.
-    /// Neither outlives the authority.
+    /// A client certificate is for dialling; a server certificate is for accepting and, because servers dial each other, for
+    /// dialling too. Neither outlives the CA.
     ///
     /// - Parameters:
-    ///   - hostNames: DNS names and IP addresses that it shall hold for as well.
-    ///   - now: valid from a day before it.
+    ///   - hostNames: additional DNS names and IP addresses.
+    ///   - now: the certificate is valid from a day earlier.
     package func issue(
         role: CertificateRole, name: String, hostNames: [String] = [], at now: Date,
         validDays: Int = CertificateAuthority.issuedDays
@@ -96,7 +96,7 @@ package struct CertificateAuthority: Sendable {
 
     private static func authorityURI(_ cluster: String) -> String { "gotunnel-ca://\(cluster)" }
 
-    /// The cluster that an authority made by `pki init` is for.
+    /// The cluster name of a CA made by `pki init`.
     static func cluster(of certificate: Certificate) -> String? {
         guard case .isCertificateAuthority = try? certificate.extensions.basicConstraints else { return nil }
         guard let names = try? certificate.extensions.subjectAlternativeNames else { return nil }

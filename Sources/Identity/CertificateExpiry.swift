@@ -1,27 +1,24 @@
 import FoundationEssentials
 
-/// When a certificate ends that links depend on. Links that stand outlive it, so nobody notices before one breaks.
+/// The expiry of a certificate that links depend on. Established links outlive it, so it would go unnoticed until one breaks.
 package struct CertificateExpiry: Sendable, Equatable {
-    /// Whose certificate it is.
     package enum Holder: String, Sendable {
-        /// This process's, which shows it.
+        /// The certificate that this process presents.
         case own
-        /// An authority's, by which this process judges what others show.
+        /// A CA certificate that this process verifies others against.
         case authority
     }
 
-    /// How far off the end is.
     package enum Stage: Sendable, Equatable {
         case distant, near, past
     }
 
-    /// How long before the end it is near: 30 days.
+    /// How long before expiry the stage is `near`: 30 days.
     private static let notice = 30 * 86_400.0
 
     package let holder: Holder
-    /// Where the certificate is kept.
     package let file: String
-    /// Until then it is valid.
+    /// The end of its validity.
     package let date: Date
 
     package init(_ holder: Holder, file: String, date: Date) {
@@ -35,7 +32,7 @@ package struct CertificateExpiry: Sendable, Equatable {
         return date.timeIntervalSince(now) <= Self.notice ? .near : .distant
     }
 
-    /// What to do about it, in one line.
+    /// How to renew it, in one line.
     package var hint: String {
         switch holder {
         case .own:

@@ -2,7 +2,7 @@ import Crypto
 import FoundationEssentials
 import Support
 
-/// SHA-256 of a certificate's DER encoding: what a client pins, and what a handshake's transcript names.
+/// SHA-256 of a certificate's DER encoding, used for pins and in the handshake transcript.
 package struct CertificateFingerprint: Sendable, Hashable, CustomStringConvertible {
     /// 32 bytes.
     package let bytes: [UInt8]
@@ -29,7 +29,7 @@ package struct CertificateFingerprint: Sendable, Hashable, CustomStringConvertib
     /// 64 lower-case hex digits.
     package var description: String { Hex.text(bytes) }
 
-    /// A text that is no pin.
+    /// The text is not a valid fingerprint.
     package struct PinError: Error, Equatable, CustomStringConvertible {
         /// Printable.
         package let text: String
@@ -48,7 +48,7 @@ package struct CertificatePins: Sendable, Equatable {
 
     package init(_ fingerprints: some Sequence<CertificateFingerprint>) { self.fingerprints = Set(fingerprints) }
 
-    /// Whether the certificate may be shown: any may while nothing is pinned.
+    /// Whether the certificate is accepted. Without pins, any is.
     package func accept(_ fingerprint: CertificateFingerprint) -> Bool {
         fingerprints.isEmpty || fingerprints.contains(fingerprint)
     }

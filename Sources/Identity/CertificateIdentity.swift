@@ -1,14 +1,14 @@
 import Support
 import X509
 
-/// What a certificate of the cluster says its holder is.
+/// The role that a certificate grants its holder.
 package enum CertificateRole: String, Sendable, Equatable, CaseIterable {
     case client
     case server
 }
 
-/// Whom a certificate names, by a URI among its subject alternative names: `gotunnel://CLUSTER/client/NAME` or
-/// `gotunnel://CLUSTER/server/NAME`. Other names and other URIs beside it do not matter.
+/// The identity in a certificate, given by a URI among its subject alternative names: `gotunnel://CLUSTER/client/NAME` or
+/// `gotunnel://CLUSTER/server/NAME`. Other names and URIs are ignored.
 package struct CertificateIdentity: Sendable, Hashable, CustomStringConvertible {
     package let cluster: String
     package let role: CertificateRole
@@ -24,7 +24,7 @@ package struct CertificateIdentity: Sendable, Hashable, CustomStringConvertible 
 
     /// The identity in a leaf certificate.
     ///
-    /// - Parameter der: the complete DER encoding. It is only read here; ``CertificateTrust`` says whether to believe it.
+    /// - Parameter der: the complete DER encoding. It is only parsed here; ``CertificateTrust`` verifies it.
     package init(leafDER der: [UInt8]) throws(CertificateIdentityError) {
         guard let certificate = try? Certificate(derEncoded: der) else { throw .notACertificate }
         try self.init(certificate)
@@ -59,7 +59,7 @@ package struct CertificateIdentity: Sendable, Hashable, CustomStringConvertible 
     }
 }
 
-/// Why a certificate names nobody.
+/// Why a certificate has no valid identity.
 package enum CertificateIdentityError: Error, Equatable, CustomStringConvertible {
     case notACertificate
     case none

@@ -1,6 +1,6 @@
 import X509
 
-/// The names in a certificate that another authority than gotunnel's may have issued.
+/// The names in a certificate from any CA, not only gotunnel's.
 package enum CertificateNames {
     /// Its common names, then its DNS names; none if it cannot be read.
     package static func of(_ der: [UInt8]) -> [String] {

@@ -4,7 +4,7 @@ import Glibc
 import SwiftASN1
 import X509
 
-/// What a new certificate shall say. All keys are ECDSA P-256, all signatures with SHA-256.
+/// The contents of a new certificate. All keys are ECDSA P-256, and all signatures use SHA-256.
 struct CertificateTemplate {
     /// What the holder of the key may do with it.
     enum Use {
@@ -16,7 +16,7 @@ struct CertificateTemplate {
 
     /// RFC 5280, upper bound of a common name.
     private static let commonNameLimit = 64
-    /// Certificates begin a day back, because clocks of machines that have just started are often late.
+    /// Certificates are backdated by a day, because the clock of a freshly booted machine is often behind.
     private static let backdating = 86_400.0
 
     let commonName: String
@@ -24,9 +24,9 @@ struct CertificateTemplate {
     let alternativeNames: [GeneralName]
     let validDays: Int
 
-    /// Signs a certificate for `publicKey`. It ends with its issuer's certificate at the latest: nobody would believe it longer.
+    /// Signs a certificate for `publicKey`. It expires with its issuer at the latest, since it could not be verified afterwards.
     ///
-    /// - Parameter issuer: the authority's certificate; `nil`: self-signed.
+    /// - Parameter issuer: the CA certificate; `nil` for a self-signed one.
     func sign(
         publicKey: P256.Signing.PublicKey, issuer: Certificate?, issuerKey: Certificate.PrivateKey, at now: Date
     ) throws -> Certificate {
@@ -85,7 +85,7 @@ struct CertificateTemplate {
             var bytes = [UInt8](repeating: 0, count: length)
             if inet_pton(family, text, &bytes) == 1 { return .ipAddress(ASN1OctetString(contentBytes: bytes[...])) }
         }
-        // A wildcard is a DNS name in a certificate, though not the name of a host.
+        // A wildcard is valid in a certificate, although it is not a host name.
         try HostName.check(text.hasPrefix("*.") ? String(text.dropFirst(2)) : text, what: "DNS name or IP address")
         return .dnsName(text)
     }

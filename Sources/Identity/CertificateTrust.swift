@@ -4,16 +4,16 @@ import Support
 import SwiftASN1
 @_spi(FixedExpiryValidationTime) import X509
 
-/// The certificate authorities that a process believes, and the judgement of a chain that the other end of a link showed.
+/// The CAs that a process trusts, and the verification of the chains that peers present.
 package struct CertificateTrust: Sendable {
-    /// More certificates than this in a chain are refused before any is read.
+    /// A longer chain is rejected before parsing.
     package static let maximumChainLength = 8
-    /// A certificate longer than this is refused unread, in bytes of DER.
+    /// A longer certificate is rejected before parsing. In bytes of DER.
     package static let maximumCertificateLength = 16 * 1024
 
-    /// Which of the certificates that the authorities have signed are accepted.
+    /// Which of the certificates signed by the CAs are accepted.
     package struct Rules: Sendable {
-        /// The cluster names that a certificate may have; empty: those that are known.
+        /// The accepted cluster names. If empty, they are derived from the CAs and this process's own certificate.
         package var clusters: [String]
         package var deniedNames: [NamePattern]
         /// Lower-case hex digits without leading zeros. Not fingerprints: the holder of a certificate can change its ECDSA
@@ -29,22 +29,22 @@ package struct CertificateTrust: Sendable {
 
     /// Equal for two trusts that accept the same certificates.
     package struct Version: Sendable, Equatable {
-        /// Of the authorities alone.
+        /// The digest of the CA certificates alone.
         package let authorities: [UInt8]
         fileprivate let rules: [UInt8]
     }
 
     package let version: Version
     private let roots: CertificateStore
-    /// Here no clusters means any.
+    /// Here an empty `clusters` accepts any.
     private let rules: Rules
-    /// When the first of the authorities ends.
+    /// When the first of the CAs expires.
     package let expiry: CertificateExpiry
 
     /// - Parameters:
-    ///   - pem: one or more certificates of authorities (`tls.client_ca`).
+    ///   - pem: one or more CA certificates (`tls.client_ca`).
     ///   - place: where they came from, for messages.
-    ///   - ownCluster: what this process's own certificate names.
+    ///   - ownCluster: the cluster name in this process's own certificate.
     package init(pem: String, place: String, rules: Rules = Rules(), ownCluster: String? = nil) throws(IdentityProblem) {
         let certificates = try PEMText.certificates(pem, place: place)
         for certificate in certificates {
@@ -55,8 +55,8 @@ package struct CertificateTrust: Sendable {
             }
         }
         var rules = rules
-        // An authority that is made for another cluster was put into the file on purpose, as while one replaces the other. One
-        // that names no cluster may be a whole company's.
+        // A CA made for another cluster was added on purpose, as during a rotation. One that names no cluster may be
+        // company-wide.
         let named = certificates.map(CertificateAuthority.cluster(of:))
         if rules.clusters.isEmpty, ownCluster != nil || !named.contains(nil) {
             rules.clusters = ([ownCluster] + named).compactMap(\.self)
@@ -70,15 +70,14 @@ package struct CertificateTrust: Sendable {
         expiry = CertificateExpiry(.authority, file: place, date: end)
     }
 
-    /// Judges the chain that the end at `side` showed. Suits a TLS library's own verification callback: nothing else needs to be
-    /// checked there.
+    /// Verifies the chain that the end at `side` presented. It checks everything, so it can serve as a TLS library's verification
+    /// callback.
     ///
     /// - Parameters:
     ///   - chain: DER encodings, the leaf first.
-    ///   - roles: what the leaf may say its holder is; not empty. The first is the one that a refusal asks for.
-    ///   - side: where the holder stands on this link: a dialer needs the extended key usage `clientAuth`, an acceptor
-    ///     `serverAuth`.
-    ///   - now: the time by which certificates are valid or expired.
+    ///   - roles: the roles that the leaf may have; not empty. An error names the first.
+    ///   - side: the holder's end of the link: a dialer needs the extended key usage `clientAuth`, an acceptor `serverAuth`.
+    ///   - now: the time at which validity is checked.
     package func verify(
         chain: [[UInt8]], roles: [CertificateRole], side: HandshakeSide, at now: Date
     ) async throws(CertificateRefusal) -> VerifiedCertificate {
@@ -105,8 +104,8 @@ package struct CertificateTrust: Sendable {
             identity: identity, serial: leaf.serialText, trust: version, chain: chain, side: side, verifiedAt: now)
     }
 
-    /// Why a certificate that another trust accepted is not accepted by this one; nil if it is. Dates count as they did then: a
-    /// link outlives its certificate, and a reload for some other reason must not cut off a worker.
+    /// Why this trust rejects a certificate that an earlier one accepted; nil if it does not. Dates are checked as of the
+    /// original verification: a link outlives its certificate, and an unrelated reload must not disconnect a worker.
     package func refusal(of certificate: VerifiedCertificate) async -> CertificateRefusal? {
         guard certificate.trust != version else { return nil }
         do {
@@ -131,13 +130,13 @@ package struct CertificateTrust: Sendable {
     }
 }
 
-/// Demands of a chain what RFC 5280 leaves to the application: a leaf that is no authority and was issued for this end of a TLS
-/// link. It judges the authorities' dates too, ahead of ``RFC5280Policy``, whose messages print whole certificates.
+/// Checks what RFC 5280 leaves to the application: the leaf is not a CA and was issued for this end of a TLS link. It also checks
+/// the CAs' expiry, ahead of ``RFC5280Policy``, whose messages print whole certificates.
 private struct LinkCertificatePolicy: VerifierPolicy {
     let side: HandshakeSide
     let now: Date
 
-    /// Subject alternative names are judged by ``CertificateIdentity``, after the chain.
+    /// ``CertificateIdentity`` checks the subject alternative names, after the chain is verified.
     let verifyingCriticalExtensions: [ASN1ObjectIdentifier] = [
         .X509ExtensionID.extendedKeyUsage, .X509ExtensionID.subjectAlternativeName,
     ]
@@ -169,7 +168,7 @@ private struct LinkCertificatePolicy: VerifierPolicy {
     }
 }
 
-/// Why a chain is not believed. Every description is one printable line.
+/// Why a chain is rejected. Every description is one printable line.
 package enum CertificateRefusal: Error, Equatable, CustomStringConvertible {
     case noCertificate
     case chainTooLong(Int)
@@ -182,7 +181,7 @@ package enum CertificateRefusal: Error, Equatable, CustomStringConvertible {
     case identity(CertificateIdentityError)
     case wrongRole(CertificateRole, needed: CertificateRole)
     case wrongCluster(String)
-    /// The holder's name, and the key of the configuration that denies it.
+    /// The holder's name, and the configuration key that denies it.
     case denied(String, key: String)
 
     package var description: String {

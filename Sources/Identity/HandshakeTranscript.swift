@@ -1,15 +1,14 @@
 import Crypto
 import FoundationEssentials
 
-/// Which end of a link one is.
 package enum HandshakeSide: Sendable, Equatable, CaseIterable {
-    /// The end that opened the connection: a client, or a server dialling a peer. It proves itself first.
+    /// The end that opened the connection: a client, or a server dialling a peer. It sends its proof first.
     case dialer
-    /// The end that accepted it. It proves itself only after it verified the dialer.
+    /// The end that accepted it. It sends its proof only after verifying the dialer's.
     case acceptor
 }
 
-/// HMAC-SHA-256 over a handshake's transcript, 32 bytes. It shows knowledge of a key and discloses nothing of it.
+/// HMAC-SHA-256 over a handshake's transcript, 32 bytes. It proves knowledge of a key without disclosing it.
 ///
 /// Deliberately not `Equatable`: only ``HandshakeTranscript`` compares proofs, in constant time.
 package struct HandshakeProof: Sendable {
@@ -26,12 +25,12 @@ package struct HandshakeProof: Sendable {
     fileprivate init(code: HMAC<SHA256>.MAC) { bytes = Array(code) }
 }
 
-/// Everything that both ends of a connection have to have seen alike before either believes the other.
+/// The handshake data that both ends must agree on for their proofs to verify.
 ///
-/// A proof is HMAC-SHA-256 over five fields, each preceded by its length in bytes as a big-endian 32-bit number:
-/// the label, the token id, the dialer's HELLO, the acceptor's HELLO (both complete, as encoded), and the SHA-256 of the leaf
-/// certificate (DER) that *this* connection showed. The certificate is what a man in the middle cannot show; the nonces in the
-/// HELLOs are what makes an old proof useless; the label is what keeps a proof from being sent back to its maker.
+/// A proof is HMAC-SHA-256 over five fields, each preceded by its length in bytes as a big-endian 32-bit number: the label, the
+/// token id, the dialer's HELLO, the acceptor's HELLO (both complete, as encoded), and the SHA-256 of the leaf certificate (DER)
+/// presented on *this* connection. The certificate defeats a man in the middle, the nonces in the HELLOs prevent replay, and the
+/// label prevents reflecting a proof to its sender.
 ///
 /// | label | key |
 /// | --- | --- |
@@ -58,7 +57,7 @@ package struct HandshakeTranscript: Sendable {
         self.certificate = certificate
     }
 
-    /// What `side` sends to show that it holds the token.
+    /// What `side` sends to prove that it holds the token.
     package func proof(for side: HandshakeSide, key: AuthenticationKey) -> HandshakeProof {
         code(label: Self.label(side), key: key.proofKey)
     }
@@ -68,7 +67,7 @@ package struct HandshakeTranscript: Sendable {
         isValid(proof, label: Self.label(side), key: key.proofKey)
     }
 
-    /// What `side` sends, beside its ordinary proof, to show that it holds the session it wants to take up again.
+    /// What `side` sends, in addition to its ordinary proof, to prove that it holds the secret of the session to resume.
     package func resumeProof(for side: HandshakeSide, secret: SessionSecret) -> HandshakeProof {
         code(label: Self.resumeLabel(side), key: secret.key)
     }

@@ -33,6 +33,6 @@ package enum HostName {
         return last != hyphen
     }
 
-    /// In double quotes, and short enough that a message with three names fits `PrintableText.limit`.
+    /// In double quotes, and truncated so that a message with three names fits `PrintableText.limit`.
     static func quoted(_ name: some StringProtocol) -> String { "\"" + PrintableText.clean(name, limit: 32) + "\"" }
 }

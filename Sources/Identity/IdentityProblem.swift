@@ -1,22 +1,21 @@
-/// Something about a file, a certificate or a name that stops the start: what is wrong, where, how to mend it.
+/// An error about a file, a certificate or a name that prevents startup: what is wrong, where, and how to fix it.
 package struct IdentityProblem: Error, Equatable, CustomStringConvertible {
-    /// What programs tell apart.
     package enum Kind: Sendable, Equatable {
-        /// The system refused: permissions, no such directory, a full disk.
+        /// A system call failed: permissions, no such directory, a full disk.
         case system
         /// A secret that group or others may read.
         case tooOpen
-        /// A file that does not hold what it should.
+        /// A file with invalid contents.
         case damaged
         /// A certificate and a key that do not belong together.
         case mismatch
-        /// A file that has to be there.
+        /// A required file does not exist.
         case missing
         /// A file that must not be overwritten.
         case exists
-        /// An authority whose time is over.
+        /// An expired CA.
         case expired
-        /// A name that is no RFC 1123 name.
+        /// Not an RFC 1123 name.
         case badName
     }
 

@@ -16,7 +16,7 @@ enum PEMText {
     }
 
     static func privateKey(_ pem: String, place: String) throws(IdentityProblem) -> Certificate.PrivateKey {
-        // OpenSSL writes the curve in a document of its own before an elliptic curve's key.
+        // OpenSSL writes a separate block with the curve parameters before an EC key.
         let documents = (try? PEMDocument.parseMultiple(pemString: pem))?.filter { $0.discriminator != "EC PARAMETERS" }
         guard let document = documents?.first, let key = try? Certificate.PrivateKey(pemDocument: document) else {
             throw IdentityProblem(
@@ -28,7 +28,7 @@ enum PEMText {
 
     static func text(_ certificate: Certificate) throws -> String { try certificate.serializeAsPEM().pemString + "\n" }
 
-    /// The complete encoding; of a certificate that was parsed, the very bytes it was parsed from.
+    /// The DER encoding. For a parsed certificate, exactly the bytes it was parsed from.
     static func der(_ certificate: Certificate) throws -> [UInt8] {
         var serializer = DER.Serializer()
         try serializer.serialize(certificate)

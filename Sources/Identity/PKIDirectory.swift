@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// The directory in which `gotunnelctl pki` keeps an authority and what it issued: `ca.crt`, `ca.key`, and for each certificate
+/// The directory in which `gotunnelctl pki` keeps a CA and what it issued: `ca.crt`, `ca.key`, and for each certificate
 /// `ROLE-NAME.crt` and `ROLE-NAME.key`. All files have mode 0600, and none is ever overwritten.
 package struct PKIDirectory: Sendable {
     package let path: String
@@ -10,7 +10,7 @@ package struct PKIDirectory: Sendable {
     package var authorityCertificate: String { "\(path)/ca.crt" }
     package var authorityKey: String { "\(path)/ca.key" }
 
-    /// Makes a new authority (`pki init`).
+    /// Creates a CA (`pki init`).
     @discardableResult
     package func initialise(cluster: String, at now: Date) throws(IdentityProblem) -> CertificateAuthority {
         try refuseExisting([authorityCertificate, authorityKey])
@@ -21,7 +21,7 @@ package struct PKIDirectory: Sendable {
         return authority
     }
 
-    /// The authority that ``initialise(cluster:at:)`` made here.
+    /// Loads the CA that ``initialise(cluster:at:)`` created here.
     package func authority() throws(IdentityProblem) -> CertificateAuthority {
         let hint = "make an authority with `gotunnelctl pki init`"
         guard let certificate = try StateFile.read(authorityCertificate, as: .open) else {

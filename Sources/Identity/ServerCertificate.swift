@@ -3,7 +3,7 @@ import FoundationEssentials
 import SwiftASN1
 import X509
 
-/// The certificate that a server shows and the key that belongs to it.
+/// A certificate that a server presents, with its private key.
 package struct ServerCertificate: Sendable {
     /// The chain as PEM text, the leaf first.
     package let certificatePEM: String
@@ -13,15 +13,15 @@ package struct ServerCertificate: Sendable {
     package let leafDER: [UInt8]
     /// What clients pin and what proofs are bound to.
     package let fingerprint: CertificateFingerprint
-    /// When the first certificate of the chain ends; nil if the leaf is self-signed: nobody judges such a one by its date.
+    /// When the first certificate of the chain expires; nil if the leaf is self-signed, since its dates are never checked.
     package let expiry: CertificateExpiry?
 
-    /// Whom the leaf names, if it has a `gotunnel://` URI.
+    /// The leaf's identity, if it has a `gotunnel://` URI.
     package var identity: CertificateIdentity? { try? CertificateIdentity(leafDER: leafDER) }
 
     package static let certificateFile = "server.crt"
     package static let keyFile = "server.key"
-    /// How long a self-signed certificate is valid: ten years, because pins and proofs vouch for it, not its date.
+    /// The validity of a self-signed certificate: ten years, because pins and proofs authenticate it, not its dates.
     package static let validDays = 3653
 
     /// The server's own self-signed certificate, made on the first start: ECDSA P-256, for the DNS name `name`.
@@ -49,8 +49,8 @@ package struct ServerCertificate: Sendable {
         return try create(certificatePath, key: key, name: name, now: now)
     }
 
-    /// What `loadOrCreate` has made there; nil where it has yet to make or complete it. Throws what would keep it from that, as far as
-    /// the files say it, and writes nothing.
+    /// Loads the pair that `loadOrCreate` made; nil if it is absent or incomplete. Writes nothing, but throws the errors that
+    /// `loadOrCreate` would throw for the existing files.
     package static func loadOwn(directory: String) throws(IdentityProblem) -> ServerCertificate? {
         let keyPath = "\(directory)/\(keyFile)"
         let key = try StateFile.read(keyPath)

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Small files that hold secrets and identities: bounded reads that refuse what others may read, writes that are all or nothing.
+/// Small files that hold secrets and identities. Reads are bounded and check permissions; writes are atomic.
 package struct StateFile: Sendable {
     package let path: String
     package let bytes: [UInt8]
@@ -8,19 +8,20 @@ package struct StateFile: Sendable {
     /// The contents, with U+FFFD for what is not UTF-8.
     package var text: String { String(decoding: bytes, as: UTF8.self) }
 
-    /// The largest file read, in bytes, unless the caller says otherwise.
+    /// The default size limit, in bytes.
     package static let maximumSize = 256 * 1024
 
     /// Who may read a file.
     package enum Secrecy: Sendable, Equatable {
-        /// Anybody: a certificate.
+        /// Anyone, as for a certificate.
         case open
-        /// The owner, and the group where that is clearly meant. Anybody if the file lies in `exempt`: systemd guards `$CREDENTIALS_DIRECTORY` by other means.
+        /// The owner, and the group where that is clearly intended. Anyone if the file is in `exempt`, because systemd protects
+        /// `$CREDENTIALS_DIRECTORY` by other means.
         case secret(exempt: String? = nil)
     }
 
-    /// The file at `path`, or `nil` if there is none. Refuses what is no regular file, what is too large and what is too open.
-    /// - Parameter maximumSize: in bytes; a larger file is refused.
+    /// The file at `path`, or `nil` if there is none. Throws if it is not a regular file, too large, or too permissive.
+    /// - Parameter maximumSize: in bytes.
     package static func read(
         _ path: String, as secrecy: Secrecy = .secret(), maximumSize: Int = StateFile.maximumSize
     ) throws(IdentityProblem) -> StateFile? {
@@ -55,10 +56,10 @@ package struct StateFile: Sendable {
         return stat(parent(of: path), &directory) != 0 || directory.st_mode & S_ISGID == 0 || directory.st_gid != file.st_gid
     }
 
-    /// Replaces or makes the file at `path` in one step: after a crash it holds either the old bytes or the new ones.
+    /// Atomically creates or replaces the file at `path`: after a crash it holds either the old bytes or the new ones.
     package static func write(_ bytes: [UInt8], to path: String, mode: mode_t) throws(IdentityProblem) {
         let directory = parent(of: path)
-        // A name of its own for each attempt, so that what a crash left behind, or another process makes, is never in the way.
+        // A unique name, so that it never collides with a leftover from a crash or with another process.
         let temporary = "\(path).new-\(String(UInt64.random(in: .min ... .max), radix: 16))"
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
@@ -75,8 +76,8 @@ package struct StateFile: Sendable {
         try syncDirectory(directory)
     }
 
-    /// Throws what would keep a file from being written into `directory`, or this from being made: no right to, no room, a disk that
-    /// fails. Leaves nothing behind.
+    /// Throws if `directory` cannot be created or written to: missing permissions, a full disk, an I/O error. Leaves nothing
+    /// behind.
     package static func tryWriting(into directory: String) throws(IdentityProblem) {
         var missing: [String] = []
         var place = directory
@@ -91,7 +92,7 @@ package struct StateFile: Sendable {
         unlink(path)
     }
 
-    /// Makes the directory, and those above it, with mode 0700 where they do not exist.
+    /// Creates the directory and any missing parents with mode 0700.
     package static func makeDirectory(_ path: String) throws(IdentityProblem) {
         if mkdir(path, 0o700) == 0 || errno == EEXIST { return }
         let above = parent(of: path)

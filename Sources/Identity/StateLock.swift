@@ -2,8 +2,8 @@
 import Glibc
 #endif
 
-/// The claim of one process on a state directory, held until it ends: two processes with one installation would evict
-/// each other for ever.
+/// An exclusive lock on a state directory, held until the process exits. Two processes with one installation id would keep
+/// evicting each other.
 package final class StateLock: Sendable {
     /// In the state directory; empty, it exists to be locked.
     package static let fileName = "lock"
@@ -14,7 +14,7 @@ package final class StateLock: Sendable {
 
     deinit { close(self.descriptor) }
 
-    /// Claims `directory`, making it with mode 0700 if it is missing. Nil when another process has it.
+    /// Locks `directory`, creating it with mode 0700 if it is missing. Nil if another process holds the lock.
     package static func acquire(directory: String) throws(IdentityProblem) -> StateLock? {
         try StateFile.makeDirectory(directory)
         let descriptor = try self.open(in: directory)
@@ -25,7 +25,7 @@ package final class StateLock: Sendable {
         return StateLock(descriptor: descriptor)
     }
 
-    /// Throws what would keep `directory`, which exists, from being claimed once whoever has it is gone.
+    /// Throws if the lock file in the existing `directory` cannot be opened. Does not take the lock.
     package static func tryOpening(directory: String) throws(IdentityProblem) { close(try self.open(in: directory)) }
 
     private static func open(in directory: String) throws(IdentityProblem) -> CInt {

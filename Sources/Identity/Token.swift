@@ -10,23 +10,22 @@ import FoundationEssentials
 /// Both ends take their key material from the text: the hex digits of the secret in lower case, as ASCII. The id names the
 /// token on the wire, in logs and in `gotunnelctl token list`; a text without an id of its own gets one derived by SHA-256.
 package struct Token: Sendable {
-    /// How good a token is.
     package enum Strength: Sendable, Equatable {
         /// `gt1_<id>_<secret>`.
         case generated
         /// 64 hex digits or more.
         case hexDigits
-        /// Anything else, taken only where the configuration says `allow_weak_token: true`.
+        /// Anything else; accepted only with `allow_weak_token: true`.
         case weak
     }
 
-    /// 8 lower-case hex digits that name the token; no secret.
+    /// 8 lower-case hex digits that identify the token. Not secret.
     package let id: String
     package let strength: Strength
     /// What every key of this token is derived from.
     let material: SymmetricKey
 
-    /// The longest text taken as a token, in bytes.
+    /// In bytes.
     package static let maximumLength = 1024
 
     /// Reads a token as a file, an environment variable or a configuration key holds it.
@@ -50,7 +49,7 @@ package struct Token: Sendable {
         }
     }
 
-    /// A new token with 256 bits from `generator`, which has to be a cryptographic one outside tests.
+    /// A new token with 256 bits from `generator`, which must be cryptographically secure outside tests.
     package static func generate(using generator: inout some RandomNumberGenerator) -> Token {
         Token(id: Hex.text(generator.bytes(4)), secret: Hex.text(generator.bytes(32)), strength: .generated)
     }
@@ -88,7 +87,7 @@ package struct Token: Sendable {
     }
 
     private static func withoutNewline(_ text: String) -> String {
-        // Swift takes CR LF for one character, so this drops either.
+        // Swift treats CR LF as one character, so this drops either.
         text.last?.isNewline == true ? String(text.dropLast()) : text
     }
 }
@@ -101,12 +100,12 @@ extension Token: CustomStringConvertible, CustomDebugStringConvertible, CustomRe
     package var customMirror: Mirror { Mirror(self, children: ["id": id]) }
 }
 
-/// Why a text is no token. No message shows any part of the text.
+/// Why a text is not a valid token. No message includes any part of the text.
 package enum TokenError: Error, Equatable, CustomStringConvertible {
     case empty
     case tooLong
     case spaceOrControlCharacter
-    /// It starts like a generated token and is not one: most often cut off when it was copied.
+    /// It has the prefix of a generated token but not its form, usually because it was truncated when copied.
     case damaged
     case weak
 

@@ -1,14 +1,14 @@
 import Crypto
 import Support
 
-/// The tokens that an acceptor takes, all for one purpose. A reload replaces the ring by another.
+/// The tokens that an acceptor accepts, all for one purpose. A reload replaces the whole ring.
 package struct TokenRing: Sendable {
     /// One token of the configuration.
     package struct Entry: Sendable {
         package let token: Token
-        /// The names of the clients that may use it. `nil`: shared, so that whoever holds it can pose as any client.
+        /// The names of the clients that may use it. `nil` makes it shared: its holder can use any client name.
         package let clients: [NamePattern]?
-        /// The name the configuration gives it, for people.
+        /// Its name in the configuration, for display.
         package let label: String?
 
         package init(_ token: Token, clients: [NamePattern]? = nil, label: String? = nil) {
@@ -28,11 +28,11 @@ package struct TokenRing: Sendable {
     private let decoy: AuthenticationKey
 
     /// - Parameters:
-    ///   - entries: the tokens; none is allowed, and then nobody is accepted.
+    ///   - entries: the tokens. If empty, every dialer is rejected.
     ///   - purpose: what they are for.
-    ///   - others: secrets for another purpose, none of which may be among the tokens: client tokens and cluster secrets exclude
-    ///     each other, or whoever runs a client could pose as a server.
-    ///   - generator: makes the key that unknown ids are verified against; has to be a cryptographic one outside tests.
+    ///   - others: secrets for another purpose, which must not be among the tokens. If a client token were also a cluster secret,
+    ///     a client could impersonate a server.
+    ///   - generator: makes the decoy key for unknown ids; must be cryptographically secure outside tests.
     package init(
         _ entries: [Entry], for purpose: KeyPurpose, distinctFrom others: [Token] = [],
         using generator: inout some RandomNumberGenerator
@@ -64,7 +64,7 @@ package struct TokenRing: Sendable {
         return TokenCandidate(key: holder?.key ?? decoy, holder: holder)
     }
 
-    /// Whether a session that this token began may go on under this ring: the token is still there and still permits the client.
+    /// Whether a session that began with this token may continue: the token still exists and still permits the client.
     package func stillPermits(tokenID: String, client name: String) -> Bool {
         holders[tokenID]?.permits(client: name) ?? false
     }
@@ -75,7 +75,7 @@ package struct TokenRing: Sendable {
     }
 }
 
-/// What a ring gives for an id before anything is proved: it verifies, and shows nothing until it has.
+/// The result of a lookup. It can verify a proof, and reveals nothing about the token until that succeeds.
 package struct TokenCandidate: Sendable {
     let key: AuthenticationKey
     fileprivate let holder: TokenHolder?
@@ -93,18 +93,17 @@ package struct VerifiedToken: Sendable {
     fileprivate let holder: TokenHolder
 
     package var id: String { holder.key.tokenID }
-    /// The name the configuration gives it, if any.
+    /// Its name in the configuration, if any.
     package var label: String? { holder.label }
     /// Whether it is bound to no client names.
     package var isShared: Bool { holder.isShared }
     /// For the acceptor's own proof and for the session's secret.
     package var key: AuthenticationKey { holder.key }
 
-    /// Whether the token's binding permits the client that named itself `name`.
+    /// Whether a client called `name` may use the token.
     package func permits(client name: String) -> Bool { holder.permits(client: name) }
 }
 
-/// A ring's own record of one token.
 private struct TokenHolder: Sendable {
     let key: AuthenticationKey
     let clients: [NamePattern]?
@@ -117,7 +116,7 @@ private struct TokenHolder: Sendable {
     }
 }
 
-/// Why a set of tokens is refused.
+/// Why a set of tokens is invalid.
 package enum TokenRingError: Error, Equatable, CustomStringConvertible {
     case duplicateID(String)
     case sameSecret(id: String, otherID: String)

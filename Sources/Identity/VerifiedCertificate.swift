@@ -1,10 +1,11 @@
 import FoundationEssentials
 import X509
 
-/// A chain that the other end of a link showed and that was accepted. A session keeps it, to be verified again after a reload.
+/// A chain that the other end of a link presented and that passed verification. A session keeps it, to verify it again after a
+/// reload.
 package struct VerifiedCertificate: Sendable, Equatable {
     package let identity: CertificateIdentity
-    /// Of the leaf, as `deny_serials` takes it.
+    /// The leaf's serial number, in the format of `deny_serials`.
     package let serial: String
     /// The trust that accepted it.
     package let trust: CertificateTrust.Version

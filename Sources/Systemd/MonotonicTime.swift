@@ -6,7 +6,7 @@ import Glibc
 import Musl
 #endif
 
-/// CLOCK_MONOTONIC, the clock that systemd measures timeouts and reloads by. It stands still while the machine sleeps.
+/// CLOCK_MONOTONIC, which systemd uses for timeouts and reloads. It does not advance during suspend.
 package enum MonotonicTime {
     package static var now: Instant {
         var time = timespec()
@@ -16,6 +16,6 @@ package enum MonotonicTime {
 }
 
 extension Duration {
-    /// As systemd wants spans: whole microseconds, not negative.
+    /// systemd's unit for durations; never negative.
     var wholeMicroseconds: UInt64 { UInt64(clamping: self.wholeNanoseconds / 1000) }
 }

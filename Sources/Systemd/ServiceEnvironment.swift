@@ -1,17 +1,16 @@
-/// All that systemd gives to a service through its environment, taken over once, first thing in `main`.
+/// What systemd passes to a service through its environment. Read once, at the start of `main`.
 ///
-/// `WATCHDOG_*` and `LISTEN_*` are taken out of the environment, so that no other process can take them for its own.
-/// `NOTIFY_SOCKET` stays, because libsystemd reads it at each call, and changing the environment beside running threads is not
-/// safe in the C library. So a child process has to be given an environment of its own choice, never this one;
-/// `NotifyAccess=main`, the default, refuses what others than the main process send in any case.
+/// `WATCHDOG_*` and `LISTEN_*` are unset, so that no other process mistakes them for its own. `NOTIFY_SOCKET` stays, because
+/// libsystemd reads it at each call and changing the environment is not thread-safe. A child process must therefore be given an
+/// explicit environment, never this one. In any case the default `NotifyAccess=main` ignores notifications from other processes.
 package struct ServiceEnvironment: Sendable {
     package let manager: ServiceManager
-    /// `nil`: nobody waits for signs of life.
+    /// `nil` if the watchdog is disabled.
     package let watchdog: WatchdogInterval?
     package let descriptors: ListenDescriptors
     package let credentials: CredentialsDirectory?
 
-    /// To be called once, before other threads run. An error leaves the environment clean all the same.
+    /// Call once, before other threads start. The variables are unset even if this throws.
     package static func receive() throws(SystemdError) -> ServiceEnvironment {
         let watchdog: Result<WatchdogInterval?, SystemdError> = Result { () throws(SystemdError) in try .receive() }
         let descriptors = try ListenDescriptors.receive()
@@ -19,8 +18,8 @@ package struct ServiceEnvironment: Sendable {
             manager: ServiceManager(), watchdog: try watchdog.get(), descriptors: descriptors, credentials: .current)
     }
 
-    /// What a program that is executed in this process's place needs on top of this environment, as `NAME=value`: it has the
-    /// same PID, so the watchdog goes on waiting for it.
+    /// The additional `NAME=value` variables for a program that replaces this one by exec. It keeps the PID, so the watchdog
+    /// still applies to it.
     ///
     /// - Parameter processID: of this process.
     package func variablesForSuccessor(processID: Int32) -> [String] {

@@ -4,11 +4,11 @@ import Glibc
 import Musl
 #endif
 
-/// What systemd or libsystemd would not do.
+/// An error from systemd or libsystemd.
 package enum SystemdError: Error, Equatable, CustomStringConvertible {
     /// A call of libsystemd failed. `code` is the `errno` value, positive.
     case failed(call: String, code: CInt)
-    /// A name of stored descriptors that systemd would not take (sd_notify(3), FDNAME=).
+    /// A name that systemd rejects for stored descriptors (sd_notify(3), FDNAME=).
     case unusableName(String)
 
     package var description: String {

@@ -1,7 +1,7 @@
 import Support
 import TunnelWire
 
-/// When to acknowledge: after so many bytes, or so long after the first of them.
+/// Decides when to send an ACK: after a number of bytes, or a delay after the first unacknowledged one.
 struct AckSchedule: Sendable {
     private let bytes: UInt64
     private let delay: Duration
@@ -19,7 +19,7 @@ struct AckSchedule: Sendable {
         self.delay = delay
     }
 
-    /// `received` bytes in all have been taken.
+    /// `received` is the session's total.
     mutating func received(_ received: UInt64, now: Instant) {
         if received > self.lastSent, self.since == nil { self.since = now }
     }
@@ -35,10 +35,10 @@ struct AckSchedule: Sendable {
         return received - self.lastSent >= enough || now >= since + self.delay
     }
 
-    /// When an ACK becomes due if nothing more arrives; nil also while one waits for the link to take bytes.
+    /// When an ACK becomes due if nothing more arrives; also nil while a due ACK waits for the link to become writable.
     var deadline: Instant? { self.isForced ? nil : self.since.map { $0 + self.delay } }
 
-    /// An ACK that is due now goes out at the next opportunity, and no timer needs to ask for it again.
+    /// Latches an ACK that is due, so that it goes out with the next write and needs no further timer.
     mutating func timePassed(_ received: UInt64, now: Instant) {
         if self.isDue(received, now: now) { self.isForced = true }
     }
@@ -49,6 +49,6 @@ struct AckSchedule: Sendable {
         self.isForced = false
     }
 
-    /// The counts were exchanged in a handshake, which is an acknowledgement too.
+    /// The handshake exchanged the counts, which serves as an ACK.
     mutating func linkAttached(_ received: UInt64) { self.sent(received) }
 }

@@ -1,24 +1,25 @@
 import Support
 import TunnelWire
 
-/// What one stream may still receive, and how much it is given next.
+/// A stream's receive window: what the peer may still send, and how much credit it gets next.
 ///
-/// The window starts at 64 KiB and doubles while half of it is used up within two round trips: then the window, not
-/// the path, was the limit. (One would not do: a full window that waits for credit gets it once in a round trip and a little more.) It never holds more than `window` bytes that the local program has not taken.
+/// The window starts at 64 KiB and doubles whenever half of it is consumed within two round trips, which shows that the window,
+/// not the path, is the limit. One round trip would be too strict, because a window-limited sender gets credit slightly less
+/// often than that. A stream never buffers more than `window` unconsumed bytes.
 struct CreditWindow: Sendable {
     private(set) var window = Limits.initialCredit
     /// Bytes that the peer may still send.
     private(set) var remaining = Limits.initialCredit
-    /// Bytes received and not yet taken by the local program.
+    /// Bytes received but not yet consumed by the local program.
     private(set) var outstanding = 0
-    /// Bytes taken since credit was last given.
+    /// Bytes consumed since the last grant.
     private var taken = 0
     private var lastGrant: Instant?
 
-    /// What the window holds beyond what every stream has.
+    /// The window's size beyond the initial credit.
     var growth: Int { self.window - Limits.initialCredit }
 
-    /// False when the peer sent more than it was allowed.
+    /// Returns false if the peer exceeded its credit.
     mutating func receive(_ bytes: Int) -> Bool {
         guard bytes <= self.remaining else { return false }
         self.remaining -= bytes
@@ -26,7 +27,7 @@ struct CreditWindow: Sendable {
         return true
     }
 
-    /// The local program has taken `bytes`. True when credit is due.
+    /// Records that the local program consumed `bytes`. Returns whether credit is due.
     mutating func take(_ bytes: Int) -> Bool {
         let bytes = min(bytes, self.outstanding)
         self.outstanding -= bytes
@@ -34,10 +35,10 @@ struct CreditWindow: Sendable {
         return self.isDue
     }
 
-    /// Half the window has been taken since the last grant.
+    /// Half the window has been consumed since the last grant.
     var isDue: Bool { self.taken >= self.window / 2 }
 
-    /// The credit to give now, in bytes. The window may grow by up to `room`, to at most `maximum`.
+    /// The credit to grant now, in bytes. The window may grow by up to `room`, to at most `maximum`.
     mutating func grant(now: Instant, roundTrip: Duration?, maximum: Int, room: Int) -> UInt32 {
         if let last = self.lastGrant, now - last <= (roundTrip ?? .milliseconds(100)) * 2 {
             let larger = min(self.window * 2, maximum, self.window + room)
@@ -52,8 +53,8 @@ struct CreditWindow: Sendable {
 }
 
 extension CreditWindow {
-    /// Goes on where another one was: what is neither `remaining` nor `outstanding` of the window has been taken. Nothing is
-    /// known of when credit was last given, so the first grant does not grow the window.
+    /// Restores a frozen window; the part that is neither `remaining` nor `outstanding` counts as consumed. The time of the last
+    /// grant is unknown, so the first grant does not grow the window.
     init(window: Int, remaining: Int, outstanding: Int) {
         self.init()
         self.window = window

@@ -1,15 +1,15 @@
 import Support
 
-/// Watches one link for silence and measures its round trip.
+/// Detects a silent link and measures its round trip.
 ///
-/// Any received byte is liveness. After an idle interval a PING is due; when one stays without any byte in answer
-/// for the rest of the timeout, the link is silent.
+/// Any received byte counts as liveness. A PING is due after each interval; if no byte follows it for the rest of the timeout,
+/// the link is silent.
 struct Heartbeat: Sendable {
     enum Verdict: Equatable, Sendable {
         case fine
-        /// Two intervals without an answer: no new streams there.
+        /// Two intervals without a response: avoid the link for new streams.
         case suspect
-        /// The whole timeout without an answer: the link is to be closed.
+        /// The whole timeout without a response: close the link.
         case silent
     }
 
@@ -19,17 +19,17 @@ struct Heartbeat: Sendable {
     private var lastHeard: Instant
     private var unansweredSince: Instant?
     private var lastPing: Instant?
-    /// A PING became due and waits for the link to take bytes.
+    /// A PING is due and waits for the link to become writable.
     private var isPingOwed = false
     /// The smoothed round trip (RFC 6298's weights), nil until the first PONG.
     private(set) var roundTrip: Duration?
-    /// The last measurement, until somebody takes it.
+    /// The last measurement, until it is collected for metrics.
     var sample: Duration?
     /// When the last PING that was answered had been sent.
     private(set) var answeredPing: Instant?
 
     init(_ configuration: SessionConfiguration, now: Instant) {
-        // A timeout below four intervals would leave no time to probe; probe more often then.
+        // A timeout below four intervals would leave no time to probe, so shorten the interval.
         let interval = min(configuration.heartbeatInterval, configuration.heartbeatTimeout / 4)
         self.interval = interval
         self.idleInterval = max(interval, configuration.idleHeartbeatInterval)
@@ -49,19 +49,18 @@ struct Heartbeat: Sendable {
         self.unansweredSince = nil
     }
 
-    /// Bytes came at this moment that nobody can read yet. True if that shows that the link is not silent.
+    /// Records that bytes arrived at `instant` but cannot be read yet. Returns whether the link is then no longer silent.
     mutating func heardUnread(at instant: Instant, now: Instant) -> Bool {
         guard let since = self.unansweredSince, instant > since else { return false }
         self.unansweredSince = instant
         return self.verdict(now: now) != .silent
     }
 
-    /// Whether a PING should go out: at once on a new link, then whenever an interval passed since the last one
-    /// and the link was quiet, and at each interval under load, to follow the round trip.
+    /// A PING is due at once on a new link, then at every interval, also under load, to track the round trip.
     func isPingDue(now: Instant, hasStreams: Bool) -> Bool { self.isPingOwed || now >= self.nextPing(hasStreams: hasStreams) }
 
-    /// A PING that is due counts from now on even if the link takes no bytes: one that is full because nobody reads
-    /// at its other end is as silent as one that answers nothing.
+    /// Counts a due PING as sent even if the link is not writable: a link that is full because the other end does not read is as
+    /// dead as one that does not respond.
     mutating func timePassed(now: Instant, hasStreams: Bool) {
         guard now >= self.nextPing(hasStreams: hasStreams) else { return }
         self.pingSent(now: now)
@@ -74,11 +73,11 @@ struct Heartbeat: Sendable {
         if self.unansweredSince == nil { self.unansweredSince = now }
     }
 
-    /// A PING is due now: somebody wants to know whether the other end still answers.
+    /// Makes a PING due now.
     mutating func probe() { self.isPingOwed = true }
 
     mutating func pongReceived(mark: UInt64, now: Instant) {
-        // The mark comes from outside; any 64 bits may be in it.
+        // The peer controls all 64 bits of the mark.
         let (nanoseconds, overflow) = now.nanoseconds.subtractingReportingOverflow(Int64(bitPattern: mark))
         let sample = Duration.nanoseconds(nanoseconds)
         guard !overflow, sample >= .zero, sample < .seconds(600) else { return }
@@ -93,7 +92,7 @@ struct Heartbeat: Sendable {
         return now >= since + self.interval * 2 ? .suspect : .fine
     }
 
-    /// When something here may change.
+    /// The next time a PING is due or the link times out.
     func deadline(hasStreams: Bool) -> Instant {
         let next = self.nextPing(hasStreams: hasStreams)
         guard let since = self.unansweredSince else { return next }

@@ -2,10 +2,10 @@ import DequeModule
 import NIOCore
 import TunnelWire
 
-/// Bytes of one stream that wait for their turn, in the buffers they were read into.
+/// A stream's bytes that wait to be scheduled, in the buffers they were read into.
 ///
-/// Sources are read only when the queue is empty, so it nearly always holds one buffer; a socket that is closing
-/// is read to its end, which may add more.
+/// Sources are read only when the queue is empty, so it nearly always holds one buffer. A closing socket is read to EOF, which
+/// may add more.
 struct OutboundQueue: Sendable {
     private var front: ByteBuffer?
     private var others: Deque<ByteBuffer> = []
@@ -25,11 +25,11 @@ struct OutboundQueue: Sendable {
         }
     }
 
-    /// The next DATA frame for `stream` with at most `limit` bytes of payload. The queue must not be empty.
+    /// The next DATA frame for `stream`, with at most `limit` bytes of payload. The queue must not be empty.
     ///
-    /// A whole buffer with room in front and no other owner gets its header in place; anything else is copied
-    /// into a buffer of its own, because one small TLS record for a header costs more than the copy. So is what is left
-    /// of a buffer that was far larger: until it is acknowledged it would pin all of it.
+    /// A whole, uniquely owned buffer with headroom gets its header in place. Anything else is copied, because a separate TLS
+    /// record for the header costs more than the copy. A small remainder of a large buffer is copied too, so that it does not pin
+    /// the buffer until it is acknowledged.
     mutating func nextFrame(stream: StreamID, limit: Int, pool: BufferPool? = nil) -> ByteBuffer? {
         guard var buffer = self.front.take() else { return nil }
         let length = min(limit, buffer.readableBytes, Limits.largestData)
@@ -43,7 +43,7 @@ struct OutboundQueue: Sendable {
         }
         self.footprint -= buffer.storageCapacity
         self.front = self.others.popFirst()
-        // The storage of a copy that was made for these bytes is the next power of two.
+        // The second test recognises a buffer that is already a tight copy, rounded up to a power of two.
         let isWorthKeeping = length * 4 >= buffer.storageCapacity || buffer.storageCapacity < 2 * (Limits.frameHeader + length)
         if isWorthKeeping, buffer.prefixInPlace(header: header) { return buffer }
         let frame = buffer.copiedFrame(header: header, length: length, pool: pool)
@@ -51,7 +51,7 @@ struct OutboundQueue: Sendable {
         return frame
     }
 
-    /// What waits, in order.
+    /// The queued buffers, in order.
     var buffers: [ByteBuffer] { (self.front.map { [$0] } ?? []) + self.others }
 
     mutating func removeAll() {
@@ -63,7 +63,7 @@ struct OutboundQueue: Sendable {
 }
 
 extension Optional {
-    /// The value, leaving nil, so that there is never a second owner.
+    /// Moves the value out and leaves nil, so that its storage stays uniquely referenced.
     fileprivate mutating func take() -> Wrapped? {
         let value = consume self
         self = nil

@@ -1,6 +1,6 @@
 import Support
 
-/// A token bucket: so many bytes a second on average, with a burst of a tenth of a second (at least 64 KiB).
+/// A token bucket with a burst of a tenth of a second, at least 64 KiB.
 struct RateLimit: Sendable {
     private let bytesPerSecond: Double
     private let burst: Double
@@ -14,13 +14,13 @@ struct RateLimit: Sendable {
         self.filledAt = now
     }
 
-    /// Whether something may pass. What passes may overdraw the bucket; the debt is waited for.
+    /// Whether sending is allowed. A send may overdraw the bucket; later sends wait until the debt is repaid.
     mutating func isOpen(now: Instant) -> Bool {
         self.fill(now: now)
         return self.available > 0
     }
 
-    /// Time has passed. Once the bucket is open again it asks for no timer, even if nothing can be sent yet.
+    /// Refills the bucket. Once open it needs no timer, even if nothing can be sent yet.
     mutating func fill(now: Instant) {
         let elapsed = (now - self.filledAt).inSeconds
         guard elapsed > 0 else { return }
@@ -30,7 +30,7 @@ struct RateLimit: Sendable {
 
     mutating func spend(_ bytes: Int) { self.available -= Double(bytes) }
 
-    /// When something may pass again; nil while it may.
+    /// When the bucket opens again; nil while it is open.
     var opensAt: Instant? {
         guard self.available <= 0 else { return nil }
         return self.filledAt + .nanoseconds(Int64((1 - self.available) / self.bytesPerSecond * 1e9) + 1)

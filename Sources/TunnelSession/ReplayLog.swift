@@ -2,14 +2,14 @@ import DequeModule
 import NIOCore
 import TunnelWire
 
-/// What was sent and is not acknowledged yet, frame by frame, and the place from which a new link continues.
+/// The frames that were sent but not acknowledged, and the position from which a new link continues.
 ///
 /// `acknowledged ≤ sent`; both count bytes of sequenced frames since the session began.
 struct ReplayLog: Sendable {
     struct Entry: Sendable {
         /// One whole frame.
         var frame: ByteBuffer
-        /// The count of the byte behind the frame.
+        /// The value of `sent` after this frame.
         var end: UInt64
         var isControl: Bool
     }
@@ -21,18 +21,18 @@ struct ReplayLog: Sendable {
     /// Bytes of control frames among them.
     private(set) var controlBytes = 0
     private var entries: Deque<Entry> = []
-    /// The next entry to send again, nil when everything has been sent on the present link.
+    /// The next entry to replay; nil when everything has been sent on the current link.
     private var cursor: Int?
-    /// Bytes of the entry at `cursor` that the peer has already.
+    /// Bytes of the entry at `cursor` that the peer already has.
     private var cursorOffset = 0
 
     /// Bytes sent and not acknowledged.
     var unacknowledged: UInt64 { self.sent - self.acknowledged }
 
-    /// Whether frames wait to be sent again.
+    /// Whether frames wait to be replayed.
     var isReplaying: Bool { self.cursor != nil }
 
-    /// Whether the peer holds the beginning of a frame: nothing else may be sent before its rest.
+    /// Whether the peer has only the start of a frame, so its rest must be sent first.
     var mustFinishFrame: Bool { self.cursorOffset > 0 }
 
     mutating func append(_ frame: ByteBuffer, isControl: Bool) {
@@ -42,7 +42,7 @@ struct ReplayLog: Sendable {
         self.entries.append(Entry(frame: frame, end: self.sent, isControl: isControl))
     }
 
-    /// Forgets what the peer has. `release` is given each buffer that is no longer needed.
+    /// Drops the acknowledged frames, passing each buffer to `release`.
     mutating func acknowledge(_ count: UInt64, release: (ByteBuffer) -> Void) throws(WireError) {
         guard count >= self.acknowledged, count <= self.sent else {
             throw WireError(.impossibleCount, "\(count) acknowledged of \(self.acknowledged)...\(self.sent)")
@@ -57,7 +57,7 @@ struct ReplayLog: Sendable {
         }
     }
 
-    /// A new link: the peer has `count` bytes, the rest is to be sent again.
+    /// Starts the replay for a new link, on which the peer reported `count` bytes received.
     mutating func rewind(to count: UInt64) throws(WireError) {
         try self.acknowledge(count) { _ in }
         guard let first = self.entries.first else {
@@ -70,7 +70,7 @@ struct ReplayLog: Sendable {
         self.cursorOffset = count > start ? Int(count - start) : 0
     }
 
-    /// The next frame, or the rest of one, to send again.
+    /// The next frame, or the rest of one, to replay.
     mutating func nextReplay() -> ByteBuffer? {
         guard let index = self.cursor else { return nil }
         var frame = self.entries[index].frame
@@ -80,13 +80,13 @@ struct ReplayLog: Sendable {
         return frame
     }
 
-    /// The link is gone: nothing is being sent again any more.
+    /// Call when the link is lost.
     mutating func stopReplay() {
         self.cursor = nil
         self.cursorOffset = 0
     }
 
-    /// The first entry went away. If it was the one to send next, its rest is not needed any more.
+    /// Adjusts the cursor after the first entry was removed. If that was the next to replay, its rest is no longer needed.
     private mutating func retreatCursor() {
         guard let index = self.cursor else { return }
         if index > 0 {
@@ -99,8 +99,7 @@ struct ReplayLog: Sendable {
 }
 
 extension ReplayLog {
-    /// Goes on where another log was when its link was lost. `frames` are whole and end at `sent`, the first of them behind
-    /// `acknowledged`.
+    /// Restores a frozen log. `frames` are complete and end at `sent`; the first ends after `acknowledged`.
     init(sent: UInt64, acknowledged: UInt64, frames: [ByteBuffer]) {
         self.init()
         self.sent = sent - frames.reduce(0) { $0 + UInt64($1.readableBytes) }
@@ -109,6 +108,6 @@ extension ReplayLog {
         self.acknowledged = acknowledged
     }
 
-    /// What is kept, in the order in which it was sent.
+    /// The unacknowledged frames, in the order they were sent.
     var frames: [ByteBuffer] { self.entries.map(\.frame) }
 }

@@ -1,29 +1,29 @@
 import NIOCore
 import TunnelWire
 
-/// What would be lost, and what would not, were the session to end now.
+/// What would be lost if the session ended now.
 extension Session {
-    /// Whether the other end still lacks bytes, or an end, of streams that the local side may have forgotten: a program that has sent all it
-    /// had is gone before the last of it has arrived. False without a link, when nobody can say how long that will take.
+    /// Whether the peer has yet to acknowledge DATA or FIN of some stream. That includes streams already closed here, since a
+    /// program can exit before its last bytes arrive. False without a link, because the wait would be unpredictable.
     package var hasUnconfirmedData: Bool {
         guard self.isAttached else { return false }
         return self.queuedFootprint > 0 || !self.unconfirmed.isEmpty
     }
 
-    /// Streams that need the session no more: each end has sent all it had, and everything has arrived. What is left is for a local program
-    /// to take.
+    /// Streams that no longer need the session: both ends have finished and everything has arrived. Only delivery to the local
+    /// program may remain.
     package func completeStreams() -> Set<StreamID> {
         let finished = Set(self.streams.lazy.filter { $0.state.isFinSent && $0.state.isRemoteFinished }.map(\.id))
         return finished.isEmpty ? [] : finished.subtracting(self.unconfirmed)
     }
 
-    /// An ACK of all that has arrived, due or not.
+    /// An ACK of everything received, whether or not one is due.
     package mutating func lastAcknowledgement() -> ByteBuffer {
         self.acks.sent(self.received)
         return LinkFrames.ack(self.received)
     }
 
-    /// Streams of which DATA or FIN is queued as a frame, or not acknowledged. Nobody waits for those that were reset.
+    /// Streams with a queued or unacknowledged DATA or FIN frame, except those that were reset.
     private var unconfirmed: Set<StreamID> {
         let frames = self.control.compactMap(\.frameHeader) + self.replay.frames.compactMap(\.frameHeader)
         let sent = Set(frames.lazy.filter { $0.type == .data || $0.type == .fin }.map(\.stream))

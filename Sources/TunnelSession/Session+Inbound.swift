@@ -2,15 +2,15 @@ import NIOCore
 import Support
 import TunnelWire
 
-/// Bytes of the link, turned into events.
+/// Decodes the link's bytes into events.
 extension Session {
-    /// Hands over bytes of the link. Call `nextEvent` until it returns nil before feeding more.
+    /// Passes in bytes from the link. Call `nextEvent` until it returns nil before feeding more.
     package mutating func feed(_ bytes: ByteBuffer, now: Instant) {
         self.heartbeat.heard(now: now)
         self.decoder.feed(bytes)
     }
 
-    /// The next thing that the bytes mean. A thrown error is the peer's violation: close the link, end the session.
+    /// The next event. An error is a protocol violation by the peer: close the link and end the session.
     package mutating func nextEvent(now: Instant, pool: BufferPool? = nil) throws(WireError) -> SessionEvent? {
         while let decoded = try self.decoder.next() {
             self.acks.received(self.decoder.received, now: now)
@@ -61,7 +61,7 @@ extension Session {
         guard let message = try ControlMessage(type, payload: payload) else { return nil }
         switch message {
         case .goAway(let goAway): self.isPeerDraining = !goAway.isCalledOff
-        // Only who dials knows how long it will look for a link; a server's wish is none of a client's business.
+        // Only the dialer knows how long it will keep redialling, so a dialer ignores the acceptor's window.
         case .resumeWindow(let window) where self.side == .acceptor:
             self.announcedWindow = min(.milliseconds(Int64(window.milliseconds)), .seconds(3600))
         default: break
@@ -160,7 +160,7 @@ extension Session {
 
     // MARK: Stream ids
 
-    /// The stream's place; nil when it lived and is gone, which is a legal drop. One that never was is a violation.
+    /// The stream's slot; nil for a closed stream, whose frames are dropped. A stream that was never opened is a violation.
     private func liveStream(_ id: StreamID) throws(WireError) -> StreamTable.Slot? {
         if let slot = self.streams.slot(of: id) { return slot }
         let isPast = self.isOwn(id) ? self.isNewer(self.nextStream, than: id) : !self.isNewer(id, than: self.highestPeerStream)
@@ -170,6 +170,6 @@ extension Session {
 
     private func isOwn(_ id: StreamID) -> Bool { (id & 1 == 1) == (self.side == .dialer) }
 
-    /// Serial number arithmetic (RFC 1982): ids may wrap around after two thousand million streams.
+    /// Serial number arithmetic (RFC 1982): ids wrap around after 2^31 streams.
     private func isNewer(_ id: StreamID, than other: StreamID) -> Bool { Int32(bitPattern: id &- other) > 0 }
 }

@@ -2,12 +2,12 @@ import NIOCore
 import Support
 import TunnelWire
 
-/// What goes onto the link, and in which order.
+/// Schedules the frames for the link.
 extension Session {
-    /// The next frame for a link that is writable, nil when there is nothing to send.
+    /// The next frame for a writable link; nil if there is nothing to send.
     ///
-    /// The rest of a frame that the last link cut comes first. Then what is not sequenced (ACK, PONG, PING), what must
-    /// be sent again, control frames, credit, and at last data, each stream in its turn.
+    /// In order: the rest of a frame cut off on the previous link, unsequenced frames (ACK, PONG, PING), replayed frames, control
+    /// frames, credit, and finally data, round robin between streams.
     package mutating func nextWrite(now: Instant, pool: BufferPool? = nil) -> ByteBuffer? {
         guard self.isAttached else { return nil }
         if let rest = self.finishFrame() { return rest }
@@ -21,10 +21,10 @@ extension Session {
         return self.nextData(now: now, pool: pool)
     }
 
-    /// The rest of a frame that the last link cut, once: the peer takes whatever comes first on a new link for it.
+    /// The rest of a frame cut off on the previous link, returned once. The peer expects it first on a new link.
     package mutating func finishFrame() -> ByteBuffer? { self.replay.mustFinishFrame ? self.replay.nextReplay() : nil }
 
-    /// The same for a link that will not carry the session, to a peer that has received `count` bytes.
+    /// Like `finishFrame`, for a link that will not be attached and a peer that has received `count` bytes.
     package func restOfFrame(peerReceived count: UInt64) throws(WireError) -> ByteBuffer? {
         var replay = self.replay
         try replay.rewind(to: count)
@@ -52,7 +52,7 @@ extension Session {
         return nil
     }
 
-    /// These are many and gone when the next is due, so they share a buffer.
+    /// These frames are frequent and usually written before the next is due, so they share one buffer.
     private mutating func linkFrame(_ type: FrameType, _ value: UInt64) -> ByteBuffer {
         LinkFrames.write(type, value, into: &self.lastLinkFrame)
         return self.lastLinkFrame
@@ -67,20 +67,20 @@ extension Session {
         }
         while let id = self.creditDue.popFirst() {
             guard let slot = self.streams.slot(of: id) else { continue }
-            // What a relay has taken is still held, by the session that it goes out with.
+            // Bytes that a relay has consumed are still in memory, in the outgoing session.
             if isExhausted, self.streams[slot].isRelay {
                 self.postponedCredit.append(id)
                 continue
             }
             self.streams[slot].isCreditDue = false
             guard !self.streams[slot].isRemoteFinished else { continue }
-            // Without memory, only for a program that has taken everything: what comes for it does not stay. Were it given none, two
-            // full ends could wait for each other. The others are due again when they take more.
+            // Out of memory, grant credit only to a stream whose program has consumed everything, since its data does not pile
+            // up. Granting none could deadlock two exhausted ends. The other streams become due again when they consume more.
             guard !isExhausted || self.streams[slot].incoming.outstanding == 0 else { continue }
             let before = self.streams[slot].incoming.growth
             let credit = self.streams[slot].incoming.grant(
                 now: now, roundTrip: self.roundTrip, maximum: self.configuration.maximumStreamWindow,
-                // Half of what the others have left: streams that were busy once and are idle now keep theirs.
+                // Only half of the remaining room, because streams that have gone idle keep their windows.
                 room: isExhausted ? 0 : max(0, (self.configuration.windowGrowth - self.windowGrowth - before) / 2))
             self.windowGrowth += self.streams[slot].incoming.growth - before
             self.creditRate?.spend(Int(credit))
@@ -89,9 +89,9 @@ extension Session {
         return nil
     }
 
-    /// Deficit round robin (Shreedhar and Varghese, 1995) over the streams that have bytes and credit; those that were
-    /// idle come first, as in RFC 8290 (4.1 and 4.2), so that a byte typed into a shell does not wait for bulk. For a stream that is alone
-    /// only the length of a frame counts.
+    /// Deficit round robin (Shreedhar and Varghese, 1995) over the streams that have data and credit. Previously idle streams go
+    /// first, as in RFC 8290 (4.1 and 4.2), so that a keystroke does not wait for bulk data. A lone stream is limited only by the
+    /// frame length.
     private mutating func nextData(now: Instant, pool: BufferPool?) -> ByteBuffer? {
         guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
         while let (id, isFresh) = self.nextInTurn() {
@@ -106,14 +106,14 @@ extension Session {
         return nil
     }
 
-    /// Every new stream is fresh, and new ones may come without end: after eight turns' worth of them one of the others has its own.
+    /// An endless supply of new streams would starve the ring, so it gets a turn after every eight quanta of fresh data.
     private mutating func nextInTurn() -> (id: StreamID, isFresh: Bool)? {
         if self.freshBytes >= 8 * self.turn, let id = self.ring.popFirst() { return (id, false) }
         if let id = self.fresh.popFirst() { return (id, true) }
         return self.ring.popFirst().map { ($0, false) }
     }
 
-    /// A fresh stream has its turn in one frame. The turns of the ring may take several, between which fresh ones can go.
+    /// A fresh stream sends its turn as one frame. A turn of the ring may take several, and fresh streams can go in between.
     private mutating func dataFrame(
         _ id: StreamID, at slot: StreamTable.Slot, isFresh: Bool, pool: BufferPool?
     ) -> ByteBuffer? {
@@ -136,7 +136,7 @@ extension Session {
         return frame
     }
 
-    /// The stream goes to the end of the ring, or stays in front while much of its turn is left, or enough for all that it has.
+    /// Moves the stream to the end of the ring, unless it has a quarter of a turn left, or enough for all its queued bytes.
     private mutating func keepTurn(
         _ id: StreamID, at slot: StreamTable.Slot, isAlone: Bool, spent: Int
     ) {

@@ -1,9 +1,9 @@
 import NIOCore
 import TunnelWire
 
-/// What the local side does with streams.
+/// Local operations on streams.
 extension Session {
-    /// Asks the peer for a stream. Its fate arrives as an event: accepted, then opened or refused.
+    /// Requests a stream from the peer. The outcome arrives as events: accepted, then opened or refused.
     package mutating func open(_ open: Open) throws(Refusal) -> StreamID {
         guard !self.isPeerDraining else { throw Refusal(.draining, "the other end is draining") }
         guard self.pressure == .none else { throw Refusal(.busy, "the memory budget is nearly used up") }
@@ -11,7 +11,7 @@ extension Session {
             throw Refusal(.busy, "the session has its \(self.configuration.streams) streams already")
         }
         guard self.controlBytes <= self.configuration.controlBytes / 2 else {
-            // While a link is away, programs may try again and again; that alone must not end the session.
+            // Programs may keep retrying during a link outage; their OPENs must not trip the control flood limit.
             throw Refusal(.busy, "too many requests wait for the other end")
         }
         while self.nextStream == 0 || self.streams[self.nextStream] != nil { self.nextStream &+= 2 }
@@ -23,7 +23,7 @@ extension Session {
         return id
     }
 
-    /// The local side of a stream that the peer opened is connected.
+    /// Reports that the target of the peer's stream is connected.
     package mutating func opened(_ id: StreamID) {
         guard let slot = self.streams.slot(of: id), self.streams[slot].phase == .answering else { return }
         self.streams[slot].phase = .open
@@ -33,7 +33,7 @@ extension Session {
         self.finishIfDrained(id, at: slot)
     }
 
-    /// A stream that the peer opened cannot be served.
+    /// Refuses a stream that the peer opened.
     package mutating func refuse(_ id: StreamID, _ refusal: Refusal) {
         guard let stream = self.streams[id], stream.phase == .answering else { return }
         self.forget(id)
@@ -43,16 +43,15 @@ extension Session {
     /// Whether the session still knows the stream.
     package func isLive(_ id: StreamID) -> Bool { self.streams[id] != nil }
 
-    /// Whether the stream has bytes that may go ahead of its RESET: they wait only for the link, and no FIN would follow them, which
-    /// the peer would take for a good end.
+    /// Whether the stream has bytes that may be sent before its RESET: they wait only for the link, and no FIN would follow them,
+    /// which the peer would take for a clean end.
     package func hasUndeliveredData(_ id: StreamID) -> Bool {
         self.streams[id].map { $0.isSendable && !$0.isLocalFinished } ?? false
     }
 
-    /// Bytes read from the local program, before its `finish`. A buffer that is mostly empty is copied, so that it pins
-    /// nothing.
+    /// Queues bytes from the local program; call before `finish`. A mostly empty buffer is copied, so that it is not pinned.
     ///
-    /// Returns whether the source may be read again before these are sent, because they are few.
+    /// Returns whether so little is queued that the source may be read again at once.
     @discardableResult
     package mutating func send(_ id: StreamID, _ bytes: consuming ByteBuffer, pool: BufferPool? = nil) -> Bool {
         guard bytes.readableBytes > 0, let slot = self.streams.slot(of: id) else { return false }
@@ -81,14 +80,14 @@ extension Session {
     package mutating func reset(_ id: StreamID, _ code: ResetCode) {
         guard let stream = self.streams[id] else { return }
         self.forget(id)
-        // A stream whose both ends are finished is over for the peer; only bytes on their way out were left here.
+        // If both ends have finished, the peer has already closed the stream; only local delivery was left.
         guard !(stream.isFinSent && stream.isRemoteFinished) else { return }
         guard stream.unsentOpen == 0 else { return self.withdrawOpen(id, bytes: stream.unsentOpen) }
         self.enqueueControl(Reset(code).frame(stream: id))
     }
 
-    /// Takes back an OPEN that has not been sent yet: the peer never hears of the stream. The frame stays in the queue until
-    /// most of what waits there is of that kind, because looking for each would take longer the more there are.
+    /// Cancels an unsent OPEN, so the peer never sees the stream. The frame is removed lazily, once half of the queue is
+    /// cancelled, because searching for each would take quadratic time.
     private mutating func withdrawOpen(_ id: StreamID, bytes: Int) {
         self.controlQueued -= bytes
         self.withdrawn.insert(id)
@@ -96,7 +95,7 @@ extension Session {
         self.dropWithdrawn()
     }
 
-    /// Removes from the queue what was taken back.
+    /// Removes the cancelled OPENs from the queue.
     mutating func dropWithdrawn() {
         guard !self.withdrawn.isEmpty else { return }
         let withdrawn = self.withdrawn
@@ -104,7 +103,7 @@ extension Session {
         self.withdrawn = []
     }
 
-    /// The next control frame that is still wanted.
+    /// The next control frame, skipping cancelled OPENs.
     mutating func nextControl() -> ByteBuffer? {
         while let frame = self.control.popFirst() {
             guard let id = frame.openedStream else { return frame }
@@ -115,7 +114,7 @@ extension Session {
         return nil
     }
 
-    /// The local program has taken `bytes` of what `data` events delivered.
+    /// Reports that the local program has consumed `bytes` of what `data` events delivered.
     package mutating func consumed(_ id: StreamID, _ bytes: Int) {
         guard let slot = self.streams.slot(of: id) else { return }
         let before = self.streams[slot].incoming.outstanding
@@ -128,11 +127,10 @@ extension Session {
         self.forgetIfDone(id, at: slot)
     }
 
-    /// A stream whose source should be read now; it is read once, then asked for again. Nil while there is no link or
-    /// what is unacknowledged fills the replay buffer.
+    /// The next stream whose source should be read once. Nil while there is no link or the replay buffer is full.
     ///
-    /// Relays are read even when the process has no memory left: what waits there is held already, by the session that it came
-    /// from, and nothing but its way on can free it.
+    /// Relays are read even when the memory budget is exhausted: their data is already held by the incoming session, and only
+    /// forwarding it frees that memory.
     package mutating func nextWantingRead() -> StreamID? {
         guard self.hasRoom else { return nil }
         while let id = self.relaysWantingRead.popFirst() ?? (self.mayReadSources ? self.wantingRead.popFirst() : nil) {
@@ -143,28 +141,28 @@ extension Session {
         return nil
     }
 
-    /// The source can be read from now on: if `nextWantingRead` has named it too early, it does so again.
+    /// Reports that the source can now be read, so that `nextWantingRead` returns it again if it came up too early.
     package mutating func sourceIsReady(_ id: StreamID) {
         if let slot = self.streams.slot(of: id) { self.markWantsRead(id, at: slot) }
     }
 
-    /// The source of this stream is the other half of a relay: a stream of another session in this process.
+    /// Marks the stream's source as a relay: a stream of another session in this process.
     package mutating func markRelay(_ id: StreamID) {
         guard let slot = self.streams.slot(of: id) else { return }
         self.streams[slot].isRelay = true
-        // What stays in the other list finds it fed.
+        // Its entry in `wantingRead` is skipped once `wantsRead` is cleared.
         if self.streams[slot].wantsRead { self.relaysWantingRead.append(id) }
     }
 
-    /// Whether more than one stream has bytes to send; nil while none has, which says nothing of those that send all the time.
+    /// Whether more than one stream has data to send. Nil while none has, since busy streams are also briefly empty.
     package var isCompeting: Bool? { self.scheduledStreams == 0 ? nil : self.scheduledStreams > 1 }
 
     var scheduledStreams: Int { self.fresh.count + self.ring.count }
 
     private var hasRoom: Bool { self.isAttached && self.replay.footprint < self.configuration.replayBuffer }
 
-    /// Without memory, a session goes on that keeps less than two full buffers for its peer: others may keep theirs for as long as they
-    /// like.
+    /// With the budget exhausted, a session still reads while it holds less than two full buffers, because other sessions may
+    /// hold their memory indefinitely.
     private var mayReadSources: Bool {
         self.hasRoom && (self.pressure != .exhausted || self.replay.footprint + self.queuedFootprint < 2 * Limits.initialCredit)
     }
@@ -183,8 +181,8 @@ extension Session {
         if self.streams[slot].isRelay { self.relaysWantingRead.append(id) } else { self.wantingRead.append(id) }
     }
 
-    /// Queues the FIN behind the last byte. It goes with the control frames, because it may not wait for the replay
-    /// buffer to become free. The stream may be forgotten, so `place` is not valid any more.
+    /// Queues FIN after the last byte, as a control frame so that it does not wait for room in the replay buffer. May remove the
+    /// stream, which invalidates `slot`.
     mutating func finishIfDrained(_ id: StreamID, at slot: StreamTable.Slot) {
         guard self.streams[slot].isFinReady else { return }
         self.streams[slot].isFinSent = true
@@ -196,7 +194,7 @@ extension Session {
         if self.streams[slot].isDone { self.forget(id) }
     }
 
-    /// The stream is over: gives back all that was counted for it.
+    /// Removes a closed stream and releases its memory accounting.
     mutating func forget(_ id: StreamID) {
         guard let stream = self.streams.remove(id) else { return }
         self.queuedFootprint -= stream.outbound.footprint
@@ -206,7 +204,7 @@ extension Session {
 }
 
 extension ByteBuffer {
-    /// The stream of a frame that is an OPEN, nil for any other.
+    /// The stream id if this frame is an OPEN, otherwise nil.
     fileprivate var openedStream: StreamID? {
         guard let packed = self.getInteger(at: self.readerIndex, as: UInt64.self) else { return nil }
         let header = FrameHeader(packed: packed)

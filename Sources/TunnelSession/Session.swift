@@ -3,13 +3,13 @@ import NIOCore
 import Support
 import TunnelWire
 
-/// One end of a resumable, multiplexed conversation between two processes; it outlives the links that carry it.
+/// One end of a resumable, multiplexed connection between two processes. It outlives the links that carry it.
 ///
-/// A sans-IO state machine that is pulled: hand it bytes with `feed` and ask `nextEvent` until it has no more; ask
-/// `nextWrite` for frames as long as the link is writable. A frame gets its place in the sequence only then, so what a
-/// new link must repeat is only what was under way when the old one broke.
+/// A pull-based sans-IO state machine: `feed` it bytes and call `nextEvent` until it returns nil; call `nextWrite` while the link
+/// is writable. A frame is sequenced only when it is pulled, so a new link replays only what was in flight when the old one
+/// broke.
 ///
-/// What handles DATA takes a ``BufferPool``, and allocates nothing then. Without one it does the same with new buffers.
+/// The methods that handle DATA do not allocate when given a ``BufferPool``. Without one they behave the same, with new buffers.
 package struct Session: Sendable {
     package let configuration: SessionConfiguration
     package let side: SessionSide
@@ -19,60 +19,60 @@ package struct Session: Sendable {
     var acks: AckSchedule
     var heartbeat: Heartbeat
     var streams = StreamTable()
-    /// Streams that have something to send after they had nothing: they go before all others, for one turn.
+    /// Streams that have data after being idle. They go before all others, for one turn.
     var fresh: Deque<StreamID> = []
-    /// Streams that had a turn and wait for the next, in order. One that has sent all it had stays until its turn comes,
-    /// so that nobody is fresh more often than the others have turns.
+    /// Streams waiting for their next turn, in order. One that has sent everything stays until its turn comes, so that it cannot
+    /// be fresh more often than the others get turns.
     var ring: Deque<StreamID> = []
-    /// What the fresh ones have sent since a stream of the ring began a turn.
+    /// Bytes sent by fresh streams since a stream of the ring last began a turn.
     var freshBytes = 0
     /// Control frames that are not sequenced yet.
     var control: Deque<ByteBuffer> = []
     var controlQueued = 0
-    /// Streams whose OPEN is among the control frames but is not to be sent.
+    /// Streams whose OPEN is still in `control` but was cancelled.
     var withdrawn: Set<StreamID> = []
     var creditDue: Deque<StreamID> = []
-    /// Those that are given none before there is memory again.
+    /// Streams whose credit is withheld until memory is available.
     var postponedCredit: [StreamID] = []
     var wantingRead: Deque<StreamID> = []
-    /// The same for relays.
+    /// Like `wantingRead`, for relays.
     var relaysWantingRead: Deque<StreamID> = []
     var pongMark: UInt64?
-    /// The last ACK, PING or PONG.
+    /// The reused buffer of the last ACK, PING or PONG.
     var lastLinkFrame = ByteBuffer()
     var nextStream: StreamID
     var highestPeerStream: StreamID
     var detachedAt: Instant?
-    /// When the window of a session without a link became shorter: it counts from then.
+    /// When the resume window of a detached session was shortened; it counts from then.
     var windowShortenedAt: Instant?
     var windowGrowth = 0
     var queuedFootprint = 0
     var outstanding = 0
-    /// What the peer said last of its resume window.
+    /// The last resume window that the peer announced.
     var announcedWindow: Duration?
     var ownWindow: Duration?
-    /// What the peer is told; nil: `ownWindow`.
+    /// The resume window sent to the peer, if it differs from `ownWindow`.
     var advertisedWindow: Duration?
     var isWindowUnsent = false
     var sendRate: RateLimit?
-    /// Bounds what arrives by bounding the credit that is given.
+    /// Limits the incoming rate by limiting the credit granted.
     var creditRate: RateLimit?
 
     /// Whether a link carries the session now.
     package internal(set) var isAttached = false
-    /// No new streams from the peer: this process drains.
+    /// This process is draining and refuses new streams.
     package internal(set) var isDraining = false
-    /// No new streams to the peer: it drains.
+    /// The peer is draining and refuses new streams.
     package internal(set) var isPeerDraining = false
-    /// What a stream may send in its turn while others wait, in bytes: the driver widens it on a fast link.
+    /// The bytes that a stream may send per turn while others wait. The driver raises it on a fast link.
     package var turn: Int
-    /// What one DATA frame may carry of a stream that sends all the time, in bytes: the driver shortens it on a slow link.
+    /// The largest DATA payload of a bulk stream, in bytes. The driver lowers it on a slow link.
     package var longestFrame = Limits.largestData
-    /// How full the process's memory is; set by the driver before it calls anything else.
+    /// The process's memory pressure. The driver sets it before any other call.
     package var pressure = MemoryPressure.none
     /// How many links have carried the session after the first.
     package internal(set) var resumes = 0
-    /// Bytes that were sent a second time, over all resumes.
+    /// Bytes replayed, over all resumes.
     package internal(set) var replayedBytes: UInt64 = 0
 
     package init(side: SessionSide, configuration: SessionConfiguration, now: Instant) {
@@ -91,7 +91,7 @@ package struct Session: Sendable {
 
     // MARK: What it holds
 
-    /// What its driver keeps in step with it.
+    /// The values that the driver tracks.
     package struct Upkeep: Sendable {
         /// See ``Session/heldBytes``.
         package var heldBytes: Int
@@ -101,24 +101,24 @@ package struct Session: Sendable {
         package var nextTimer: Instant?
     }
 
-    /// Asked after every pump. Mutating although it changes nothing: for a question, another module would copy the whole session
-    /// out of the object that holds it.
+    /// Called after every pump. Declared mutating although it changes nothing: for a non-mutating call, another module would copy
+    /// the whole session out of the object that holds it.
     package mutating func upkeep() -> Upkeep {
         Upkeep(heldBytes: self.heldBytes, replayBytes: self.replayBytes, nextTimer: self.nextTimer)
     }
 
-    /// What the heartbeat says of the link; asked after every read of it, and mutating for the same reason.
+    /// Called after every read from the link, and mutating for the same reason as `upkeep`.
     package mutating func heartbeatStatus(now: Instant) -> (roundTrip: Duration?, isLate: Bool, answeredPing: Instant?) {
         (self.roundTrip, self.isSuspect(now: now), self.answeredPing)
     }
 
-    /// Bytes of sequenced frames received: what a resume tells the peer.
+    /// Bytes of sequenced frames received, which a resume reports to the peer.
     package var received: UInt64 { self.decoder.received }
 
-    /// Bytes of sequenced frames sent, repeats not counted.
+    /// Bytes of sequenced frames sent, excluding replays.
     package var sent: UInt64 { self.replay.sent }
 
-    /// Memory held for this session in bytes: unacknowledged frames, queued frames and data, data not yet taken.
+    /// Memory held for this session, in bytes: unacknowledged frames, queued frames and data, and unconsumed data.
     package var heldBytes: Int {
         self.replay.footprint + self.controlQueued + self.queuedFootprint + self.outstanding + self.decoder.heldBytes
     }
@@ -140,13 +140,12 @@ package struct Session: Sendable {
     /// When the last PING that was answered had been sent, nil before the first.
     package var answeredPing: Instant? { self.heartbeat.answeredPing }
 
-    /// Sends a PING at once: somebody doubts that the other end still answers.
+    /// Makes a PING due now.
     package mutating func probe() {
         if self.isAttached { self.heartbeat.probe() }
     }
 
-    /// Bytes of the link came at this moment, and none that could be handed over: a part of a TLS record. After `linkSilent`; true if the
-    /// link is not silent for that reason.
+    /// Call after `linkSilent` if a partial TLS record arrived at `instant`. Returns whether the link is then no longer silent.
     package mutating func heardUnread(at instant: Instant, now: Instant) -> Bool {
         self.heartbeat.heardUnread(at: instant, now: now)
     }
@@ -157,11 +156,11 @@ package struct Session: Sendable {
     /// How long the session waits for a new link: what the peer announced last, else the configured window.
     package var resumeWindow: Duration { self.announcedWindow ?? self.ownWindow ?? self.configuration.resumeWindow }
 
-    /// How long this end will look for a new link from now on. The peer is told once a link carries the session.
+    /// Sets how long this end waits for a new link. The peer is told once a link is attached.
     ///
-    /// A shorter one leaves a session that waits already as long as it says, counted from now.
+    /// If the session is already detached, a shorter window counts from now.
     ///
-    /// - Parameter announced: what the peer is told instead: without a link it hears of no change, so it is told the longest.
+    /// - Parameter announced: the window to send instead. A detached peer cannot learn of changes, so pass the longest.
     package mutating func setResumeWindow(_ window: Duration, announcing announced: Duration? = nil, now: Instant) {
         if self.detachedAt != nil, window < self.resumeWindow { self.windowShortenedAt = now }
         if window > self.resumeWindow { self.windowShortenedAt = nil }
@@ -180,7 +179,7 @@ package struct Session: Sendable {
 
     // MARK: Links
 
-    /// A link carries the session from now on. `peerReceived` is the peer's count from the handshake.
+    /// Attaches a link. `peerReceived` is the peer's count from the handshake.
     package mutating func attach(peerReceived: UInt64, now: Instant) throws(WireError) {
         let isResume = self.detachedAt != nil
         try self.replay.rewind(to: isResume ? self.withInjectedError(peerReceived) : peerReceived)
@@ -195,7 +194,7 @@ package struct Session: Sendable {
         if self.isWindowUnsent { self.sendResumeWindow() }
     }
 
-    /// What the peer has received, as far as this build tells the truth.
+    /// The peer's count, deliberately skewed in builds with fault injection.
     private func withInjectedError(_ peerReceived: UInt64) -> UInt64 {
         #if FAULTS
         let error = self.configuration.resumeError
@@ -205,7 +204,7 @@ package struct Session: Sendable {
         return peerReceived
     }
 
-    /// The link is gone; streams stay.
+    /// Call when the link is lost. Streams stay open.
     package mutating func detach(now: Instant) {
         guard self.isAttached else { return }
         self.isAttached = false
@@ -218,12 +217,12 @@ package struct Session: Sendable {
 
     // MARK: Time
 
-    /// When a session without a link is given up.
+    /// When a detached session expires.
     private var resumeDeadline: Instant? {
         self.detachedAt.map { max($0, self.windowShortenedAt ?? $0) + self.resumeWindow }
     }
 
-    /// When `onTimer` should be called next. After it was called this lies in the future, unless it said that something is over.
+    /// When to call `onTimer` next. After that call it is in the future, unless the call returned an event.
     package var nextTimer: Instant? {
         if let resumeDeadline = self.resumeDeadline { return resumeDeadline }
         guard self.isAttached else { return nil }
@@ -233,7 +232,7 @@ package struct Session: Sendable {
         return Instant.earlier(beat, Instant.earlier(self.acks.deadline, Instant.earlier(sending, crediting)))
     }
 
-    /// Time has passed. Afterwards `nextWrite` may have something.
+    /// Processes due timers. Call `nextWrite` afterwards.
     package mutating func onTimer(now: Instant) -> TimerEvent? {
         if let resumeDeadline = self.resumeDeadline { return now >= resumeDeadline ? .resumeExpired : nil }
         guard self.isAttached else { return nil }
@@ -246,7 +245,7 @@ package struct Session: Sendable {
 
     // MARK: Control
 
-    /// Queues a message about the session itself.
+    /// Queues a session control message.
     package mutating func send(_ message: ControlMessage) {
         switch message {
         case .services: self.dropUnsent(.services)
@@ -256,7 +255,7 @@ package struct Session: Sendable {
         self.enqueueControl(message.frame())
     }
 
-    /// Each message of these types replaces the one before. Without a link there may be many.
+    /// Each message of these types supersedes the previous one, and without a link they would pile up.
     private mutating func dropUnsent(_ type: FrameType) {
         var dropped = 0
         self.control.removeAll { frame in
@@ -267,14 +266,14 @@ package struct Session: Sendable {
         self.controlQueued -= dropped
     }
 
-    /// Tells the peer to open no more streams here, and refuses those it still opens.
+    /// Sends GOAWAY, and refuses the streams that the peer still opens.
     package mutating func drain(deadline: Duration, reason: String) {
         self.isDraining = true
         let milliseconds = UInt32(clamping: deadline.wholeMilliseconds)
         self.send(.goAway(GoAway(deadlineMilliseconds: max(1, milliseconds), reason: reason)))
     }
 
-    /// The drain was called off: the peer may open streams again.
+    /// Cancels the drain, so the peer may open streams again.
     package mutating func undrain() {
         guard self.isDraining else { return }
         self.isDraining = false
@@ -286,7 +285,7 @@ package struct Session: Sendable {
         self.controlQueued += frame.readableBytes
     }
 
-    /// Ends a session whose peer makes it queue control frames without end and acknowledges none.
+    /// Throws if the peer keeps provoking control frames without acknowledging them.
     func checkControlFlood() throws(WireError) {
         guard self.controlBytes <= self.configuration.controlBytes else {
             throw WireError(.controlFlood, "\(self.controlBytes) bytes of control frames are unacknowledged")

@@ -1,59 +1,59 @@
 import TunnelWire
 
-/// Which end of a session this is: it decides the parity of stream ids and who looks for a new link.
+/// Which end of a session this is. It decides the parity of stream ids and which end redials.
 package enum SessionSide: Sendable {
     /// Opened the session; its streams have odd ids.
     case dialer
-    /// Answered; its streams have even ids.
+    /// Accepted the session; its streams have even ids.
     case acceptor
 }
 
-/// The bounds and times of one session. Sizes in bytes.
+/// The limits and timeouts of one session. Sizes are in bytes.
 package struct SessionConfiguration: Sendable {
-    /// The most that is kept of what was sent and not yet acknowledged.
+    /// The limit on sent but unacknowledged data.
     package var replayBuffer = 16 << 20
-    /// The most streams alive at once, counting both directions of opening.
+    /// The limit on concurrent streams, opened by either end.
     package var streams = 16_384
     /// What one stream's window may grow to.
     package var maximumStreamWindow = 8 << 20
     /// What all windows together may grow beyond the guaranteed 64 KiB each.
     package var windowGrowth = 16 << 20
-    /// The most that unacknowledged control frames (CREDIT, FIN, RESET …) may take before the session ends.
+    /// The limit on unacknowledged control frames (CREDIT, FIN, RESET …); exceeding it ends the session.
     package var controlBytes = 1 << 20
-    /// An idle link is probed after this long while there are streams.
+    /// The PING interval while there are streams.
     package var heartbeatInterval: Duration = .seconds(1)
-    /// And after this long while there are none.
+    /// The PING interval while there are none.
     package var idleHeartbeatInterval: Duration = .seconds(5)
-    /// A link on which nothing was heard for this long, although it was probed, is closed.
+    /// A link is closed if nothing is received for this long despite PINGs.
     package var heartbeatTimeout: Duration = .seconds(4)
     /// How long the session waits for a new link.
     package var resumeWindow: Duration = .seconds(30)
-    /// What a stream may send in its turn while others wait: with its header, one full TLS record.
+    /// What a stream may send per turn while others wait: with its header, one full TLS record.
     package var quantum = 16_384 - 8
-    /// What the session may send, and separately what it gives credit for, in bytes a second; 0: no bound.
+    /// The rate limit for each direction, in bytes per second; 0 means no limit.
     package var bandwidth = 0
     /// Whether the link is paced, so that small messages do not queue behind bulk at the bottleneck.
     package var isLowLatency = true
-    /// An acknowledgement waits at most this long …
+    /// The longest delay of an ACK.
     package var acknowledgementDelay: Duration = .milliseconds(20)
 
     #if FAULTS
-    /// So many bytes too much (or too few, below zero) are taken as received by the other end when a session is resumed.
+    /// Fault injection: added to the peer's received count on a resume. May be negative.
     package var resumeError = 0
     #endif
 
     package init() {}
 
-    /// … or for this many received bytes.
+    /// The received bytes after which an ACK is sent without delay.
     package var acknowledgementBytes: UInt64 { UInt64(max(1, min(256 << 10, self.replayBuffer / 8))) }
 }
 
-/// How full the process-wide memory budget is; the driver says it, the session acts on it.
+/// How full the process-wide memory budget is. The driver sets it and the session acts on it.
 package enum MemoryPressure: Sendable {
     case none
     /// From 80 %: new streams are refused.
     case busy
-    /// From 100 %: credit is given only for programs that take everything, and sources are read only for sessions that keep little, and
-    /// for relays.
+    /// From 100 %: credit is granted only to streams whose program consumes everything, and sources are read only for relays and
+    /// for sessions that hold little.
     case exhausted
 }

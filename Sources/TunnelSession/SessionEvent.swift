@@ -1,30 +1,30 @@
 import NIOCore
 import TunnelWire
 
-/// What the bytes of a link mean for those who use the session.
+/// An event decoded from the link.
 package enum SessionEvent: Sendable {
-    /// The peer wants a stream; it has been told ACCEPTED. Answer with `opened` or `refuse`.
+    /// The peer requests a stream and has been sent ACCEPTED. Respond with `opened` or `refuse`.
     case open(StreamID, Open)
-    /// The peer has our OPEN and works on it.
+    /// The peer has received our OPEN and is processing it.
     case accepted(StreamID)
     /// Our stream is open: data may flow.
     case opened(StreamID)
-    /// Our stream will not be; it is forgotten here.
+    /// The peer refused our stream; it has been removed.
     case refused(StreamID, Refusal)
-    /// Bytes for the local program. Report with `consumed` when it has taken them.
+    /// Bytes for the local program. Call `consumed` when they are written.
     case data(StreamID, ByteBuffer)
-    /// The peer sends no more on the stream.
+    /// The peer has finished sending on the stream.
     case finished(StreamID)
-    /// The stream is over at once; it is forgotten here.
+    /// The peer reset the stream; it has been removed.
     case reset(StreamID, ResetCode)
     case control(ControlMessage)
     /// The peer closes the link.
     case closed(Close)
 }
 
-/// What the passing of time alone brought about.
+/// An event caused by a timeout.
 package enum TimerEvent: Equatable, Sendable {
-    /// Nothing was heard for the heartbeat timeout: close the link, the session waits for another.
+    /// Nothing was received within the heartbeat timeout. Close the link; the session waits for another.
     case linkSilent
     /// No new link came within the resume window: the session is over.
     case resumeExpired

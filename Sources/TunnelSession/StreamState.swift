@@ -13,7 +13,7 @@ struct StreamState: Sendable {
     enum Phase: Sendable, Equatable {
         /// OPEN was sent. Can transition to: accepted, open.
         case opening
-        /// The other end has the OPEN and is working on it. Can transition to: open.
+        /// The other end is processing the OPEN. Can transition to: open.
         case accepted
         /// ACCEPTED was sent, the local side is being dialled. Can transition to: open.
         case answering
@@ -22,7 +22,7 @@ struct StreamState: Sendable {
     }
 
     var phase: Phase
-    /// Bytes of its OPEN frame while that is queued; 0 once it was sent.
+    /// The size of its OPEN frame while that is queued; 0 once it was sent.
     var unsentOpen = 0
     var outbound = OutboundQueue()
     /// Bytes that may still be sent.
@@ -30,7 +30,7 @@ struct StreamState: Sendable {
     var incoming = CreditWindow()
     /// The local program will send no more; FIN follows the queued bytes.
     var isLocalFinished = false
-    /// FIN is on its way, or queued among the control frames.
+    /// FIN was sent, or is queued among the control frames.
     var isFinSent = false
     var isRemoteFinished = false
     /// In the scheduler's ring.
@@ -41,9 +41,9 @@ struct StreamState: Sendable {
     var isRelay = false
     /// In the list of streams that are owed credit.
     var isCreditDue = false
-    /// What is left of its turns, in bytes.
+    /// The unused bytes of its turns.
     var deficit = 0
-    /// Much is left of the present turn: the next visit goes on with it.
+    /// Its current turn is unfinished and continues at the next visit.
     var isInTurn = false
 
     /// Whether there are bytes that may be sent now.
@@ -52,16 +52,16 @@ struct StreamState: Sendable {
     /// Whether all bytes are sent and only FIN is left to send.
     var isFinReady: Bool { self.phase == .open && self.isLocalFinished && !self.isFinSent && self.outbound.isEmpty }
 
-    /// Whether bytes read from the local program would have somewhere to go.
+    /// Whether the stream has room for more bytes from the local program.
     var wantsSource: Bool {
         self.phase == .open && !self.isLocalFinished && self.outbound.isEmpty && self.sendCredit > 0
     }
 
-    /// The same while a little waits still.
+    /// Like `wantsSource`, but allows a few queued bytes.
     var mayReadOn: Bool {
         self.phase == .open && !self.isLocalFinished && self.outbound.bytes <= 4_096 && self.sendCredit > self.outbound.bytes
     }
 
-    /// Both directions have ended and nothing of it is left here.
+    /// Both directions have finished and all data is consumed.
     var isDone: Bool { self.isFinSent && self.isRemoteFinished && self.incoming.outstanding == 0 }
 }

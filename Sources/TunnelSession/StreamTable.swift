@@ -1,9 +1,9 @@
 import TunnelWire
 
-/// The streams of a session, each at a place that is its own for as long as it lives.
+/// The streams of a session, each in a fixed slot for its lifetime.
 ///
-/// Their fields are read many times for each frame. To read one of a `Dictionary`'s values copies the whole value, with all
-/// its references; to read one of an array's elements does not.
+/// Their fields are read many times per frame. Reading a field of a `Dictionary` value copies the whole value and retains its
+/// references; reading one of an array element does not.
 struct StreamTable: Sendable {
     struct Slot: Sendable {
         fileprivate var offset: Int
@@ -38,7 +38,7 @@ struct StreamTable: Sendable {
 
     mutating func remove(_ id: StreamID) -> StreamState? {
         guard let slot = self.slots.removeValue(forKey: id) else { return nil }
-        // What takes the place holds no buffers.
+        // The placeholder holds no buffers.
         var state = StreamState(phase: .open)
         swap(&state, &self.states[slot.offset])
         self.vacant.append(slot)
@@ -46,7 +46,7 @@ struct StreamTable: Sendable {
         return state
     }
 
-    /// A session that had more streams than this gives their memory back when the last is gone.
+    /// A table that has grown beyond this releases its storage when it becomes empty.
     private static let kept = 64
 
     mutating func reserveCapacity(_ count: Int) {

@@ -1,7 +1,7 @@
 import NIOCore
 
-/// A payload of its own type: how it is written and read. Reading is bounded; bytes behind the last known field are
-/// ignored, so that a later version may add fields at the end.
+/// The encoding of one frame type's payload. Reading is bounded. Bytes after the last known field are ignored, so that a later
+/// version may append fields.
 package protocol WirePayload: Sendable {
     static var frameType: FrameType { get }
     func write(into buffer: inout ByteBuffer)
@@ -39,12 +39,12 @@ extension ByteBuffer {
         return bytes
     }
 
-    /// Text behind a u8 length that a person may read; it is cleaned, never refused.
+    /// Reads human-readable text with a u8 length prefix. It is sanitised, never rejected.
     package mutating func readWireText(_ what: StaticString) throws(WireError) -> String {
         try self.readShort(what) { WireText.isClean($0) ? String(decoding: $0, as: UTF8.self) : WireText.clean($0) }
     }
 
-    /// What `make` makes of the bytes behind a u8 length, which are not copied for it.
+    /// Passes the bytes after a u8 length prefix to `make`, without copying them.
     private mutating func readShort(_ what: StaticString, _ make: (UnsafeRawBufferPointer) -> String) throws(WireError) -> String
     {
         let length = Int(try self.readWire(UInt8.self, what))
@@ -52,7 +52,7 @@ extension ByteBuffer {
         return bytes.withUnsafeReadableBytes(make)
     }
 
-    /// A name behind a u8 length. An invalid one is refused.
+    /// Reads a name with a u8 length prefix, and rejects an invalid one.
     package mutating func readWireName(_ what: StaticString) throws(WireError) -> String {
         let name = try self.readShort(what) { String(decoding: $0, as: UTF8.self) }
         guard WireName.isValid(name) else {
@@ -61,8 +61,8 @@ extension ByteBuffer {
         return name
     }
 
-    /// A host name or IP address behind a u8 length: printable ASCII without spaces, 1 to 253 bytes. Anything else is
-    /// refused, because a host that was cleaned or cut would be another host.
+    /// Reads a host name or IP address with a u8 length prefix: 1 to 253 bytes of printable ASCII without spaces. Anything else
+    /// is rejected, because sanitising or truncating it would name a different host.
     package mutating func readWireHost(_ what: StaticString) throws(WireError) -> String {
         let length = Int(try self.readWire(UInt8.self, what))
         let bytes = try self.readWireBytes(length, what)
@@ -72,22 +72,22 @@ extension ByteBuffer {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// The count in front of a list, bounded before anything is reserved.
+    /// Reads the length of a list, and checks it before anything is allocated.
     package mutating func readWireCount(_ what: StaticString) throws(WireError) -> Int {
         let count = Int(try self.readWire(UInt16.self, what))
         guard count <= Limits.listEntries else { throw WireError(.tooLong, "\(what): \(count) entries") }
         return count
     }
 
-    /// Text behind a u8 length, cut to 200 bytes of printable ASCII.
+    /// Writes text with a u8 length prefix, reduced to at most 200 bytes of printable ASCII.
     package mutating func writeWireText(_ text: String) {
         let clean = WireText.isClean(text.utf8) ? text : WireText.clean(text)
         self.writeInteger(UInt8(clean.utf8.count))
         self.writeString(clean)
     }
 
-    /// A name or host behind a u8 length. They are valid before they get here. A longer one is cut to a length that the
-    /// reader refuses: cut to the limit, it would arrive as a different one.
+    /// Writes an already validated name or host with a u8 length prefix. An overlong one is truncated to a length that the reader
+    /// rejects; truncated to the limit, it would arrive as a different name.
     package mutating func writeWireName(_ name: String) {
         let bytes = name.utf8.prefix(Limits.name + 1)
         self.writeInteger(UInt8(bytes.count))

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// An answer to an HTTP CONNECT other than 200. kubectl shows its user the reason phrase and not the body, so that says it all.
+/// An error response to HTTP CONNECT. kubectl shows the reason phrase but not the body, so the phrase carries the whole message.
 package struct ConnectError: Error, Sendable, Equatable, CustomStringConvertible {
     package let status: Int
     /// Printable ASCII on one line.
@@ -16,19 +16,19 @@ package struct ConnectError: Error, Sendable, Equatable, CustomStringConvertible
     package var response: String { "HTTP/1.1 \(self)\r\nConnection: close\r\nContent-Length: 0\r\n\r\n" }
 }
 
-/// Reads the head of an HTTP CONNECT request (RFC 9110, section 9.3.6), in any cuts. Its header fields mean nothing here.
+/// Incrementally parses the head of an HTTP CONNECT request (RFC 9110, section 9.3.6). Header fields are ignored.
 package struct ConnectRequestParser: Sendable {
     package static let longestHead = 4_096
-    /// kube-apiserver fails a connection on which anything follows this before it has sent its own first bytes.
+    /// kube-apiserver fails the connection if anything follows this response before it has sent its own first bytes.
     package static let success = "HTTP/1.1 200 OK\r\n\r\n"
 
     private var bytes = ByteBuffer()
-    /// How much of `bytes` is known not to hold the end of the head.
+    /// How much of `bytes` has already been searched for the end of the head.
     private var searched = 0
 
     package init() {}
 
-    /// Returns the request target and what followed the head, once that is complete.
+    /// Returns the request target and the bytes after the head, once the head is complete.
     package mutating func feed(_ more: ByteBuffer) throws(ConnectError) -> (target: String, rest: ByteBuffer)? {
         self.bytes.writeImmutableBuffer(more)
         let view = self.bytes.readableBytesView.prefix(Self.longestHead)

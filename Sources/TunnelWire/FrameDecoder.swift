@@ -1,20 +1,19 @@
 import NIOCore
 
-/// What the decoder makes of the bytes of a link.
 package enum DecodedFrame: Equatable, Sendable {
-    /// A piece of a DATA payload, as it came: frames are never gathered. `bytes` is never empty.
+    /// A piece of a DATA payload as it arrived; DATA is never reassembled. `bytes` is never empty.
     case data(stream: StreamID, bytes: ByteBuffer)
     /// Any other frame, whole.
     case frame(FrameHeader, payload: ByteBuffer)
 }
 
-/// Turns the bytes of one link after another into frames.
+/// Decodes the bytes of successive links into frames.
 ///
-/// The decoder outlives links: when a link breaks inside a sequenced frame, what has arrived of it stays, and the next
-/// link begins with the rest. `received` counts the bytes of sequenced frames, headers included; a header counts
-/// when it is complete, because only then is it known to be sequenced.
+/// The decoder outlives links: if one breaks inside a sequenced frame, the received part is kept and the next link starts with
+/// the rest. `received` counts the bytes of sequenced frames, headers included. A header counts once it is complete, because only
+/// then is it known to be sequenced.
 package struct FrameDecoder: Sendable {
-    /// Bytes of sequenced frames taken so far, over all links.
+    /// Bytes of sequenced frames decoded so far, over all links.
     package private(set) var received: UInt64 = 0
 
     private var input = ByteBuffer()
@@ -24,11 +23,11 @@ package struct FrameDecoder: Sendable {
 
     private let isHandshake: Bool
 
-    /// - Parameter isHandshake: take the frames of a handshake only. Whoever has not proved anything yet can neither make
-    ///   this end keep more than a HELLO nor be listened to for ever.
+    /// - Parameter isHandshake: accept only handshake frames, so that an unauthenticated peer can neither make this end buffer
+    ///   more than a HELLO nor send skippable frames for ever.
     package init(isHandshake: Bool = false) { self.isHandshake = isHandshake }
 
-    /// Hands over bytes of the link. `next()` must have returned nil before.
+    /// Passes in bytes from the link. `next()` must have returned nil before.
     package mutating func feed(_ bytes: ByteBuffer) {
         if self.input.readableBytes == 0 {
             self.input = bytes
@@ -57,7 +56,7 @@ package struct FrameDecoder: Sendable {
         }
     }
 
-    /// The link is gone: forget what cannot be continued. Unread input is dropped, it was never counted.
+    /// Discards what cannot continue on the next link. Undecoded input was never counted, so the peer replays it.
     package mutating func linkLost() {
         self.input = ByteBuffer()
         if let header = self.current, !header.type.isSequenced {
@@ -73,12 +72,12 @@ package struct FrameDecoder: Sendable {
         return self.input
     }
 
-    /// Bytes kept of a frame that is not complete.
+    /// Buffered bytes of an incomplete frame.
     package var heldBytes: Int { self.gathered.readableBytes + self.input.readableBytes }
 
     private mutating func readHeader() throws(WireError) -> Bool {
         guard let packed = self.input.readInteger(as: UInt64.self) else {
-            // What is left is less than a header: keep it apart, so that it does not pin the buffer it came in.
+            // Copy a partial header, so that it does not pin the buffer it arrived in.
             if self.input.readableBytes == 0 { self.input = ByteBuffer() } else { self.input = self.input.copied() }
             return false
         }
@@ -124,7 +123,7 @@ package struct FrameDecoder: Sendable {
 }
 
 extension FrameDecoder {
-    /// Goes on where another decoder was when its link was lost. `incomplete` must have no fault.
+    /// Restores a frozen decoder. `incomplete` must have no fault.
     package init(received: UInt64, incomplete: IncompleteFrame?) {
         self.init()
         self.received = received
@@ -133,8 +132,8 @@ extension FrameDecoder {
         self.gathered = incomplete?.gathered ?? ByteBuffer()
     }
 
-    /// What a decoder that takes this one's place has to know besides `received`: the sequenced frame of which a part has
-    /// arrived. Input that was not decoded is not in it, because it was never counted.
+    /// The partly received sequenced frame, which together with `received` restores this decoder. It excludes undecoded input,
+    /// which was never counted.
     package var incomplete: IncompleteFrame? {
         guard let header = self.current, header.type.isSequenced, self.missing > 0 else { return nil }
         let type = header.type.isKnown ? header.type : .skipped
@@ -144,7 +143,7 @@ extension FrameDecoder {
 }
 
 extension ByteBuffer {
-    /// The same readable bytes in storage of their own, just large enough.
+    /// A copy of the readable bytes in storage that is just large enough.
     package func copied(headroom: Int = 0) -> ByteBuffer {
         var copy = ByteBufferAllocator().buffer(capacity: headroom + self.readableBytes)
         copy.reserveHeadroom(headroom)
@@ -152,7 +151,7 @@ extension ByteBuffer {
         return copy
     }
 
-    /// Leaves `bytes` free in front of what is written into this buffer, which must be empty and that large.
+    /// Reserves `bytes` at the front. The buffer must be empty and at least that large.
     package mutating func reserveHeadroom(_ bytes: Int) {
         self.moveWriterIndex(to: bytes)
         self.moveReaderIndex(to: bytes)

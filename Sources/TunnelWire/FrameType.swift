@@ -74,7 +74,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         }
     }
 
-    /// Whether the frame speaks of one stream; the others travel with stream id 0.
+    /// Whether the frame refers to one stream; the others use stream id 0.
     package var belongsToStream: Bool { (Self.open.rawValue...Self.reset.rawValue).contains(self.rawValue) }
 
     /// Whether the frame may come before a link carries a session.
@@ -89,7 +89,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
 /// The number of a stream inside its session: odd when the dialer of the session opened it, even otherwise, never 0.
 package typealias StreamID = UInt32
 
-/// The eight bytes in front of every payload, big-endian: stream id u32 · type u8 · length u24.
+/// The eight bytes before every payload, big-endian: stream id u32 · type u8 · length u24.
 package struct FrameHeader: Equatable, Sendable {
     package var stream: StreamID
     package var type: FrameType
@@ -113,7 +113,7 @@ package struct FrameHeader: Equatable, Sendable {
         self.length = Int(packed & 0xFF_FFFF)
     }
 
-    /// Says what is wrong with this header before a single byte is reserved for its payload.
+    /// Validates the header, before any memory is allocated for its payload.
     package func check() throws(WireError) {
         guard self.type.isKnown || self.type.isOptional else {
             throw WireError(.unknownFrame, "frame type \(self.type.rawValue) is critical and not known here")

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// 128 bits that name an installation, an instance or a session.
+/// A 128-bit id of an installation, an instance or a session.
 package struct WireID: Hashable, Sendable, CustomStringConvertible {
     package var high: UInt64
     package var low: UInt64
@@ -49,21 +49,21 @@ package struct WireID: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// What a process is on a link.
+/// The role of a process on a link.
 package enum WireRole: UInt8, Sendable {
     case server = 1
     case client = 2
 }
 
-/// How a dialer means to prove who it is. There is no fallback from one to the other.
+/// How a dialer authenticates. There is no fallback from one method to the other.
 package enum AuthenticationMethod: UInt8, Sendable {
     /// An HMAC under a key derived from a token that both ends know.
     case token = 1
-    /// The certificate shown in the TLS handshake.
+    /// The certificate presented in the TLS handshake.
     case certificate = 2
 }
 
-/// A dialer's wish to continue a session that lost its link.
+/// A dialer's request to resume a session that lost its link.
 package struct ResumeRequest: Equatable, Sendable {
     /// The instance that owns the session; any other answers `notMe`.
     package var server: WireID
@@ -80,13 +80,13 @@ package struct ResumeRequest: Equatable, Sendable {
 
 /// The bits of a HELLO's capabilities.
 package enum HelloCapability {
-    /// From a server that dials: this is a control link, which carries no session.
+    /// Set by a dialling server to request a control link, which carries no session.
     package static let controlLink: UInt64 = 1
     /// The sender understands ROUTES, NODE, DEAD and ELSEWHERE, streams to addresses, and the registry's records of routes.
     package static let routing: UInt64 = 2
 }
 
-/// The first frame in each direction: who is speaking, and what the proofs that follow are bound to.
+/// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.
 package struct Hello: WirePayload, Equatable {
     package static let frameType = FrameType.hello
 
@@ -97,17 +97,17 @@ package struct Hello: WirePayload, Equatable {
     package var name: String
     /// The id that owns the client's name and ports across restarts.
     package var installation: WireID
-    /// One life of the process.
+    /// One incarnation of the process.
     package var instance: WireID
-    /// The id of the cluster that the sender belongs to, in hexadecimal; empty where there is none, or none yet.
+    /// The sender's cluster id in hexadecimal; empty without a cluster, or before it is bootstrapped.
     package var cluster: String
-    /// Optional abilities, one bit each, see ``HelloCapability``; unknown bits are ignored.
+    /// Optional features, one bit each, see ``HelloCapability``; unknown bits are ignored.
     package var capabilities: UInt64 = 0
     /// 32 fresh random bytes.
     package var nonce: [UInt8]
     /// Which token the proof will use; empty in an acceptor's HELLO and with certificates.
     package var tokenID: String
-    /// The sender's program version, for people.
+    /// The sender's program version, for display.
     package var software: String
     package var resume: ResumeRequest?
 
@@ -181,7 +181,7 @@ package struct Hello: WirePayload, Equatable {
 
     package var supportsRouting: Bool { self.capabilities & HelloCapability.routing != 0 }
 
-    /// The version both ends speak, nil when their ranges do not meet.
+    /// The highest version that both ends support; nil if their ranges do not overlap.
     package func commonVersion(with other: Hello) -> UInt16? {
         let highest = min(self.maximumVersion, other.maximumVersion)
         return highest >= max(self.minimumVersion, other.minimumVersion) ? highest : nil
@@ -221,14 +221,14 @@ package struct Proof: WirePayload, Equatable {
     }
 }
 
-/// The acceptor's last word in a handshake: the session that this link now carries.
+/// The last frame of a handshake, from the acceptor: the session that this link now carries.
 package struct Welcome: WirePayload, Equatable {
     package static let frameType = FrameType.welcome
 
     package var session: WireID
-    /// 32 random bytes that prove a later resume; empty when this is one.
+    /// 32 random bytes that authenticate a later resume; empty on a resume.
     package var secret: [UInt8]
-    /// True when the session asked for goes on, false when it is a new one.
+    /// True if the requested session is resumed, false for a new session.
     package var resumed: Bool
     /// Bytes of sequenced frames that the acceptor has received in this session.
     package var received: UInt64

@@ -1,11 +1,11 @@
-/// Every bound that the wire format itself sets. Lengths are in bytes unless a name says otherwise.
+/// The limits of the wire format. Lengths are in bytes unless the name says otherwise.
 package enum Limits {
     /// The frame header: stream id (4) · type (1) · payload length (3).
     package static let frameHeader = 8
     /// The largest payload of any frame.
     package static let framePayload = 65_536
-    /// What is put into one DATA frame at most: with its header, it fills a buffer of 64 KiB. Allocations are rounded up to
-    /// powers of two, and one byte more would take twice as much.
+    /// The largest DATA payload that is sent: with its header it fills a 64 KiB buffer. Allocations are rounded up to powers of
+    /// two, so one more byte would double the memory.
     package static let largestData = framePayload - frameHeader
     /// The largest payload of a HELLO.
     package static let hello = 4_096
@@ -17,11 +17,11 @@ package enum Limits {
     package static let unsequenced = 512
     /// A name: service, client, exposure, server.
     package static let name = 253
-    /// Text that a person may read: reasons, sources, versions.
+    /// Human-readable text: reasons, sources, versions.
     package static let text = 200
     /// Exposures in one REGISTER, results in one REGISTERED, services in one SERVICES.
     package static let listEntries = 1_024
-    /// Exposures that a server takes of one client; it refuses the rest of a longer REGISTER one by one.
+    /// Exposures that a server accepts per client; it refuses the rest of a longer REGISTER individually.
     package static let exposures = 254
     /// Servers in one PEERS.
     package static let peerServers = 64
@@ -33,7 +33,7 @@ package enum Limits {
     package static let protocolVersion: UInt16 = 1
 }
 
-/// What a peer did that the protocol does not allow. It always ends the link, and with it the session.
+/// A protocol violation by the peer. It always ends the link, and with it the session.
 package struct WireError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: String, Sendable, CaseIterable {
         /// A frame type that is critical and not known here.
@@ -44,7 +44,7 @@ package struct WireError: Error, Equatable, Sendable, CustomStringConvertible {
         case malformed
         /// A frame that is legal, but not in this state, on this stream or in this direction.
         case unexpected
-        /// A count of received bytes that cannot be true.
+        /// An impossible count of received bytes.
         case impossibleCount = "impossible_count"
         /// More data than the credit that was given.
         case creditExceeded = "credit_exceeded"

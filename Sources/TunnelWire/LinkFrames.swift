@@ -1,10 +1,10 @@
 import NIOCore
 
-/// Why one end closes a link, and whether the session may live on.
+/// Why a link is closed, and whether its session survives.
 package enum CloseCode: UInt16, Sendable, CaseIterable {
-    /// The process ends on purpose; the session is over.
+    /// The process is shutting down; the session is over.
     case shutdown = 1
-    /// One answer for a wrong, unknown or missing secret: it tells an attacker nothing.
+    /// The same code for a wrong, unknown or missing secret, so that an attacker learns nothing.
     case authenticationFailed = 2
     /// The other end broke the protocol; the session is over.
     case protocolViolation = 3
@@ -16,11 +16,11 @@ package enum CloseCode: UInt16, Sendable, CaseIterable {
     case unknownSession = 6
     /// A newer link or session of the same client took over.
     case superseded = 7
-    /// The server has as many clients as it is allowed.
+    /// The server has reached its client limit.
     case busy = 8
     /// The client may not use this name, or its secret was removed.
     case forbidden = 9
-    /// Nothing was heard for the heartbeat timeout; the session waits for a new link.
+    /// Nothing was received within the heartbeat timeout; the session waits for a new link.
     case silent = 10
     /// The link arrived on the wrong event loop: its placement hint did not match its name.
     case misplaced = 11
@@ -64,7 +64,7 @@ package struct Close: WirePayload, Equatable {
 package enum LinkFrames {
     /// ACK: bytes of sequenced frames accepted into memory.
     package static func ack(_ count: UInt64) -> ByteBuffer { self.word(.ack, count) }
-    /// PING: the sender's own mark, sent back unchanged.
+    /// PING: a mark chosen by the sender, which the PONG echoes.
     package static func ping(_ mark: UInt64) -> ByteBuffer { self.word(.ping, mark) }
     /// PONG: the mark of the PING it answers.
     package static func pong(_ mark: UInt64) -> ByteBuffer { self.word(.pong, mark) }
@@ -77,7 +77,7 @@ package enum LinkFrames {
         return buffer
     }
 
-    /// One of the three, in place of what `buffer` held; allocates nothing if nobody else holds that any more.
+    /// Replaces the contents of `buffer` with an ACK, PING or PONG. Does not allocate if the buffer is uniquely owned.
     package static func write(_ type: FrameType, _ value: UInt64, into buffer: inout ByteBuffer) {
         buffer.clear(minimumCapacity: 16)
         buffer.writeInteger(FrameHeader(stream: 0, type: type, length: 8).packed)

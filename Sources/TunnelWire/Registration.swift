@@ -5,9 +5,9 @@ package struct ExposureDeclaration: Equatable, Sendable {
     package var name: String
     /// The TCP port that servers listen on for it; nil: reachable by name only.
     package var mappedPort: UInt16?
-    /// What the client's own check of the target says.
+    /// The result of the client's health check of the target.
     package var isHealthy: Bool
-    /// The servers are to choose the mapped port; `mappedPort` is nil then.
+    /// The servers choose the mapped port; `mappedPort` is then nil.
     package var wantsPort: Bool
 
     package init(name: String, mappedPort: UInt16?, isHealthy: Bool, wantsPort: Bool = false) {
@@ -22,7 +22,7 @@ package struct ExposureDeclaration: Equatable, Sendable {
 package struct Register: WirePayload, Equatable {
     package static let frameType = FrameType.register
 
-    /// Grows with each REGISTER of the instance.
+    /// Increases with each REGISTER of the instance.
     package var version: UInt64
     package var exposures: [ExposureDeclaration]
 
@@ -66,11 +66,11 @@ package struct Register: WirePayload, Equatable {
     }
 }
 
-/// What became of one declared exposure.
+/// The outcome for one declared exposure.
 package struct ExposureResult: Equatable, Sendable {
     package var name: String
     package var mappedPort: UInt16?
-    /// Nil when the exposure is in force, otherwise why not, printable, at most 200 bytes.
+    /// Nil if the exposure is active, otherwise the reason: printable, at most 200 bytes.
     package var problem: String?
 
     package init(name: String, mappedPort: UInt16?, problem: String?) {

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// ROUTES: what a client asks to be the way to. It replaces what the client claimed before. The part that its server allows is
+/// ROUTES: the destinations that a client claims. It replaces the client's earlier claims. The part that its server allows is
 /// also a record of the registry.
 package struct RouteClaims: WirePayload, Equatable {
     package static let frameType = FrameType.routes
@@ -10,7 +10,7 @@ package struct RouteClaims: WirePayload, Equatable {
     /// Host names, IP addresses and ranges in CIDR notation.
     package private(set) var destinations: [String]
 
-    /// What does not fit into a registry entry is left out, from the end.
+    /// Truncates the list to what fits into a registry entry.
     package init(isNode: Bool = false, destinations: [String] = []) {
         var room = 48 << 10
         self.isNode = isNode
@@ -34,7 +34,7 @@ package struct RouteClaims: WirePayload, Equatable {
     }
 }
 
-/// NODE: what a server knows of the cluster that a node's client needs. It replaces what the server said before.
+/// NODE: the Kubernetes information that a node's client needs. It replaces the server's earlier NODE.
 package struct NodeInfo: WirePayload, Equatable {
     package static let frameType = FrameType.node
     private static let maximumAddresses = 200
@@ -42,7 +42,7 @@ package struct NodeInfo: WirePayload, Equatable {
 
     /// Where programs on the node may try to reach the apiserver.
     package private(set) var apiserver: [PeerAddress]
-    /// Of the client's own Node.
+    /// The pod CIDRs of the client's own Node.
     package private(set) var podCIDRs: [String]
 
     package init(apiserver: [PeerAddress], podCIDRs: [String]) {
@@ -76,8 +76,8 @@ package struct DeadServers: WirePayload, Equatable {
     package init(reading buffer: inout ByteBuffer) throws(WireError) { self.init(try buffer.readWireHosts("dead servers")) }
 }
 
-/// ELSEWHERE: the services that the receiver has announced as unhealthy, and another of the client's servers as healthy. It
-/// replaces what the client said before on this link.
+/// ELSEWHERE: the services that the receiver has announced as unhealthy, but another of the client's servers as healthy. It
+/// replaces the client's earlier ELSEWHERE on this link.
 package struct HealthyElsewhere: WirePayload, Equatable {
     package static let frameType = FrameType.elsewhere
 

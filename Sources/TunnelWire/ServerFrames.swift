@@ -27,7 +27,7 @@ package struct PeerAddress: Hashable, Sendable {
 package struct PeerServer: Equatable, Sendable {
     /// Empty while the announcer does not know it.
     package var name: String
-    /// In the order of preference. Of the announcer itself, none means "where you dialled".
+    /// In order of preference. For the announcer itself, an empty list means "the address you dialled".
     package var addresses: [PeerAddress]
 
     package init(name: String, addresses: [PeerAddress]) {
@@ -49,7 +49,7 @@ package struct PeerServer: Equatable, Sendable {
         for _ in 0..<count { self.addresses.append(try PeerAddress(reading: &buffer)) }
     }
 
-    /// Here alone a name may be empty: not known yet.
+    /// The only name that may be empty, which means not known yet.
     private static func name(reading buffer: inout ByteBuffer) throws(WireError) -> String {
         if buffer.getInteger(at: buffer.readerIndex, as: UInt8.self) == 0 {
             buffer.moveReaderIndex(forwardBy: 1)
@@ -58,7 +58,6 @@ package struct PeerServer: Equatable, Sendable {
         return try buffer.readWireName("server name")
     }
 
-    /// Bytes that `write` takes.
     fileprivate var encodedLength: Int {
         2 + self.name.utf8.count + self.addresses.reduce(0) { $0 + 3 + $1.host.utf8.count }
     }
@@ -68,11 +67,11 @@ package struct PeerServer: Equatable, Sendable {
 package struct Peers: WirePayload, Equatable {
     package static let frameType = FrameType.peers
 
-    /// Grows with each change within one life (instance) of the sender; an older one is to be ignored.
+    /// Increases with each change within one instance of the sender; an older version must be ignored.
     package var version: UInt64
     package var servers: [PeerServer]
 
-    /// What does not fit into the frame is left out, from the end.
+    /// Truncates the list to what fits into the frame.
     package init(version: UInt64, servers: [PeerServer]) {
         self.version = version
         self.servers = Self.fitting(servers)
@@ -92,7 +91,7 @@ package struct Peers: WirePayload, Equatable {
         for _ in 0..<count { self.servers.append(try PeerServer(reading: &buffer)) }
     }
 
-    /// As many servers as one frame holds: 28 with the longest of everything, 64 as a rule.
+    /// As many servers as one frame holds: 64, or 28 if all names and addresses have the maximum length.
     private static func fitting(_ servers: [PeerServer]) -> [PeerServer] {
         var room = Limits.framePayload - 10
         return Array(
@@ -103,7 +102,7 @@ package struct Peers: WirePayload, Equatable {
     }
 }
 
-/// MOVE: the sender asks for new streams to be opened at another server from now on; a hint.
+/// MOVE: a hint that new streams should be opened at another server.
 package struct Move: WirePayload, Equatable {
     package static let frameType = FrameType.move
 

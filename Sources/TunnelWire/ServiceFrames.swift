@@ -4,7 +4,7 @@ import NIOCore
 package struct ServiceAnnouncement: Equatable, Sendable {
     package var name: String
     package var isHealthy: Bool
-    /// Whether a dial that is slow after ACCEPTED may be tried a second time elsewhere.
+    /// Whether a dial that is slow after ACCEPTED may be hedged at another server.
     package var mayHedgeDial: Bool
 
     package init(name: String, isHealthy: Bool, mayHedgeDial: Bool = false) {

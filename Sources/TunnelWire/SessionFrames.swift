@@ -1,10 +1,10 @@
 import NIOCore
 
-/// GOAWAY: the sender takes no new streams; old ones may finish until the deadline.
+/// GOAWAY: the sender accepts no new streams; existing ones may continue until the deadline.
 package struct GoAway: WirePayload, Equatable {
     package static let frameType = FrameType.goAway
 
-    /// Milliseconds from now until the streams that are left will be reset; 0: the drain was called off.
+    /// Milliseconds until the remaining streams are reset; 0 cancels the drain.
     package var deadlineMilliseconds: UInt32
     package var reason: String
 
@@ -26,7 +26,7 @@ package struct GoAway: WirePayload, Equatable {
     }
 }
 
-/// RESUME_WINDOW: how long the sender will look for a new link when this one breaks; the last one heard holds.
+/// RESUME_WINDOW: how long the sender keeps redialling after this link breaks. The latest one applies.
 package struct ResumeWindow: WirePayload, Equatable {
     package static let frameType = FrameType.resumeWindow
     package var milliseconds: UInt32
@@ -40,7 +40,7 @@ package struct ResumeWindow: WirePayload, Equatable {
     }
 }
 
-/// A frame that speaks of the session itself, decoded.
+/// A decoded session control frame.
 package enum ControlMessage: Equatable, Sendable {
     case register(Register)
     case registered(Registered)
@@ -53,7 +53,7 @@ package enum ControlMessage: Equatable, Sendable {
     case node(NodeInfo)
     case dead(DeadServers)
     case elsewhere(HealthyElsewhere)
-    /// Between servers alone; from a client it is a violation.
+    /// Only between servers; from a client it is a violation.
     case gossip(Gossip)
 
     /// Nil for a frame that is not session control.

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// Where a stream is to lead.
+/// The target of a stream.
 package enum Destination: Hashable, Sendable {
     /// A service that the server offers; only clients open these.
     case service(String)
@@ -42,11 +42,12 @@ package struct Open: WirePayload, Equatable {
     package static let frameType = FrameType.open
 
     package var destination: Destination
-    /// True when another server passed this on; it is then served here or refused, never passed on again.
+    /// True if another server relayed this. It is then served here or refused, never relayed again.
     package var isRelayed: Bool
-    /// Who asked, for logs: the address of the local program.
+    /// The address of the program that connected, for logs.
     package var source: String
-    /// For a relayed stream to an address: the client that the first server has routed it to. Two clients may have the same address.
+    /// For a relayed stream to an address: the client that the first server routed it to, since two clients may claim the same
+    /// address.
     package var client: String?
 
     package init(destination: Destination, isRelayed: Bool = false, source: String, client: String? = nil) {
@@ -66,7 +67,7 @@ package struct Open: WirePayload, Equatable {
         if self.namesClient { self.client = try? buffer.readWireName("client") }
     }
 
-    /// As a handoff has it, where other fields follow.
+    /// The encoding in a handoff, where other fields follow.
     package func writeWithoutClient(into buffer: inout ByteBuffer) {
         self.destination.write(into: &buffer)
         buffer.writeInteger(UInt8(self.isRelayed ? 1 : 0))
@@ -86,7 +87,7 @@ package struct Open: WirePayload, Equatable {
 package enum RefusalCode: UInt16, Sendable, CaseIterable {
     case unknownDestination = 1
     case forbidden = 2
-    /// Memory or streams are used up.
+    /// The memory budget or the stream limit is exhausted.
     case busy = 3
     case draining = 4
     /// The health check says that the target is down.
@@ -94,7 +95,7 @@ package enum RefusalCode: UInt16, Sendable, CaseIterable {
     case connectionRefused = 6
     case timedOut = 7
     case unreachable = 8
-    /// A relayed stream reached a server that does not hold the client.
+    /// A relayed stream reached a server that has no session with the client.
     case notHere = 9
     case other = 10
 
@@ -115,7 +116,7 @@ package enum RefusalCode: UInt16, Sendable, CaseIterable {
     }
 }
 
-/// REFUSED: the stream is over before it began.
+/// REFUSED: the stream could not be opened.
 package struct Refusal: WirePayload, Equatable, Error, CustomStringConvertible {
     package static let frameType = FrameType.refused
 
@@ -141,17 +142,17 @@ package struct Refusal: WirePayload, Equatable, Error, CustomStringConvertible {
     package var description: String { "\(self.code.label): \(self.reason)" }
 }
 
-/// Why an open stream was cut off.
+/// Why an open stream was reset.
 package enum ResetCode: UInt16, Sendable, CaseIterable {
     /// The program on the sender's side reset its connection (an RST).
     case connectionReset = 1
     /// The opener no longer wants the stream.
     case cancelled = 2
-    /// The session below the stream ended.
+    /// The stream's session ended.
     case sessionEnded = 3
     /// A drain reached its deadline.
     case drained = 4
-    /// What the stream leads to is no longer allowed or no longer configured.
+    /// The destination is no longer allowed or no longer configured.
     case withdrawn = 5
     case other = 6
 
@@ -168,7 +169,7 @@ package enum ResetCode: UInt16, Sendable, CaseIterable {
     }
 }
 
-/// RESET: both directions end at once; what was under way may be lost.
+/// RESET: both directions end at once; data in flight may be lost.
 package struct Reset: WirePayload, Equatable {
     package static let frameType = FrameType.reset
     package var code: ResetCode
@@ -182,7 +183,7 @@ package struct Reset: WirePayload, Equatable {
     }
 }
 
-/// The stream frames without a payload of their own type.
+/// The stream frames that have no `WirePayload` type.
 package enum StreamFrames {
     package static func empty(_ type: FrameType, stream: StreamID) -> ByteBuffer {
         var buffer = ByteBufferAllocator().buffer(capacity: Limits.frameHeader)
@@ -190,7 +191,7 @@ package enum StreamFrames {
         return buffer
     }
 
-    /// Of a whole CREDIT frame, in bytes.
+    /// The size of a whole CREDIT frame, in bytes.
     package static let creditLength = Limits.frameHeader + 4
 
     /// CREDIT: `bytes` more may be sent on the stream.

@@ -1,4 +1,5 @@
-/// The text fields of frames. Unlike `PrintableText` it works on bytes and cuts without a mark, as the wire format specifies.
+/// The text fields of frames. Unlike `PrintableText` it works on bytes and truncates without a marker, as the wire format
+/// specifies.
 enum WireText {
     /// Printable ASCII of at most `limit` bytes; every other byte becomes `?`.
     static func clean(_ text: some StringProtocol, limit: Int = Limits.text) -> String {
@@ -10,7 +11,7 @@ enum WireText {
         String(decoding: bytes.prefix(limit).map { self.isPrintable($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
     }
 
-    /// Whether `clean` would leave these bytes as they are, which is the rule: it spares each OPEN some copies.
+    /// Whether `clean` would leave these bytes unchanged. That is the common case, and checking saves each OPEN some copies.
     static func isClean(_ bytes: some Collection<UInt8>) -> Bool {
         bytes.count <= Limits.text && bytes.allSatisfy(self.isPrintable)
     }
@@ -18,7 +19,7 @@ enum WireText {
     private static func isPrintable(_ byte: UInt8) -> Bool { (0x20...0x7E).contains(byte) }
 }
 
-/// Names of servers, clients, services and exposures as they travel: RFC 1123, lower case.
+/// Names of servers, clients, services and exposures on the wire: RFC 1123, lower case.
 package enum WireName {
     /// Whether `name` is a lower-case RFC 1123 host name: labels of letters, digits and inner hyphens, at most
     /// 63 bytes each and 253 in all.

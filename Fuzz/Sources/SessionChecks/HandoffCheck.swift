@@ -3,9 +3,9 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// Reads a handoff that may be anything, goes on with the sessions that come out of it, and plays a script against each.
+/// Reads arbitrary bytes as a handoff, thaws the sessions in it, and runs a script against each.
 package enum HandoffCheck {
-    /// The record that holds the script for the sessions behind it.
+    /// The record that holds the script for the sessions after it.
     package static let script = HandoffKind(rawValue: 0xFEFF)
 
     /// The kinds that a list of records can name, by number.
@@ -15,11 +15,11 @@ package enum HandoffCheck {
     ]
 
     /// The body of the fuzz target. The first byte says what the rest is:
-    /// - even: a file, as it is read from a disk;
-    /// - odd: records, each a number in ``kinds`` (u8), a length (u16) and a payload, which get checksums that are right.
-    ///   Damage to those is what the sessions' own checks have to find.
+    /// - even: a raw file;
+    /// - odd: records, each an index into ``kinds`` (u8), a length (u16) and a payload. They get valid checksums, so the
+    ///   sessions' own validation has to detect corruption.
     ///
-    /// - Returns: what is broken, nil when everything was taken or refused as it should be.
+    /// - Returns: the failure, or nil if everything was correctly accepted or rejected.
     package static func run(_ input: [UInt8]) -> String? {
         var rest = ByteBuffer(bytes: input)
         let first = rest.readInteger(as: UInt8.self) ?? 0

@@ -3,8 +3,8 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// A session that came out of a file, and a script of what happens to it: links, a peer that sends anything, programs, the
-/// clock, and further freezes. Nothing in the session need make sense; nothing may trap, and its bounds hold.
+/// Runs a script against a thawed session: links, arbitrary frames from the peer, local programs, the clock, and further freezes.
+/// The session may be nonsense, but nothing may trap and its limits must hold.
 struct HandoffPlay {
     private var session: Session
     private var pool = BufferPool()
@@ -27,9 +27,9 @@ struct HandoffPlay {
         self.streams = frozen.streams.prefix(64).map(\.id)
     }
 
-    /// - Returns: what is broken, nil when nothing is.
+    /// - Returns: the failure, or nil.
     mutating func run(_ script: ByteBuffer) -> String? {
-        // What was taken once is taken again.
+        // A session that was accepted once must be accepted again.
         self.handOver(mayBeRefused: false)
         var script = script
         do throws(WireError) {
@@ -38,7 +38,7 @@ struct HandoffPlay {
                 self.check()
             }
         } catch {
-            // The session called its peer a violator, or what came out of the file did not fit together: it is over.
+            // A protocol violation, or an inconsistency from the file, has ended the session.
         }
         self.handOver(mayBeRefused: true)
         return self.broken
@@ -64,7 +64,7 @@ struct HandoffPlay {
         }
     }
 
-    /// Everything goes into a file and on from there.
+    /// Freezes the session, encodes and decodes it, and continues with the result.
     private mutating func handOver(mayBeRefused: Bool) {
         let frozen = self.session.freeze()
         var decoder = FrozenSessionDecoder()
@@ -80,7 +80,7 @@ struct HandoffPlay {
             }
             if decoder.isPending { self.broken = "a session without an end" }
         } catch {
-            // A peer may have made it senseless, but not the file alone.
+            // Frames from the peer may make the session invalid, but a round trip through the file must not.
             if !mayBeRefused { self.broken = "it is refused the second time: \(error)" }
         }
     }
@@ -162,7 +162,7 @@ struct HandoffPlay {
 }
 
 extension FrozenSession {
-    /// Whether they are equal but for the buffers in which bytes wait.
+    /// Equality that ignores how queued bytes are split into buffers.
     fileprivate func isSame(as other: FrozenSession) -> Bool {
         var one = self
         var two = other

@@ -5,9 +5,9 @@ import TunnelWire
 
 /// Plays a script against a session: a hostile or honest peer, the local programs, the clock, and links that break.
 package enum SessionCheck {
-    /// The body of the fuzz target. The input is read as a list of steps, each one byte with its arguments behind it.
+    /// The body of the fuzz target. The input is a list of steps, each one byte followed by its arguments.
     ///
-    /// - Returns: what is broken, nil when the session kept its promises or ended with an error of the peer's making.
+    /// - Returns: the failure, or nil if the session kept its invariants or ended with a protocol violation by the peer.
     package static func run(_ input: [UInt8]) -> String? {
         var script = ByteBuffer(bytes: input)
         var play = Play(side: (script.readInteger(as: UInt8.self) ?? 0) & 1 == 0 ? .dialer : .acceptor)
@@ -18,18 +18,18 @@ package enum SessionCheck {
             }
             return try play.end()
         } catch {
-            // The session called the peer a violator. It is over then, and must have said so of a real violation.
+            // A protocol violation ends the session, and must be a real one.
             return play.broken
         }
     }
 }
 
-/// One session and what surrounds it.
+/// One session with its simulated peer and local programs.
 private struct Play {
     private var session: Session
     private var pool = BufferPool()
     private var now = Instant(nanoseconds: 1_000_000_000)
-    /// What the peer makes of the bytes it is sent; it outlives links as the session's own does.
+    /// The peer's decoder, which outlives links like the session's own.
     private var peer = FrameDecoder()
     private var streams: [StreamID] = []
     /// Whether the local programs answer and take data at once.

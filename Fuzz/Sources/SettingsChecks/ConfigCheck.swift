@@ -4,7 +4,7 @@ import Settings
 package enum ConfigCheck {
     /// The body of the fuzz target.
     ///
-    /// - Returns: what is broken, nil when the file was taken or refused as it should be.
+    /// - Returns: the failure, or nil if the file was correctly accepted or rejected.
     package static func run(_ input: [UInt8]) -> String? {
         let configEnvironment = ConfigEnvironment(
             environment: [:], hostName: "host-1", userID: 1_000, files: OneFile(contents: input))

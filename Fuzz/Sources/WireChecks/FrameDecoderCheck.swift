@@ -29,7 +29,7 @@ package enum FrameDecoderCheck {
         return Self.compare(wire: wire, steps: steps, isHandshake: (input.first ?? 0) & 0x10 != 0)
     }
 
-    /// - Returns: what is broken, nil when the decoder agrees with the reference after every step.
+    /// - Returns: the failure, or nil if the decoder agrees with the reference after every step.
     package static func compare(wire: [UInt8], steps: [Step], isHandshake: Bool = false) -> String? {
         var run = Comparison(isHandshake: isHandshake)
         var rest = wire[...]

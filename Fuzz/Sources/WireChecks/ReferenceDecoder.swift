@@ -1,5 +1,5 @@
-/// A second decoder of frames, as slow and plain as can be: one byte at a time, nothing shared with the real one, not
-/// even the tables. What the two make of the same bytes must be the same.
+/// A deliberately simple reference decoder: one byte at a time, sharing nothing with the real one, not even the tables. Both must
+/// decode the same bytes alike.
 package struct ReferenceDecoder {
     package enum Item: Equatable, Sendable {
         case data(stream: UInt32, bytes: [UInt8])
@@ -17,8 +17,8 @@ package struct ReferenceDecoder {
     package private(set) var refusal: Refusal?
 
     private var finished: [Item] = []
-    /// The data behind the last finished item. Pieces that follow one another on a stream are one item: where they are
-    /// cut is the decoder's affair.
+    /// The data after the last finished item. Consecutive pieces of one stream are one item, because a decoder may split them
+    /// anywhere.
     private var dataStream: UInt32 = 0
     private var data: [UInt8] = []
     private var header: [UInt8] = []
@@ -37,7 +37,7 @@ package struct ReferenceDecoder {
         for byte in bytes where self.refusal == nil { self.take(byte) }
     }
 
-    /// What came of a header is always forgotten, what came of a frame only if that is not sequenced.
+    /// A partial header is always discarded; a partial frame only if it is not sequenced.
     package mutating func linkLost() {
         if self.header.count < 8 || !Self.isSequenced(self.header[4]) {
             self.header = []

@@ -13,7 +13,7 @@ package struct ListenDescriptor: Equatable, Sendable, CustomStringConvertible {
     package let name: String
     package let kind: Kind
 
-    /// What libsystemd finds behind a descriptor.
+    /// The type of a descriptor, according to libsystemd.
     package enum Kind: String, Sendable {
         case tcpListener = "a TCP listener"
         case tcpConnection = "a TCP connection"
@@ -21,7 +21,7 @@ package struct ListenDescriptor: Equatable, Sendable, CustomStringConvertible {
         case unixConnection = "a Unix stream connection"
         case datagram = "a datagram socket"
         case otherSocket = "a socket of another kind"
-        /// A regular file, a memfd for one, or a character device.
+        /// A regular file, including a memfd, or a character device.
         case file = "a file"
         /// Anything else, or not open at all.
         case other = "something else"
@@ -30,17 +30,18 @@ package struct ListenDescriptor: Equatable, Sendable, CustomStringConvertible {
     package var description: String { "'\(self.name)' (descriptor \(self.descriptor), \(self.kind.rawValue))" }
 }
 
-/// The descriptors that systemd handed to this process (sd_listen_fds(3)). All are close-on-exec and the process's own to close.
+/// The descriptors that systemd passed to this process (sd_listen_fds(3)). All are close-on-exec, and the process must close
+/// them.
 package struct ListenDescriptors: Equatable, Sendable {
     /// In the order of the unit, stored ones last.
     package let all: [ListenDescriptor]
 
     package init(_ all: [ListenDescriptor] = []) { self.all = all }
 
-    /// Takes the descriptors over, and `$LISTEN_PID`, `$LISTEN_FDS` and `$LISTEN_FDNAMES` out of the environment. To be called
-    /// once, before other threads run.
+    /// Takes the descriptors and unsets `$LISTEN_PID`, `$LISTEN_FDS` and `$LISTEN_FDNAMES`. Call once, before other threads
+    /// start.
     ///
-    /// - Returns: none when there is no systemd, or when they are meant for another process.
+    /// - Returns: none without systemd, or if they are meant for another process.
     package static func receive() throws(SystemdError) -> ListenDescriptors {
         var names: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>?
         let count = sd_listen_fds_with_names(1, &names)
@@ -58,9 +59,9 @@ package struct ListenDescriptors: Equatable, Sendable {
         return ListenDescriptors(all)
     }
 
-    /// Sorts the descriptors by what the program has a use for.
+    /// Classifies the descriptors by whether the program can use them.
     ///
-    /// - Parameter expected: which kinds are wanted under which name.
+    /// - Parameter expected: the accepted kinds for each name.
     package func sorted(expecting expected: [String: Set<ListenDescriptor.Kind>]) -> SortedDescriptors {
         var sorted = SortedDescriptors()
         for one in self.all {
@@ -74,16 +75,16 @@ package struct ListenDescriptors: Equatable, Sendable {
     }
 }
 
-/// Descriptors of systemd, by what the program has a use for. Those without use are the program's to report and to close.
+/// Descriptors from systemd, classified. The program must report and close the unusable ones.
 package struct SortedDescriptors: Equatable, Sendable {
     /// By name; a socket unit with several addresses gives several of one name.
     package internal(set) var found: [String: [ListenDescriptor]] = [:]
     /// Under a name that is not expected.
     package internal(set) var unknown: [ListenDescriptor] = []
-    /// Under an expected name, but of a kind that is of no use there.
+    /// Under an expected name, but of the wrong kind.
     package internal(set) var unsuitable: [ListenDescriptor] = []
 
-    /// One clear line for each descriptor without use.
+    /// A warning for each unusable descriptor.
     package var complaints: [String] {
         let unknown = "a name that is not known here: see FileDescriptorName= of the socket unit"
         let unsuitable = "which is not what that name is for: see the socket unit"
@@ -95,7 +96,7 @@ package struct SortedDescriptors: Equatable, Sendable {
 extension ListenDescriptor.Kind {
     /// Asks libsystemd what a descriptor is. One that is not open is ``other``.
     package static func of(_ descriptor: CInt) -> Self {
-        // Each question is answered by 1, 0, or an error such as EBADF.
+        // These calls return 1, 0, or an error such as EBADF.
         func isSocket(_ family: CInt, _ type: CInt, listening: CInt) -> Bool {
             sd_is_socket(descriptor, family, type, listening) > 0
         }

@@ -6,10 +6,10 @@ import Glibc
 import Musl
 #endif
 
-/// systemd's journal, spoken to in its own protocol, which keeps fields apart.
+/// systemd's journal, written to in its native protocol, which supports structured fields.
 package enum Journal {
-    /// Whether standard error of this process is the journal, which is how a service is told to log there (systemd.exec(5),
-    /// `$JOURNAL_STREAM`). A redirected standard error is not, although the variable is still set.
+    /// Whether standard error is connected to the journal, which is how a service is told to log there (systemd.exec(5),
+    /// `$JOURNAL_STREAM`). False after a redirection, although the variable is still set.
     package static var isStandardError: Bool {
         Self.isJournal(descriptor: STDERR_FILENO, stream: getenv("JOURNAL_STREAM").map { String(cString: $0) })
     }
@@ -21,8 +21,8 @@ package enum Journal {
         return stream == "\(status.st_dev):\(status.st_ino)"
     }
 
-    /// Hands an entry to journald; where none runs, the entry is gone and nothing is said, as libsystemd does it. May wait while
-    /// journald is busy: use a ``JournalWriter`` where that matters.
+    /// Sends an entry to journald. If journald is not running, libsystemd drops the entry silently. May block while journald is
+    /// busy; use a ``JournalWriter`` where that matters.
     package static func send(_ entry: JournalEntry) throws(SystemdError) {
         let assignments = entry.assignments.map { Array($0.utf8) }
         var bytes = assignments.flatMap { $0 }

@@ -21,7 +21,7 @@ package struct JournalEntry: Equatable, Sendable {
         package let value: String
     }
 
-    /// Of the fields that are ours alone.
+    /// The prefix of gotunnel's own fields.
     package static let prefix = "GOTUNNEL_"
     package static let messageLimit = 2000
     /// More are dropped.
@@ -29,8 +29,8 @@ package struct JournalEntry: Equatable, Sendable {
     /// journald refuses longer names.
     private static let nameLimit = 64
 
-    /// - Parameter fields: names in any spelling and their values, which may be text from outside. Of two that come out with
-    ///   the same name, one is kept.
+    /// - Parameter fields: names in any spelling, with values that may be untrusted. If two map to the same field name, one is
+    ///   kept.
     package init(message: String, priority: Priority, id: String? = nil, fields: [String: String] = [:]) {
         self.message = OneLine.clean(message, limit: Self.messageLimit)
         self.priority = priority

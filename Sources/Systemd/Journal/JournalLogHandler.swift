@@ -13,7 +13,7 @@ package struct JournalLogHandler: LogHandler {
     private let label: String
     private let sink: any JournalSink
     private let sharedLevel: @Sendable () -> Logger.Level
-    /// Set when somebody gave this one logger a level of its own; it then no longer follows the process.
+    /// Set if this logger was given its own level; it then ignores the process-wide one.
     private var ownLevel: Logger.Level?
 
     /// - Parameter level: of the whole process, which may change while it runs.

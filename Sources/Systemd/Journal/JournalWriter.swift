@@ -2,18 +2,18 @@ import Dispatch
 import Foundation
 import Synchronization
 
-/// Where a ``JournalLogHandler`` leaves its entries. Must neither fail nor wait: it is called on event loops.
+/// Receives the entries of a ``JournalLogHandler``. Must neither fail nor block, because it is called on event loops.
 package protocol JournalSink: Sendable {
     func write(_ entry: JournalEntry)
 }
 
-/// Hands entries to journald on a thread of its own: a journal that is stuck must not stop the tunnel.
+/// Sends entries to journald on a dedicated thread, so that a stuck journal cannot stall the tunnel.
 ///
-/// What does not fit into the queue is dropped, and how many were dropped is said as soon as entries are taken again.
+/// Entries that overflow the queue are dropped, and their number is logged once journald accepts entries again.
 package final class JournalWriter: JournalSink {
     private enum Work: Sendable {
         case entry(JournalEntry)
-        /// Signalled once all that was written before has been handed over.
+        /// Signalled once all earlier entries have been sent.
         case mark(DispatchSemaphore)
     }
 
@@ -31,8 +31,8 @@ package final class JournalWriter: JournalSink {
     /// Starts the thread, which runs as long as the process.
     ///
     /// - Parameters:
-    ///   - limit: entries that may wait.
-    ///   - send: may wait; an entry for which it throws counts as dropped.
+    ///   - limit: the queue's capacity, in entries.
+    ///   - send: may block; an entry for which it throws counts as dropped.
     package init(limit: Int = 1024, send: @escaping @Sendable (JournalEntry) throws -> Void = { try Journal.send($0) }) {
         self.limit = limit
         self.send = send
@@ -54,9 +54,9 @@ package final class JournalWriter: JournalSink {
         if isTaken { self.wake.signal() }
     }
 
-    /// Waits until journald has all that was written before. To be called before the process ends or executes another program.
+    /// Waits until all earlier entries are sent. Call before the process exits or executes another program.
     ///
-    /// - Returns: whether it has; `false` after `timeout`.
+    /// - Returns: `false` on timeout.
     @discardableResult
     package func flush(timeout: Duration) -> Bool {
         let done = DispatchSemaphore(value: 0)
@@ -95,7 +95,7 @@ package final class JournalWriter: JournalSink {
         }
     }
 
-    /// When even this cannot be sent, the count goes on to the next time.
+    /// If this fails too, the count carries over to the next attempt.
     private func reportLoss(_ count: Int) {
         let text = "log entries dropped because the journal did not take them: \(count)"
         if self.isSent(JournalEntry(message: text, priority: .warning, fields: ["dropped": "\(count)"])) { return }

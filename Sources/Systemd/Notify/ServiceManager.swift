@@ -7,12 +7,12 @@ import Glibc
 import Musl
 #endif
 
-/// The service manager of this process: systemd, if it started the process and waits to hear from it.
+/// Sends notifications to systemd, if it started this process and expects them.
 ///
-/// Every call says whether systemd was told: `false` means that there is none, which is not an error. A call may wait while
-/// systemd is busy (its socket takes a limited number of messages), so none of them belongs on an event loop.
+/// Every call returns whether systemd was notified; `false` means there is no service manager, which is not an error. A call may
+/// block while systemd's socket queue is full, so never call these on an event loop.
 package struct ServiceManager: Sendable {
-    /// Where messages go: the value of `$NOTIFY_SOCKET`, a path or `@` and an abstract name; `nil`: nobody listens.
+    /// The value of `$NOTIFY_SOCKET`: a path, or `@` and an abstract name. `nil` if it is not set.
     package let socket: String?
 
     /// libsystemd reads `$NOTIFY_SOCKET` itself, at each call.
@@ -20,7 +20,6 @@ package struct ServiceManager: Sendable {
         self.socket = getenv("NOTIFY_SOCKET").map { String(cString: $0) }
     }
 
-    /// Whether somebody listens.
     package var isPresent: Bool { self.socket != nil }
 
     /// Start-up is done: `READY=1`.
@@ -33,19 +32,19 @@ package struct ServiceManager: Sendable {
     @discardableResult
     package func status(_ text: String) throws(SystemdError) -> Bool { try self.send(.status(text)) }
 
-    /// The service winds down: `STOPPING=1`.
+    /// The service is shutting down: `STOPPING=1`.
     @discardableResult
     package func stopping(status: String? = nil) throws(SystemdError) -> Bool { try self.send(.stopping(status: status)) }
 
-    /// Start, stop or reload takes longer than the unit allows: at least `span` from now on. To be repeated before it is over.
+    /// Extends the unit's start, stop or reload timeout to at least `span` from now. Repeat before that expires.
     @discardableResult
     package func extendTimeout(by span: Duration) throws(SystemdError) -> Bool { try self.send(.extendTimeout(span)) }
 
-    /// The process is well: `WATCHDOG=1`.
+    /// Sends a watchdog keep-alive: `WATCHDOG=1`.
     @discardableResult
     package func watchdog() throws(SystemdError) -> Bool { try self.send(.watchdogPing) }
 
-    /// The process is not well: systemd is to act as if the watchdog's interval had passed, now.
+    /// Makes systemd act as if the watchdog had just timed out.
     @discardableResult
     package func watchdogTrigger() throws(SystemdError) -> Bool { try self.send(.watchdogTrigger) }
 
@@ -53,9 +52,9 @@ package struct ServiceManager: Sendable {
     @discardableResult
     package func mainPID(_ id: Int32) throws(SystemdError) -> Bool { try self.send(.mainProcess(id)) }
 
-    /// Waits until systemd has worked through everything that was sent before (sd_notify_barrier(3)).
+    /// Waits until systemd has processed all earlier notifications (sd_notify_barrier(3)).
     ///
-    /// - Throws: `ETIMEDOUT` when it has not after `timeout`.
+    /// - Throws: `ETIMEDOUT` after `timeout`.
     @discardableResult
     package func barrier(timeout: Duration) throws(SystemdError) -> Bool {
         try checked("sd_notify_barrier", sd_notify_barrier(0, timeout.wholeMicroseconds))

@@ -1,6 +1,6 @@
 import Support
 
-/// What a service says to its manager: lines of `NAME=value` (sd_notify(3)).
+/// A notification to the service manager: lines of `NAME=value` (sd_notify(3)).
 struct ServiceMessage: Equatable {
     private(set) var lines: [String]
 

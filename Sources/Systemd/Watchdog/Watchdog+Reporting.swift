@@ -1,5 +1,5 @@
 extension Watchdog {
-    /// How the process fares, for metrics.
+    /// The watchdog's state, for metrics.
     package struct Health: Equatable, Sendable {
         /// The share of the interval that was left to the slowest source at the last beat; 0.75 and more is healthy.
         package var margin = 1.0
@@ -7,13 +7,13 @@ extension Watchdog {
         package var lowestMargin = 1.0
         /// Sources that have not answered for half of the interval or longer.
         package var late: [String] = []
-        /// Signs of life sent since the start.
+        /// Keep-alives sent since the start.
         package var pings = 0
-        /// Beats since the start at which the sign of life was withheld.
+        /// Beats since the start at which the keep-alive was withheld.
         package var withheld = 0
     }
 
-    /// What is said to systemd; a `ServiceManager`, or nothing at all where there is none.
+    /// Sends the watchdog's notifications: through a `ServiceManager`, or nowhere if there is none.
     package struct Notifier: Sendable {
         package let ping: @Sendable () throws -> Void
         package let trigger: @Sendable () throws -> Void
@@ -28,21 +28,21 @@ extension Watchdog {
         }
     }
 
-    /// What an operator should hear of.
+    /// Events to log for the operator.
     package enum Event: Sendable {
-        /// These sources are late; the sign of life is withheld.
+        /// These sources are late; the keep-alive is withheld.
         case late([String])
         /// All have answered again.
         case recovered
         /// These did not answer for a whole interval; systemd has been asked to kill the process.
         case triggered([String])
-        /// systemd could not be told. Said once, until it works again.
+        /// Notifying systemd failed. Reported once, until it succeeds again.
         case notifyFailed(any Error)
     }
 }
 
 extension Watchdog.Health {
-    /// One beat.
+    /// Records one beat.
     mutating func note(_ verdict: WatchdogGate.Verdict, margin: Double) {
         self.margin = margin
         self.lowestMargin = min(self.lowestMargin, margin)

@@ -3,9 +3,9 @@ import Foundation
 import Support
 import Synchronization
 
-/// Keeps telling systemd that the process is well, as long as it is.
+/// Sends watchdog keep-alives to systemd while the process is healthy.
 ///
-/// It has a thread of its own: neither event loops nor Swift's pool can hold it up, so it notices when they are stuck.
+/// It runs on a dedicated thread, so it still notices when the event loops or Swift's cooperative pool are stuck.
 package final class Watchdog: Sendable {
     private struct Asked: Sendable {
         let source: WatchdogSource
@@ -31,7 +31,7 @@ package final class Watchdog: Sendable {
 
     /// - Parameters:
     ///   - interval: that of `WatchdogSec=`; see ``WatchdogInterval``.
-    ///   - report: called on the watchdog's thread; must not wait on what is watched.
+    ///   - report: called on the watchdog's thread; must not block on a watched source.
     package init(
         interval: Duration, notifier: Notifier, clock: @escaping @Sendable () -> Instant = { MonotonicTime.now },
         report: @escaping @Sendable (Event) -> Void
@@ -44,7 +44,7 @@ package final class Watchdog: Sendable {
 
     package var health: Health { self.state.withLock { $0.health } }
 
-    /// From any thread.
+    /// Thread-safe.
     package func watch(_ source: WatchdogSource) -> WatchdogGate.SourceID {
         let now = self.clock()
         return self.state.withLock { state in
@@ -54,7 +54,7 @@ package final class Watchdog: Sendable {
         }
     }
 
-    /// The source has ended on purpose. From any thread.
+    /// Stops watching a source that has shut down. Thread-safe.
     package func forget(_ id: WatchdogGate.SourceID) {
         self.state.withLock { state in
             state.gate.remove(id)
@@ -62,7 +62,7 @@ package final class Watchdog: Sendable {
         }
     }
 
-    /// Starts the thread; to be called once. It runs until ``stop()``.
+    /// Starts the thread, which runs until ``stop()``. Call once.
     package func start() {
         let thread = Thread { [self] in
             var next = self.clock()
@@ -79,15 +79,15 @@ package final class Watchdog: Sendable {
         thread.start()
     }
 
-    /// No further signs of life. From any thread.
+    /// Stops sending keep-alives. Thread-safe.
     package func stop() {
         self.state.withLock { $0.isStopped = true }
         self.wake.signal()
     }
 
-    /// One look at all sources: tells systemd, then asks each source that owes no answer.
+    /// Checks all sources, notifies systemd, then probes each source that has no probe outstanding.
     ///
-    /// - Returns: when the next one is due.
+    /// - Returns: when the next beat is due.
     func beat(now: Instant) -> Instant {
         let (verdict, before) = self.state.withLock { state in
             let before = state.verdict
@@ -112,7 +112,7 @@ package final class Watchdog: Sendable {
         return self.state.withLock { $0.gate.nextTick(after: now) }
     }
 
-    /// Only the first answer to the latest question counts.
+    /// Only the first response to the latest probe counts.
     private func answered(_ question: Asked) {
         let now = self.clock()
         self.state.withLock { state in

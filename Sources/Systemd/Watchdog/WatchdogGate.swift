@@ -1,10 +1,11 @@
 import Support
 
-/// Decides whether the process is well enough for a sign of life. Pure: time is an argument.
+/// Decides whether the process is healthy enough for a watchdog keep-alive. Pure: time is an argument.
 ///
-/// Sources are what must keep going: each event loop, the control plane, the disk queue. Each is asked again and again and has
-/// to answer. While one has not answered for half of the interval, signs of life are withheld; after the whole interval the
-/// watchdog is to be triggered, because systemd counts from the last sign of life and alone would take up to half as long again.
+/// Sources are the components that must make progress: each event loop, the control plane, the disk queue. Each is probed
+/// repeatedly. While one has not answered for half of the interval, keep-alives are withheld. After the whole interval the
+/// watchdog is triggered explicitly, because systemd counts from the last keep-alive and would take up to half an interval
+/// longer.
 package struct WatchdogGate: Sendable {
     /// What to tell systemd now.
     package enum Verdict: Equatable, Sendable {
@@ -16,7 +17,7 @@ package struct WatchdogGate: Sendable {
         case trigger(stuck: [String])
     }
 
-    /// Of one gate; never used again after ``remove(_:)``.
+    /// Valid for one gate, and never reused after ``remove(_:)``.
     package struct SourceID: Hashable, Sendable {
         fileprivate let number: Int
     }
@@ -45,12 +46,12 @@ package struct WatchdogGate: Sendable {
         return id
     }
 
-    /// The source has ended on purpose. One that is not known is no error.
+    /// Stops watching a source. An unknown id is ignored.
     package mutating func remove(_ id: SourceID) {
         self.sources.removeAll { $0.id == id }
     }
 
-    /// The source has run a task. Answers of removed sources come late and mean nothing.
+    /// Records that the source has run a task. Late answers of removed sources are ignored.
     package mutating func answered(_ id: SourceID, now: Instant) {
         guard let index = self.sources.firstIndex(where: { $0.id == id }) else { return }
         self.sources[index].heard = max(self.sources[index].heard, now)
@@ -58,8 +59,8 @@ package struct WatchdogGate: Sendable {
 
     /// What to tell systemd.
     ///
-    /// A tick that comes a whole period late means that nothing of this process ran: it was stopped, or the machine was.
-    /// No source could have answered, so what is beyond the period is not held against them; systemd's own clock has gone on.
+    /// A tick that is a whole period late means that the process or the machine was suspended. No source could have answered, so
+    /// the time beyond one period is not counted against them; systemd's own clock has kept running.
     package mutating func tick(now: Instant) -> Verdict {
         let gap = self.ticked.map { now - $0 } ?? .zero
         self.ticked = now
@@ -74,14 +75,14 @@ package struct WatchdogGate: Sendable {
         return late.isEmpty ? .ping : .withhold(late: late)
     }
 
-    /// The share of the interval that the slowest source has left: 1 just after every answer, 0 and less when the process is to
-    /// be killed. Just before a tick's questions, a healthy process has 0.75.
+    /// The share of the interval that the slowest source has left: 1 just after all have answered, 0 or less when the process is
+    /// to be killed. Just before a tick's probes, a healthy process has 0.75.
     package func margin(now: Instant) -> Double {
         let longest = self.sources.map { now - $0.heard }.max() ?? .zero
         return 1 - longest.inSeconds / max(self.interval.inSeconds, 1e-9)
     }
 
-    /// When the next tick is due: after a period, and earlier when a source reaches its limits before.
+    /// When the next tick is due: after a period, or earlier if a source becomes late or stuck before then.
     package func nextTick(after now: Instant) -> Instant {
         let limits = self.sources.flatMap { [$0.heard + self.interval / 2, $0.heard + self.interval] }
         return min(now + self.period, limits.filter { $0 > now }.min() ?? now + self.period)

@@ -1,14 +1,14 @@
 import CSystemd
 
-/// How long systemd waits between two signs of life before it kills the process (`WatchdogSec=` of the unit).
+/// How long systemd waits between two keep-alives before it kills the process (`WatchdogSec=` of the unit).
 package struct WatchdogInterval: Equatable, Sendable {
     package let duration: Duration
 
     package init(_ duration: Duration) { self.duration = duration }
 
-    /// Reads `$WATCHDOG_USEC` and `$WATCHDOG_PID`, and takes both out of the environment. To be called before other threads run.
+    /// Reads and unsets `$WATCHDOG_USEC` and `$WATCHDOG_PID`. Call before other threads start.
     ///
-    /// - Returns: `nil` when no watchdog waits for this very process.
+    /// - Returns: `nil` if the watchdog is not enabled for this process.
     package static func receive() throws(SystemdError) -> WatchdogInterval? {
         var microseconds: UInt64 = 0
         guard try checked("sd_watchdog_enabled", sd_watchdog_enabled(1, &microseconds)) else { return nil }

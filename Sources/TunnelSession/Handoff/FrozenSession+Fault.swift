@@ -1,18 +1,18 @@
 import NIOCore
 import TunnelWire
 
-/// What cannot be. A frozen session comes out of a file, so nothing in it is believed.
+/// Validation. A frozen session is read from a file, so none of it is trusted.
 extension FrozenSession {
-    /// No count of bytes gets this far: sums of a few of them stay below 2^64.
+    /// No real byte count gets this large, and sums of a few such counts stay below 2^64.
     static let largestCount: UInt64 = 1 << 62
-    /// The most streams that a thaw takes; the configuration allows no more (1 000 000 for a client).
+    /// The stream limit of a thaw; above the highest that can be configured (1 000 000 for a client).
     static let maximumStreams = 1 << 20
-    /// The most that a stream may be given or give, as `Session` bounds it.
+    /// The limit on a stream's credit and window, as in `Session`.
     static let largestCredit = Int(Int32.max)
-    /// How long any session may wait for a link: what fits into the message about it (49 days).
+    /// The longest resume window that RESUME_WINDOW can encode (49 days).
     static let longestWindow = Duration.milliseconds(Int64(UInt32.max))
 
-    /// The first thing that is wrong, nil when nothing is.
+    /// The first inconsistency, or nil if the session is valid.
     var fault: String? {
         self.countFault ?? self.windowFault ?? self.incomplete?.fault ?? self.replayFault ?? self.idFault ?? self.streamFault
             ?? self.controlFault
@@ -47,7 +47,7 @@ extension FrozenSession {
         }
         let first = UInt64(self.replay.first?.readableBytes ?? 0)
         let wanted = self.sent - self.acknowledged
-        // The first frame may be acknowledged in part, but not wholly.
+        // The first frame may be acknowledged in part, but not in full.
         let fits = self.replay.isEmpty ? wanted == 0 : bytes - first < wanted && wanted <= bytes
         return fits && bytes <= self.sent ? nil : "\(bytes) bytes of frames are kept, but \(wanted) are not acknowledged"
     }
@@ -59,7 +59,7 @@ extension FrozenSession {
             if let fault = frame.frameFault { return "queued frame \(index) \(fault)" }
             guard let header = frame.frameHeader else { continue }
             if header.type == .data { return "queued frame \(index) is DATA" }
-            // Each stream is opened once, and taken back with its frame.
+            // At most one OPEN per stream, and only for a stream that is still opening.
             if header.type == .open, opening.removeValue(forKey: header.stream) == nil {
                 return "queued frame \(index) opens stream \(header.stream), which is not waiting for it"
             }
@@ -119,7 +119,7 @@ extension FrozenSession.Stream {
 }
 
 extension ByteBuffer {
-    /// What is wrong with the one frame that this should be.
+    /// Why this is not exactly one valid sequenced frame; nil if it is.
     fileprivate var frameFault: String? {
         guard let header = self.frameHeader else { return "is shorter than a header" }
         guard header.length == self.readableBytes - Limits.frameHeader else {

@@ -1,11 +1,11 @@
 import NIOCore
 import TunnelWire
 
-/// Puts a frozen session together from records of a handoff. Feed it every record of one session, in order; what it made is
-/// only as good as the records say: `Session(thawing:configuration:now:)` judges it.
+/// Assembles a frozen session from handoff records. Feed it every record of one session, in order. The result is not validated;
+/// `Session(thawing:configuration:now:)` does that.
 package struct FrozenSessionDecoder: Sendable {
     private var frozen: FrozenSession?
-    /// Where in `frozen.streams` each stream is.
+    /// The index of each stream in `frozen.streams`.
     private var indices: [StreamID: Int] = [:]
     private var queuedBytes: UInt64 = 0
     private let maximumStreams: Int
@@ -14,11 +14,11 @@ package struct FrozenSessionDecoder: Sendable {
 
     init(maximumStreams: Int) { self.maximumStreams = maximumStreams }
 
-    /// Whether records of a session are still to come.
+    /// Whether more records of the current session are expected.
     package var isPending: Bool { self.frozen != nil }
 
-    /// Takes one record, of a kind in `HandoffKind.ofSession`. Returns the session with its last record; the decoder is ready
-    /// for another one then. After an error the rest of that session is to be skipped.
+    /// Takes one record of a kind in `HandoffKind.ofSession`. Returns the session with its last record, and is then ready for the
+    /// next session. After an error the caller must skip the rest of that session.
     package mutating func take(_ record: HandoffRecord) throws(ThawError) -> FrozenSession? {
         do throws(WireError) {
             return try self.read(record)
@@ -35,7 +35,7 @@ package struct FrozenSessionDecoder: Sendable {
             self.frozen = try FrozenSession(reading: &payload)
             return nil
         }
-        // The only owner must be this variable while arrays grow.
+        // Keep this variable the only owner, so that appending does not copy the arrays.
         guard var frozen = self.frozen else { throw WireError(.unexpected, "it belongs to no session") }
         self.frozen = nil
         switch record.kind {
@@ -57,12 +57,12 @@ package struct FrozenSessionDecoder: Sendable {
         while payload.readableBytes > 0 {
             let length = Int(try payload.readWire(UInt16.self, "length of a stream"))
             guard var entry = payload.readSlice(length: length) else { throw WireError(.malformed, "a stream is cut short") }
-            // A few bytes here are many more in memory: the bound comes before the stream is made.
+            // Check the limit first: a few bytes of input take many more in memory.
             guard frozen.streams.count < self.maximumStreams else {
                 throw WireError(.tooLong, "more than \(self.maximumStreams) streams")
             }
             let stream = try FrozenSession.Stream(reading: &entry)
-            // Two of one id are refused when all of it is judged.
+            // Duplicate ids are rejected later, by the validation.
             self.indices[stream.id] = frozen.streams.count
             frozen.streams.append(stream)
         }
@@ -76,7 +76,7 @@ package struct FrozenSessionDecoder: Sendable {
             guard length > 0, let bytes = payload.readSlice(length: length) else {
                 throw WireError(.malformed, "bytes of stream \(id) are cut short")
             }
-            // A copy, so that a few bytes do not pin the whole record; with room for the header that a frame gets.
+            // Copied so that a few bytes do not pin the whole record, with headroom for a frame header.
             frozen.streams[index].queued.append(bytes.copied(headroom: Limits.frameHeader))
             self.queuedBytes += UInt64(length)
         }
@@ -93,7 +93,7 @@ package struct FrozenSessionDecoder: Sendable {
 }
 
 extension Array where Element == ByteBuffer {
-    /// Appends whole frames, each one copied, so that it pins nothing but itself.
+    /// Appends complete frames, each copied so that it does not pin the record.
     fileprivate mutating func readFrames(_ payload: inout ByteBuffer) throws(WireError) {
         while payload.readableBytes > 0 {
             guard let header = payload.frameHeader else { throw WireError(.malformed, "a frame's header is cut short") }

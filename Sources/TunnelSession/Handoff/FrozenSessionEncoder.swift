@@ -2,28 +2,28 @@ import NIOCore
 import Support
 import TunnelWire
 
-/// Turns a frozen session into records of a handoff, one at a time, so that never more than one of them is a copy.
+/// Encodes a frozen session as handoff records, one at a time, so that at most one record is ever a copy.
 ///
 /// ```
 /// session      side u8 · flags u8 · received, sent, acknowledged u64 · next stream, highest of the peer's u32
 ///              · announced window, own window (ns) u64 · resumes, replayed bytes u64
-///              · header of the incomplete frame u64 · bytes it lacks u32 · bytes gathered u32 · those
-/// replay       frames, each behind its own header                                       (any number of records)
+///              · header of the incomplete frame u64 · missing length u32 · gathered length u32 · gathered bytes
+/// replay       frames, each with its own header                                         (any number of records)
 /// control      the same                                                                 (any number)
 /// streams      length of the entry u16 · id u32 · phase u8 · flags u8 · send credit, window, remaining, outstanding u32   (any)
-/// queued       stream id u32 · length u32 · bytes, again and again                      (any)
-/// session end  numbers of unacknowledged frames, control frames, streams and queued bytes, u64 each
+/// queued       stream id u32 · length u32 · bytes, repeated                             (any)
+/// session end  counts of unacknowledged frames, control frames, streams and queued bytes, u64 each
 /// ```
-/// Bytes behind the last known field of a fixed record or of a stream's entry are ignored, so that a later version may add
-/// fields at the end. Records are filled up to about 256 KiB.
+/// Bytes after the last known field of a fixed record or of a stream's entry are ignored, so that a later version may append
+/// fields. Records are filled to about 256 KiB.
 package struct FrozenSessionEncoder: Sequence, IteratorProtocol, Sendable {
     private enum Part { case session, replay, control, streams, queued, end, over }
 
     private let frozen: FrozenSession
     private var part = Part.session
-    /// The next frame or stream of the present part.
+    /// The index of the next frame or stream in the current part.
     private var index = 0
-    /// The next buffer of the stream at `place`, and how much of that is written.
+    /// The next buffer of the stream at `index`, and how much of it is written.
     private var buffer = 0
     private var written = 0
     private var queuedBytes: UInt64 = 0
@@ -32,7 +32,7 @@ package struct FrozenSessionEncoder: Sequence, IteratorProtocol, Sendable {
 
     package init(_ frozen: FrozenSession) { self.frozen = frozen }
 
-    /// The next record, nil behind the last one.
+    /// The next record; nil after the last one.
     package mutating func next() -> HandoffRecord? {
         switch self.part {
         case .session:
@@ -59,7 +59,7 @@ package struct FrozenSessionEncoder: Sequence, IteratorProtocol, Sendable {
         guard self.index < frames.count else { return self.advance(to: part) }
         let first = self.index
         var bytes = 0
-        // A frame is at most 64 KiB and a header, so this stays far below the bound of a record.
+        // A frame is at most 64 KiB plus a header, so this stays far below the record size limit.
         while self.index < frames.count, bytes < Self.recordBytes {
             bytes += frames[self.index].readableBytes
             self.index += 1
@@ -94,7 +94,7 @@ package struct FrozenSessionEncoder: Sequence, IteratorProtocol, Sendable {
         return HandoffRecord(.queued, payload)
     }
 
-    /// What is left of a buffer, at most a record's worth of it.
+    /// Writes the rest of a buffer, up to one record's worth.
     private mutating func writePiece(of buffer: ByteBuffer, stream: StreamID, into payload: inout ByteBuffer) {
         let count = Swift.min(buffer.readableBytes - self.written, Self.recordBytes)
         if count > 0, let piece = buffer.getSlice(at: buffer.readerIndex + self.written, length: count) {
@@ -119,7 +119,6 @@ package struct FrozenSessionEncoder: Sequence, IteratorProtocol, Sendable {
     }
 }
 
-/// The bits of a session's flags.
 struct FrozenSessionFlags: OptionSet {
     var rawValue: UInt8
 
@@ -131,7 +130,6 @@ struct FrozenSessionFlags: OptionSet {
     static let hasIncomplete = FrozenSessionFlags(rawValue: 32)
 }
 
-/// The bits of a stream's flags.
 struct FrozenStreamFlags: OptionSet {
     var rawValue: UInt8
 
@@ -174,7 +172,7 @@ extension FrozenSession {
 }
 
 extension FrozenSession.Stream {
-    /// Bytes of an entry, without its length.
+    /// The size of an entry, without its length prefix.
     static let entryBytes = 22
 
     fileprivate func write(into payload: inout ByteBuffer) {

@@ -3,10 +3,10 @@ import Support
 import TunnelWire
 
 extension Session {
-    /// Takes a picture of the session, to go on with it elsewhere. Buffers are shared, not copied.
+    /// Takes a snapshot from which the session can continue elsewhere. Buffers are shared, not copied.
     ///
-    /// `detach` it first, and use it no more afterwards: there are two of it now. One that still has a link is frozen as if the
-    /// link were lost at this moment: bytes that were fed and not decoded are dropped, and the peer sends them again.
+    /// Call `detach` first, and do not use the session afterwards. One that still has a link is frozen as if the link had just
+    /// been lost: bytes that were fed but not decoded are dropped, and the peer replays them.
     package func freeze() -> FrozenSession {
         var session = self
         session.dropWithdrawn()
@@ -20,11 +20,11 @@ extension Session {
             streams: session.streams.sorted { $0.id < $1.id }.map { FrozenSession.Stream(id: $0.id, $0.state) })
     }
 
-    /// Goes on with a frozen session. It has no link as of `now`, from which its resume window counts as well.
+    /// Restores a frozen session. It has no link, and its resume window starts at `now`.
     ///
-    /// Every stream with bytes and credit is scheduled, every stream that wants its source is hungry, credit that was due is
-    /// due. Rates begin anew. Bounds of `configuration` that are narrower than what the session holds apply to what comes.
-    /// For `outstanding` bytes see ``FrozenSession``.
+    /// Streams with data and credit are scheduled, those with room want a read, and credit that was due is due again. Rate limits
+    /// start afresh. Limits in `configuration` below what the session already holds apply only to new data and streams. For
+    /// `outstanding` bytes see ``FrozenSession``.
     package init(thawing frozen: FrozenSession, configuration: SessionConfiguration, now: Instant) throws(ThawError) {
         if let fault = frozen.fault { throw ThawError(fault) }
         self.init(side: frozen.side, configuration: configuration, now: now)
@@ -62,7 +62,7 @@ extension Session {
         self.streams[slot].unsentOpen = frame.readableBytes
     }
 
-    /// Puts the stream into the lists where it belongs.
+    /// Adds the stream to the work queues that its state calls for.
     private mutating func wake(_ id: StreamID) {
         guard let slot = self.streams.slot(of: id) else { return }
         if self.streams[slot].incoming.isDue, !self.streams[slot].isRemoteFinished {
@@ -120,7 +120,7 @@ extension FrozenSession.Stream {
 }
 
 extension ByteBuffer {
-    /// The header of the frame that begins here, nil when there are not enough bytes for one.
+    /// The frame header at the reader index; nil if there are too few bytes.
     var frameHeader: FrameHeader? {
         self.getInteger(at: self.readerIndex, as: UInt64.self).map { FrameHeader(packed: $0) }
     }

@@ -1,11 +1,11 @@
 import TunnelWire
 
-/// Keeps second dials below one in twenty, so that a backend that is slow is not made slower (Dean and Barroso, "The
-/// Tail at Scale", 2013): every stream opened earns a twentieth of a hedge, and what is earned is not hoarded.
+/// Keeps hedged dials below one in twenty, so that they do not overload a slow backend (Dean and Barroso, "The Tail at Scale",
+/// 2013). Each opened stream earns a twentieth of a hedge, and the balance is capped.
 struct DialHedgeBudget: Sendable {
     private var earned: [Destination: Int] = [:]
 
-    /// In twentieths.
+    /// In twentieths of a hedge.
     private static let price = 20
     private static let most = 5 * Self.price
 
@@ -14,7 +14,7 @@ struct DialHedgeBudget: Sendable {
         if earned < Self.most { self.earned[destination] = earned + 1 }
     }
 
-    /// True when a hedge is affordable; it is paid for then.
+    /// Spends one hedge, or returns false if the balance is too low.
     mutating func take(_ destination: Destination) -> Bool {
         guard let earned = self.earned[destination], earned >= Self.price else { return false }
         self.earned[destination] = earned - Self.price

@@ -3,11 +3,11 @@ import HeapModule
 import Support
 import TunnelWire
 
-/// Opens streams by the best of several sessions, and by a second one where the first does not answer in time (Dean
-/// and Barroso, "The Tail at Scale", 2013). Sans-IO.
+/// Opens streams on the best of several sessions, and hedges on a second one if the first does not respond in time (Dean and
+/// Barroso, "The Tail at Scale", 2013). Sans-IO.
 ///
-/// Hand it what happened, then pull `nextAction` until it has no more. Application data waits for `win`, so an attempt
-/// that loses leaves no trace but a connection that was dialled in vain.
+/// Report events, then call `nextAction` until it returns nil. Application data waits for `win`, so a losing attempt costs only
+/// an unused connection.
 ///
 /// ```
 ///          ┌── no session ──→ held ── a link comes ──┐
@@ -18,19 +18,19 @@ import TunnelWire
 /// ```
 package struct HedgedOpener: Sendable {
     package enum Action: Equatable, Sendable {
-        /// Send OPEN by this path. Report `accepted`, `opened`, `refused`.
+        /// Send OPEN on this path, then report `accepted`, `opened` or `refused`.
         case open(OpeningID, PathID, AttemptReason)
-        /// Withdraw what was sent by this path: RESET(cancelled).
+        /// Cancel the OPEN sent on this path with RESET(cancelled).
         case cancel(OpeningID, PathID)
-        /// The local connection becomes the stream that was opened by this path. The last that is said of an opening.
+        /// Attach the local connection to the stream opened on this path. The opening's last action.
         case win(OpeningID, PathID)
-        /// There will be no stream for the local connection. The last that is said of an opening.
+        /// The local connection gets no stream. The opening's last action.
         case fail(OpeningID, Refusal)
-        /// Find out whether the other end of this path still answers: send a PING now.
+        /// Send a PING now, to check whether this path still responds.
         case probe(PathID)
     }
 
-    /// An entry of the queue of times; it may be out of date.
+    /// An entry in the timer heap; it may be stale.
     private struct Due: Comparable, Sendable {
         var at: Instant
         var opening: OpeningID
@@ -39,7 +39,7 @@ package struct HedgedOpener: Sendable {
     }
 
     package internal(set) var choice = PathChoice()
-    /// Until then a new session may come that is worth waiting for.
+    /// Until this time, openings wait for a new session instead of failing.
     package var expectsSessionUntil: Instant?
     private var openings: [OpeningID: Opening] = [:]
     private var actions: Deque<Action> = []
@@ -52,7 +52,7 @@ package struct HedgedOpener: Sendable {
     /// How many connections may wait for a session at a time.
     package static let holdCount = 1_024
 
-    /// Whether a second path is asked when the first one does not answer in time; tests switch it off.
+    /// Whether a second path is tried when the first does not respond in time. Tests turn it off.
     private let isHedging: Bool
 
     package init(isHedging: Bool = true) { self.isHedging = isHedging }
@@ -62,18 +62,18 @@ package struct HedgedOpener: Sendable {
     /// How many connections wait for a session.
     package var held: Int { self.heldCount }
 
-    /// `held` and `nextTimer`, which the driver asks for after every event. Mutating for the reason given at ``Session/upkeep()``.
+    /// `held` and `nextTimer`, which the driver reads after every event. Mutating for the reason given at ``Session/upkeep()``.
     package mutating func upkeep() -> (held: Int, nextTimer: Instant?) { (self.held, self.nextTimer) }
 
-    /// Whether the other end of a path may not answer.
+    /// Whether a path may be unresponsive.
     package func isSuspect(_ path: PathID) -> Bool { self.choice[path]?.isSuspect ?? false }
 
-    /// Openings that are neither won nor failed.
+    /// Openings that have neither succeeded nor failed.
     package var pending: Int { self.openings.count }
 
     // MARK: The local side
 
-    /// A local connection wants a stream.
+    /// Starts opening a stream for a local connection.
     package mutating func open(_ destination: Destination, now: Instant) -> OpeningID {
         self.lastID += 1
         let id = OpeningID(rawValue: self.lastID)
@@ -83,7 +83,7 @@ package struct HedgedOpener: Sendable {
         return id
     }
 
-    /// The local connection is gone.
+    /// Call when the local connection has closed.
     package mutating func abandon(_ id: OpeningID) {
         guard let opening = self.take(id) else { return }
         for attempt in opening.attempts { self.actions.append(.cancel(id, attempt.path)) }
@@ -91,7 +91,7 @@ package struct HedgedOpener: Sendable {
 
     // MARK: Answers
 
-    /// The other end has the OPEN and dials.
+    /// The other end has received the OPEN and is dialling the target.
     package mutating func accepted(_ id: OpeningID, by path: PathID, now: Instant) {
         guard let position = self.openings.index(forKey: id), let index = self.openings.values[position].attempt(by: path) else {
             return
@@ -107,7 +107,7 @@ package struct HedgedOpener: Sendable {
         if hedgeDelay != nil { self.plan(id) }
     }
 
-    /// The stream is open there: the first to say so wins.
+    /// The stream is open on `path`. The first path to report this wins.
     package mutating func opened(_ id: OpeningID, by path: PathID, now: Instant) {
         guard let index = self.attempt(id, path), let opening = self.take(id) else {
             return self.actions.append(.cancel(id, path))
@@ -125,8 +125,8 @@ package struct HedgedOpener: Sendable {
         }
     }
 
-    /// The attempt came to nothing: REFUSED, RESET, or the session is over.
-    /// - Parameter isAnswer: whether the other end said so; then it is not silent.
+    /// The attempt failed: REFUSED, RESET, or the session ended.
+    /// - Parameter isAnswer: whether the failure came from the other end, which shows that it responds.
     package mutating func refused(
         _ id: OpeningID, by path: PathID, _ refusal: Refusal, isAnswer: Bool = true, now: Instant
     ) {
@@ -174,7 +174,7 @@ package struct HedgedOpener: Sendable {
         self.hedge(id, now)
         guard becameSuspect else { return }
         self.actions.append(.probe(attempt.path))
-        // The others that wait there have no reason to be more patient.
+        // The path is suspect, so hedge the other openings that wait on it now.
         for other in self.openings.keys.sorted() {
             guard let index = self.attempt(other, attempt.path), self.openings[other]?.attempts[index].phase == .opening,
                 self.openings[other]?.attempts[index].hedgeAt != nil
@@ -185,7 +185,7 @@ package struct HedgedOpener: Sendable {
         }
     }
 
-    /// Asks elsewhere for what was not accepted in time, as soon as there is an elsewhere.
+    /// Hedges an OPEN that was not accepted in time, if another path is available.
     private mutating func hedge(_ id: OpeningID, _ now: Instant) {
         guard let opening = self.openings[id], opening.wantsHedge,
             let path = self.choice.next(for: opening.destination, besides: opening.tried, onlyFit: true)
@@ -212,7 +212,7 @@ package struct HedgedOpener: Sendable {
         self.plan(id)
     }
 
-    /// Sees to it that an opening is asked for somewhere, waits, or fails.
+    /// Ensures that an opening has a live attempt, is held, or fails.
     mutating func proceed(_ id: OpeningID, _ now: Instant) {
         guard let opening = self.openings[id] else { return }
         guard !opening.attempts.contains(where: { self.choice[$0.path]?.isLinked == true }) else { return self.hedge(id, now) }
@@ -226,11 +226,11 @@ package struct HedgedOpener: Sendable {
         self.hold(id, now)
     }
 
-    /// Nil while a link may come that can still serve the opening.
+    /// Nil while a link that could serve the opening may still appear.
     private func reasonNotToWait(_ opening: Opening, _ now: Instant) -> Refusal? {
         let comesSoon = self.choice.hasUnlinked || self.expectsSessionUntil.map { now < $0 } == true
         if comesSoon || self.choice.paths.isEmpty { return nil }
-        // Whoever is looked for was there a moment ago, and may be on its way to another server.
+        // The client was there a moment ago, and may be moving to another server.
         if opening.refusal?.code == .notHere { return nil }
         if let refusal = opening.refusal { return refusal }
         return self.choice.hasUsable ? nil : Refusal(.draining, "the servers are draining")
@@ -261,7 +261,7 @@ package struct HedgedOpener: Sendable {
     private mutating func take(_ id: OpeningID) -> Opening? {
         self.release(id)
         let opening = self.openings.removeValue(forKey: id)
-        // Most openings are over long before their time is: nobody has to wake up for them.
+        // Most openings finish long before their deadline; drop their timers to avoid needless wake-ups.
         while let first = self.timers.min, !self.openings.keys.contains(first.opening) { self.timers.removeMin() }
         return opening
     }
@@ -279,7 +279,7 @@ package struct HedgedOpener: Sendable {
 // MARK: - What happens to the paths
 
 extension HedgedOpener {
-    /// A session stands, with a link. `rank` is random.
+    /// Adds a session that has a link. `rank` is random.
     package mutating func pathBegan(
         _ path: PathID, rank: UInt64, preference: PathPreference = .first, now: Instant
     ) {
@@ -287,7 +287,7 @@ extension HedgedOpener {
         self.pathIsBack(path, now)
     }
 
-    /// Another link carries the session.
+    /// The session has resumed on a new link.
     package mutating func pathLinked(_ path: PathID, now: Instant) {
         self.choice.update(path) { $0.relinked() }
         for id in self.openings.keys.sorted() {
@@ -301,7 +301,7 @@ extension HedgedOpener {
         self.pathIsBack(path, now)
     }
 
-    /// The link is gone; what was asked for there is asked for elsewhere too.
+    /// The link was lost; its pending OPENs are also tried on other paths.
     package mutating func pathLost(_ path: PathID, now: Instant) {
         self.choice.update(path) { $0.isLinked = false }
         for id in self.openings.keys.sorted() {
@@ -312,7 +312,7 @@ extension HedgedOpener {
         }
     }
 
-    /// The session is over. Each attempt by it is reported as refused as well, before or after this.
+    /// The session has ended. Each of its attempts is also reported as refused, before or after this call.
     package mutating func pathEnded(_ path: PathID, now: Instant) {
         self.choice.remove(path)
         for id in self.openings.keys.sorted() where self.attempt(id, path) != nil {
@@ -320,23 +320,22 @@ extension HedgedOpener {
         }
     }
 
-    /// What the other end serves; it replaces what it said before.
+    /// Replaces the destinations that the other end serves.
     package mutating func path(_ path: PathID, offers: [Destination: Offer], now: Instant) {
         self.choice.update(path) { $0.offers = offers }
     }
 
-    /// The other end takes no new streams, or does so again.
+    /// The other end has started or cancelled a drain.
     package mutating func path(_ path: PathID, drains: Bool, now: Instant) {
         self.choice.update(path) { $0.isDraining = drains }
         if !drains { self.pathIsBack(path, now) }
     }
 
-    /// How gladly new streams go there.
     package mutating func path(_ path: PathID, preference: PathPreference) {
         self.choice.update(path) { $0.preference = preference }
     }
 
-    /// What the heartbeat says. `answeredPing`: when the last PING that was answered had been sent.
+    /// Updates the heartbeat state. `answeredPing` is when the last answered PING was sent.
     package mutating func path(
         _ path: PathID, roundTrip: Duration?, isLate: Bool, answeredPing: Instant?, now: Instant
     ) {
@@ -348,12 +347,12 @@ extension HedgedOpener {
         self.choice.reconsider(now: now)
     }
 
-    /// New streams go there from now on, as far as it serves them.
+    /// Sends new streams to `path` from now on, if it serves them.
     package mutating func prefer(_ path: PathID) {
         if self.choice[path] != nil { self.choice.prefer(path) }
     }
 
-    /// Serves those who wait for a path.
+    /// Retries the openings that wait for a path.
     private mutating func pathIsBack(_ path: PathID, _ now: Instant) {
         guard self.choice[path]?.isUsable == true else { return }
         for id in self.openings.keys.sorted() {

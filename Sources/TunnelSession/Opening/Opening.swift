@@ -1,27 +1,27 @@
 import Support
 import TunnelWire
 
-/// One local connection on its way to becoming a stream.
+/// Identifies a local connection that is waiting for a stream.
 package struct OpeningID: Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
     package static func < (left: OpeningID, right: OpeningID) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// Why a stream is asked for at a path.
+/// Why an OPEN is sent on a path.
 package enum AttemptReason: Equatable, Sendable {
     case first
-    /// No ACCEPTED came in time from where it was tried before.
+    /// The previous attempt got no ACCEPTED in time.
     case acceptHedge
-    /// It was accepted, but the dial takes long.
+    /// The previous attempt was accepted, but its dial is slow.
     case dialHedge
-    /// It was refused, or the link broke.
+    /// The previous attempt was refused, or its link broke.
     case failover
     /// The connection was held until a session was up.
     case held
 }
 
-/// One OPEN, sent by one path.
+/// One OPEN, sent on one path.
 struct Attempt: Sendable {
     /// How far it has come.
     ///
@@ -31,7 +31,7 @@ struct Attempt: Sendable {
     enum Phase: Equatable, Sendable {
         /// Can transition to: accepted.
         case opening
-        /// The other end dials. Final; OPENED or REFUSED ends the attempt.
+        /// The other end is dialling. Final; OPENED or REFUSED ends the attempt.
         case accepted(at: Instant)
     }
 
@@ -39,33 +39,33 @@ struct Attempt: Sendable {
     let reason: AttemptReason
     let since: Instant
     var phase = Phase.opening
-    /// When the same is to be tried elsewhere; nil when that was done or is not wanted.
+    /// When to hedge; nil if that is done or not wanted.
     var hedgeAt: Instant?
-    /// The link broke meanwhile: what it took says nothing about the path.
+    /// The link broke during the attempt, so its duration is not a valid sample.
     var wasInterrupted = false
 }
 
-/// An opening as it stands: at most one attempt for each path.
+/// The state of an opening, with at most one attempt per path.
 struct Opening: Sendable {
     let destination: Destination
     let since: Instant
     var attempts: [Attempt] = []
-    /// Where it was tried, the first one first.
+    /// The paths tried, in order.
     var tried: [PathID] = []
-    /// What to tell if nothing comes of it.
+    /// The refusal to report if all attempts fail.
     var refusal: Refusal?
-    /// Since when there is nowhere to ask.
+    /// Since when no path has been available.
     var heldSince: Instant?
     /// A second attempt is due as soon as there is a path for it.
     var wantsHedge = false
 
-    /// The longest an opening may take, and the longest part of it without any link.
+    /// The timeout of an opening, and the longest it may wait without any link.
     static let limit = Duration.seconds(10)
     static let holdLimit = Duration.seconds(5)
 
     var deadline: Instant { self.since + Self.limit }
 
-    /// When time alone changes something next.
+    /// The next deadline or hedge time.
     var due: Instant {
         var due = self.deadline
         if let held = self.heldSince { due = min(due, held + Self.holdLimit) }
@@ -75,7 +75,7 @@ struct Opening: Sendable {
         return due
     }
 
-    /// Which of `attempts` went by this path.
+    /// The index in `attempts` of the attempt on `path`.
     func attempt(by path: PathID) -> Int? { self.attempts.firstIndex { $0.path == path } }
 
     mutating func begin(_ attempt: Attempt) {
@@ -83,14 +83,14 @@ struct Opening: Sendable {
         self.tried.append(attempt.path)
     }
 
-    /// The other end dials. After `patience` the same is tried elsewhere; nil: never.
+    /// The other end is dialling. Hedges after `hedgeDelay`, or never if that is nil.
     mutating func accepted(attempt index: Int, now: Instant, hedgeDelay: Duration?) {
         self.wantsHedge = false
         self.attempts[index].phase = .accepted(at: now)
         self.attempts[index].hedgeAt = hedgeDelay.map { now + $0 }
     }
 
-    /// The first refusal tells most, unless it only said that another place should be asked.
+    /// Keeps the first refusal, which is the most informative, unless it only meant "try elsewhere".
     mutating func note(_ refusal: Refusal) {
         guard let known = self.refusal, known.code != .draining, known.code != .busy, known.code != .notHere else {
             self.refusal = refusal

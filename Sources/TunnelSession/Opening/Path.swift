@@ -1,7 +1,7 @@
 import Support
 import TunnelWire
 
-/// One session by which streams can be opened, named by its owner; a new session is a new path.
+/// Identifies a session on which streams can be opened. Assigned by the owner; a new session is a new path.
 package struct PathID: Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
@@ -10,10 +10,10 @@ package struct PathID: Hashable, Comparable, Sendable {
     package static func < (left: PathID, right: PathID) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// What the other end of a path says of one destination.
+/// What the other end of a path announces about one destination.
 package struct Offer: Equatable, Sendable {
     package var isHealthy: Bool
-    /// Whether a dial that is slow, though accepted, may be tried a second time elsewhere.
+    /// Whether an accepted but slow dial may be hedged on another path.
     package var mayHedgeDial: Bool
 
     package init(isHealthy: Bool, mayHedgeDial: Bool = false) {
@@ -22,25 +22,25 @@ package struct Offer: Equatable, Sendable {
     }
 }
 
-/// Which of several paths that can serve a destination is taken, before round trips are compared: the lowest.
+/// Ranks the paths that can serve a destination, before round trips are compared. The lowest wins.
 package enum PathPreference: Int, Comparable, Sendable {
     case first
-    /// It leads over another process, which costs more.
+    /// Relayed through another process, which costs more.
     case second
-    /// The other end is about to stop. It still serves what has no other way.
+    /// The other end is about to stop. Used only when there is no other path.
     case last
 
     package static func < (left: PathPreference, right: PathPreference) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// What the choice knows of one path.
+/// What `PathChoice` knows about one path.
 struct Path: Sendable {
     /// How well a path serves a destination, the best first.
     enum Fitness: Int, Comparable, Sendable {
         case fit
-        /// Its target is down, says the other end: it answers at once if that is still so.
+        /// The other end reports the target as down, and refuses at once if it still is.
         case unhealthy
-        /// The other end may not answer at all.
+        /// The other end may not respond at all.
         case suspect
         /// The other end does not offer it.
         case unoffered
@@ -48,26 +48,24 @@ struct Path: Sendable {
         static func < (left: Fitness, right: Fitness) -> Bool { left.rawValue < right.rawValue }
     }
 
-    /// Decides between paths that are equally good; random, so that a fleet spreads.
+    /// Breaks ties between paths; random, so that a fleet spreads over the servers.
     let rank: UInt64
     var preference: PathPreference
-    /// A link carries the session now.
     var isLinked = true
-    /// The other end takes no new streams.
     var isDraining = false
     /// Two heartbeats went unanswered.
     var isHeartbeatLate = false
-    /// Since when OPENs go unanswered, nil while they do not.
+    /// Since when OPENs have gone unanswered; nil if they are answered.
     private(set) var unansweredSince: Instant?
     private(set) var missedInARow = 0
     /// The smoothed round trip of the link, nil until known.
     var roundTrip: Duration?
     /// The smoothed time from OPEN to ACCEPTED, nil until measured.
     private(set) var acceptTime: Duration?
-    /// What the other end offers; nil until it has said so.
+    /// Nil until the other end has announced its services.
     var offers: [Destination: Offer]?
 
-    /// How many missing ACCEPTED in a row make a path suspect.
+    /// Consecutive late ACCEPTEDs that make a path suspect.
     private static let missesForSuspicion = 3
 
     init(rank: UInt64, preference: PathPreference = .first) {
@@ -77,10 +75,10 @@ struct Path: Sendable {
 
     var isSuspect: Bool { self.isHeartbeatLate || self.unansweredSince != nil }
 
-    /// Whether new streams may go there at all.
+    /// Whether the path can take new streams.
     var isUsable: Bool { self.isLinked && !self.isDraining }
 
-    /// Whether they should go there.
+    /// Whether it can take them and is responsive.
     var isReady: Bool { self.isUsable && !self.isSuspect }
 
     func fitness(for destination: Destination) -> Fitness {
@@ -92,17 +90,17 @@ struct Path: Sendable {
 
     func mayHedgeDial(_ destination: Destination) -> Bool { self.offers?[destination]?.mayHedgeDial ?? false }
 
-    /// How long to wait for ACCEPTED before the same is asked for elsewhere.
+    /// How long to wait for ACCEPTED before hedging.
     var acceptHedgeDelay: Duration { HedgeDelay.after(self.acceptTime ?? self.roundTrip, unknown: .milliseconds(250)) }
 
-    /// An OPEN was answered after this long; nil when a broken link was in between.
+    /// Records an answered OPEN; `time` is nil if it is not a valid sample, as after a link failure.
     mutating func accepted(after time: Duration?) {
         self.missedInARow = 0
         self.unansweredSince = nil
         if let time { self.acceptTime = HedgeDelay.smoothed(self.acceptTime, time) }
     }
 
-    /// An OPEN was not answered in time. True when this makes the path suspect.
+    /// Records an OPEN that was not answered in time. Returns whether this makes the path suspect.
     mutating func missed(now: Instant) -> Bool {
         self.missedInARow += 1
         guard self.missedInARow >= Self.missesForSuspicion, self.unansweredSince == nil else { return false }
@@ -110,14 +108,14 @@ struct Path: Sendable {
         return true
     }
 
-    /// A PING that was sent at `moment` was answered: an older suspicion is unfounded.
+    /// Clears a suspicion that is older than the answered PING, which was sent at `instant`.
     mutating func answeredPing(sentAt instant: Instant) {
         guard let since = self.unansweredSince, instant >= since else { return }
         self.unansweredSince = nil
         self.missedInARow = 0
     }
 
-    /// Another link carries it.
+    /// The session has resumed on a new link.
     mutating func relinked() {
         self.isLinked = true
         self.isHeartbeatLate = false
@@ -126,7 +124,7 @@ struct Path: Sendable {
     }
 }
 
-/// How long to wait before something is tried a second time: three times what it usually takes, from 50 ms to 1 s.
+/// The delay before a hedge: three times the usual latency, clamped to between 50 ms and 1 s.
 enum HedgeDelay {
     static func after(_ usual: Duration?, unknown: Duration) -> Duration {
         guard let usual else { return unknown }

@@ -1,17 +1,17 @@
 import Support
 import TunnelWire
 
-/// The paths there are, and which is the best for a new stream: the service healthy there, not draining, the lowest
-/// smoothed round trip; sticky, so that small differences do not make streams wander.
+/// Chooses the best path for a new stream: the service is healthy there, it is not draining, and it has the lowest smoothed round
+/// trip. Sticky, so that small differences do not make the choice flap.
 package struct PathChoice: Sendable {
     private(set) var paths: [PathID: Path] = [:]
-    /// Where streams to a destination that is asked for the first time go, unless something speaks against it.
+    /// The default path for a destination that has no sticky one.
     private var preferred: PathID?
-    /// Where the last stream to a destination went.
+    /// The path of the last stream to each destination.
     private var sticky: [Destination: PathID] = [:]
     /// A path that has been clearly better than the preferred one, and since when.
     private var challenger: (path: PathID, since: Instant)?
-    /// Since when streams to some destinations have gone clearly farther than they need to.
+    /// Since when some sticky paths have been clearly slower than the preferred one.
     private var detourSince: Instant?
 
     /// How long a path must be clearly better before new streams move to it.
@@ -37,7 +37,7 @@ package struct PathChoice: Sendable {
         if self.paths.values[index].isReady != wasReady { self.settle() }
     }
 
-    /// What leads to a path that is not well any more leads to another from now on.
+    /// Drops the sticky and preferred paths that are no longer ready.
     private mutating func settle() {
         let ready = self.paths.filter { $0.value.isReady }
         self.sticky = self.sticky.filter { ready[$0.value] != nil }
@@ -48,33 +48,33 @@ package struct PathChoice: Sendable {
 
     subscript(_ id: PathID) -> Path? { self.paths[id] }
 
-    /// Whether there is a path that takes new streams.
+    /// Whether any path accepts new streams.
     var hasUsable: Bool { self.paths.values.contains { $0.isUsable } }
 
-    /// Whether a link may soon carry one of the sessions again.
+    /// Whether any session is waiting to resume.
     var hasUnlinked: Bool { self.paths.values.contains { !$0.isLinked } }
 
-    /// Whether new streams go there at present, at least those to one destination.
+    /// Whether new streams to at least one destination currently go to this path.
     package func isActive(_ id: PathID) -> Bool {
         self.sticky.isEmpty ? self.preferred == id : self.sticky.values.contains(id)
     }
 
-    /// Whether new streams go there, whatever their destination, as far as it serves them.
+    /// Whether all new streams that this path can serve go there.
     package func isPreferred(_ id: PathID) -> Bool {
         self.preferred == id && self.sticky.values.allSatisfy { $0 == id }
     }
 
     // MARK: Choosing
 
-    /// The path for the first attempt of a stream; the next ones to the same destination go there too.
+    /// The path for a stream's first attempt. It becomes sticky for the destination.
     mutating func first(for destination: Destination) -> PathID? {
         guard let path = self.next(for: destination, besides: []) else { return nil }
         if self.sticky[destination] != path { self.sticky[destination] = path }
         return path
     }
 
-    /// The best path for a further attempt; nil when none is left.
-    /// - Parameter onlyFit: not where the destination is known to be down or not offered.
+    /// The best path for a further attempt; nil if none is left.
+    /// - Parameter onlyFit: skip paths where the destination is known to be down or not offered.
     func next(for destination: Destination, besides tried: [PathID], onlyFit: Bool = false) -> PathID? {
         var best: [PathID] = []
         var bestFitness = Path.Fitness.unoffered
@@ -94,7 +94,7 @@ package struct PathChoice: Sendable {
         return self.nearest(of: best)
     }
 
-    /// Of the most preferred whose round trip is hardly above the lowest, the one with the lowest rank.
+    /// Among the most preferred paths whose round trip is close to the lowest, the one with the lowest rank.
     private func nearest(of all: [PathID]) -> PathID? {
         let preference = all.compactMap { self.paths[$0]?.preference }.min()
         let candidates = all.filter { self.paths[$0]?.preference == preference }
@@ -106,24 +106,24 @@ package struct PathChoice: Sendable {
         }.min { (self.paths[$0]?.rank ?? 0, $0) < (self.paths[$1]?.rank ?? 0, $1) }
     }
 
-    /// What is not worth moving for: half again as long and a millisecond.
+    /// The longest round trip that is not worth switching from: 1.5 times as long plus a millisecond.
     private static func toleratedRoundTrip(for roundTrip: Duration) -> Duration { roundTrip + roundTrip / 2 + .milliseconds(1) }
 
     // MARK: Moving
 
-    /// New streams go to `path` from now on, whatever their destination.
+    /// Sends new streams to `path` from now on, for all destinations.
     mutating func prefer(_ path: PathID) {
         self.preferred = path
         self.sticky = self.sticky.mapValues { _ in path }
         self.challenger = nil
     }
 
-    /// A stream that could not be had where it was tried first was opened at `path`: the next ones begin there.
+    /// Makes `path` sticky after a stream succeeded there that had failed elsewhere.
     mutating func failedOver(_ destination: Destination, to path: PathID) {
         self.sticky[destination] = path
     }
 
-    /// Moves to a path that has been clearly nearer than the preferred one for long.
+    /// Switches to a path that has been clearly faster than the preferred one for `challengeTime`.
     mutating func reconsider(now: Instant) {
         guard let preferred = self.preferred, let path = self.paths[preferred], let current = path.roundTrip else { return }
         let nearer = self.paths.filter { $0.key != preferred && $0.value.isReady && $0.value.preference <= path.preference }
@@ -139,7 +139,7 @@ package struct PathChoice: Sendable {
         if now - challenger.since >= Self.challengeTime { self.prefer(challenger.path) }
     }
 
-    /// After a failover new streams stay where they were had, unless that has been clearly farther for long.
+    /// Fails back: after a failover, streams stay on the new path unless it has been clearly slower for `challengeTime`.
     private mutating func recall(to id: PathID, _ path: Path, _ roundTrip: Duration, _ now: Instant) {
         let detours = self.sticky.filter { destination, other in
             guard other != id, let far = self.paths[other], let trip = far.roundTrip else { return false }

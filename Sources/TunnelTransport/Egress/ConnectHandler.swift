@@ -2,31 +2,31 @@ import NIOCore
 import NIOSSL
 import TunnelWire
 
-/// Who answers CONNECT requests. Bound to one event loop.
+/// Handles CONNECT requests. Bound to one event loop.
 package protocol ConnectHost: AnyObject {
     var environment: TransportEnvironment { get }
-    /// A request is complete: call `accept` or `reject`, once.
+    /// Called with a complete request. Must call `accept` or `reject` exactly once.
     func connect(to target: String, for request: ConnectHandler)
-    /// A connection was turned away before it had made a request.
+    /// Called when a connection is rejected before `connect` was called for it.
     func rejected(_ error: ConnectError, source: String)
 }
 
-/// A connection to the egress listener until its CONNECT request is answered.
+/// Handles a connection to the egress listener until its CONNECT request is answered.
 package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
     private enum State {
         case reading(ConnectRequestParser)
-        /// Holds what came behind the request.
+        /// Holds the bytes received after the request.
         case waiting(ByteBuffer)
         case done
     }
 
-    /// For the TLS handshake and the request together.
+    /// Covers both the TLS handshake and the request.
     private static let timeout = TimeAmount.seconds(5)
 
-    /// Who connected, for logs.
+    /// The caller's address or PID, for logs.
     package let source: String
     private let host: any ConnectHost
     private let access: ConnectListener.Access
@@ -41,11 +41,11 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
         self.host = host
     }
 
-    /// Answers 200 and returns the connection, which carries the tunnelled bytes from here on; nil if it is gone.
+    /// Responds with 200 and returns the connection, which carries tunnelled bytes from now on. Nil if it has closed.
     package func accept() -> StreamSocket? {
         guard let context = self.context, case .waiting(let early) = self.state else { return nil }
         self.state = .done
-        // The first write to a socket is taken whole and at once, so the stream's direct writes cannot overtake it.
+        // The kernel accepts the first write to a socket in full, so the stream's direct writes cannot overtake it.
         context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: ConnectRequestParser.success)), promise: nil)
         let pipeline = context.pipeline.syncOperations
         let socket = StreamSocket((try? pipeline.context(handlerType: NIOSSLServerHandler.self)).map { .tls($0) } ?? .socket)
@@ -92,11 +92,11 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
                     self.state = .reading(parser)
                     return
                 }
-                // Only now, so that the caller is not still writing when it is closed, and reads why.
+                // Check access only after the whole request: a caller that is still writing would not read the error response.
                 try self.access.check(context.channel)
                 self.deadline?.cancel()
                 self.state = .waiting(rest)
-                // NIO and the TLS handler may have more to deliver in this turn.
+                // Deferred because NIO and the TLS handler may deliver more bytes in this loop iteration.
                 context.eventLoop.assumeIsolated().execute { self.host.connect(to: target, for: self) }
             } catch {
                 self.rejectWhileReading(error)

@@ -6,22 +6,22 @@ import NIOSSL
 import Synchronization
 import TunnelWire
 
-/// Accepts HTTP CONNECT requests, as kube-apiserver's egress selector makes them, on any of a server's event loops.
+/// Accepts HTTP CONNECT requests from kube-apiserver's egress selector, on any of the server's event loops.
 package struct ConnectListener: Sendable {
-    /// Who may use it.
+    /// Who may use the egress listener.
     package enum Access: Sendable {
         /// On a Unix socket: processes of these users.
         case users(Set<UInt32>)
-        /// On TCP: holders of a certificate with one of these names.
+        /// On TCP: clients whose certificate has one of these names.
         case certificates(EgressTLS, names: Set<String>)
     }
 
-    /// Connections at a time. The apiserver keeps about one for each node and webhook.
+    /// Maximum concurrent connections. The apiserver keeps about one per node and webhook.
     private static let connectionLimit = 20_000
     private let channel: any Channel
 
     /// - Parameters:
-    ///   - bind: binds the bootstrap, to an address or to a socket that is bound already.
+    ///   - bind: binds the bootstrap to an address or to an already bound socket.
     ///   - hosts: one for each event loop of `group`.
     package static func start(
         access: Access, hosts: [NIOLoopBound<any ConnectHost>], group: any EventLoopGroup, metrics: TransportMetrics,
@@ -50,7 +50,7 @@ package struct ConnectListener: Sendable {
         return ConnectListener(channel: try await bind(bootstrap).get())
     }
 
-    /// Stops accepting. Returns another descriptor of the socket, on which connections go on queueing for the next process.
+    /// Stops accepting and returns a duplicate of the listening descriptor, so connections keep queueing for the next process.
     package func freeze() async -> CInt? {
         let descriptor = try? await self.channel.eventLoop.submit { ListeningSocket.duplicate(self.channel) }.get()
         await self.close()
@@ -60,7 +60,8 @@ package struct ConnectListener: Sendable {
     package func close() async { try? await self.channel.close().get() }
 }
 
-/// Mutual TLS for the egress listener. The certificates are the cluster's own, not the tunnel's, and are verified as usual.
+/// Mutual TLS for the egress listener. It uses the Kubernetes cluster's certificates, not the tunnel's, and standard
+/// verification.
 package final class EgressTLS: Sendable {
     private let context: Mutex<NIOSSLContext>
 
@@ -84,7 +85,7 @@ package final class EgressTLS: Sendable {
 }
 
 extension ConnectListener.Access {
-    /// To be called after the TLS handshake, if there is one.
+    /// Call after the TLS handshake, if there is one.
     func check(_ channel: any Channel) throws(ConnectError) {
         switch self {
         case .users(let allowed):
@@ -110,7 +111,7 @@ private final class ConnectionCount: Sendable {
 }
 
 extension Channel {
-    /// Of the process at the other end of a Unix socket (SO_PEERCRED, unix(7)).
+    /// The credentials of the process at the other end of a Unix socket (SO_PEERCRED, unix(7)).
     fileprivate var peerCredentials: (pid: Int32, uid: UInt32, gid: UInt32)? {
         guard self.localAddress?.protocol == .unix, let descriptor = self.descriptor else { return nil }
         var credentials: (pid: Int32, uid: UInt32, gid: UInt32) = (0, .max, .max)

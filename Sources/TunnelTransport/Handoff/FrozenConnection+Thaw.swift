@@ -2,8 +2,8 @@ import NIOCore
 import TunnelWire
 
 extension FrozenConnection {
-    /// A connection that was no stream yet, as one that has just been accepted. `completion` is called on the event loop, where
-    /// this must be called too; nil: it is gone.
+    /// Restores a connection that had no stream yet, as if it had just been accepted. Call on the event loop, where `completion`
+    /// runs too; it gets nil if the connection is gone.
     package func thaw(
         _ descriptor: CInt, _ environment: TransportEnvironment, completion: @escaping (StreamSocket?) -> Void
     ) {

@@ -2,10 +2,10 @@ import NIOCore
 import TunnelSession
 import TunnelWire
 
-/// A session between two processes, with the local connections of its streams.
+/// A session and the local connections of its streams, as handed to the next process.
 package struct FrozenDriver: Sendable {
     package var session: FrozenSession
-    /// One for each stream of the session, in the order of their ids.
+    /// One for each stream of the session, sorted by id.
     package var connections: [FrozenConnection]
 
     package init(session: FrozenSession, connections: [FrozenConnection]) {
@@ -14,22 +14,21 @@ package struct FrozenDriver: Sendable {
     }
 }
 
-/// What a process knows of a stream besides its session.
+/// The state of a stream that is kept outside its session.
 package struct FrozenConnection: Sendable {
-    /// 0: there is no stream for it yet.
+    /// 0 if the connection has no stream yet.
     package var id: StreamID
     package var open: Open
     package var isOpenedHere: Bool
     package var isOpen: Bool
-    /// How long it has lived.
     package var age: Duration
-    /// Nil: the stream is to be answered, dial for it.
+    /// Nil if the peer's OPEN is still unanswered: the next process must dial the target.
     package var socket: FrozenSocket?
 }
 
 extension FrozenDriver {
-    /// Leaves out the sockets that cannot be carried, whose descriptors are closed: the next process misses them, and resets
-    /// their streams.
+    /// Drops the sockets that cannot be handed over and whose descriptors are closed. The next process does not find them and
+    /// resets their streams.
     package mutating func drop(where isLost: (FrozenSocket) -> Bool) {
         for index in self.connections.indices {
             guard let socket = self.connections[index].socket, isLost(socket) else { continue }

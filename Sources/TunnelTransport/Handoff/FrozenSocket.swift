@@ -1,34 +1,34 @@
 import Glibc
 import NIOCore
 
-/// A stream's local connection between two processes: which socket it is, and what the first had not passed on yet.
+/// A stream's local connection during a handoff: the socket, and the bytes the old process had not forwarded yet.
 package struct FrozenSocket: Sendable {
-    /// Open in this process, and the caller's to close; close-on-exec.
+    /// Open in this process and close-on-exec. The caller must close it.
     package var descriptor: CInt
-    /// By which the next process knows it again, whatever its number is there (SO_COOKIE, socket(7)).
+    /// Identifies the socket in the next process, where its descriptor number may differ (SO_COOKIE, socket(7)).
     package var cookie: UInt64
-    /// Bytes for the local program that the kernel has not taken.
+    /// Bytes for the local program that are not written to the socket yet.
     package var unsent: ByteBuffer
-    /// Bytes from the local program that no session has taken.
+    /// Bytes from the local program that are not passed to a session yet.
     package var unread: ByteBuffer
-    /// Bytes that the kernel has taken and the session was not told of. Not handed over: the session is told.
+    /// Bytes written to the socket but not yet reported to the session. Reported during the freeze, so not part of the handoff.
     package var consumed = 0
     /// The local program has finished sending.
     package var sawEnd: Bool
-    /// The local program was told that no more comes.
+    /// FIN was sent to the local program.
     package var isOutputClosed: Bool
-    /// It is to be told so after the unsent bytes.
+    /// Send FIN after the unsent bytes.
     package var finishWhenDrained: Bool
     package var bytesRead: UInt64
     package var bytesWritten: UInt64
-    /// For one end of a relay inside this process: both have the same number, and nobody else. 0: none.
+    /// A number shared only by the two ends of an in-process relay; 0 for other sockets.
     package var pair: UInt64 = 0
-    /// The other end of that relay is gone, and not in an orderly way.
+    /// The other end of that relay was reset.
     package var isPairReset = false
-    /// Keeps the number of the pair from being given to another.
+    /// Retained because `pair` is its address, which must not be reused for another pair.
     var mark: ResetMark?
 
-    /// The connection is not handed over after all.
+    /// Resets a connection that will not be handed over after all.
     func reset() {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(self.descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))

@@ -6,22 +6,22 @@ import TunnelWire
 package struct HandoffInput {
     private var reader: HandoffReader
     private let source: () throws -> ByteBuffer?
-    /// A record that was looked at and not taken.
+    /// A record that was peeked at but not consumed.
     private var ahead: HandoffRecord?
     private var bytes = ByteBuffer()
 
     /// - Parameters:
-    ///   - known: the kinds of records that the caller understands, besides those of sessions and connections.
-    ///   - source: the next piece; nil at the end.
+    ///   - known: the record kinds that the caller understands, besides those of sessions and connections.
+    ///   - source: returns the next chunk, or nil at the end.
     package init(known: Set<HandoffKind>, source: @escaping () throws -> ByteBuffer?) {
         self.reader = HandoffReader(known: known.union(HandoffKind.ofSession).union([.connections, .bytes]))
         self.source = source
     }
 
-    /// Who wrote it; nil before the first record was read.
+    /// The version of the program that wrote the handoff; nil until the first record is read.
     package var software: String? { self.reader.software }
 
-    /// The next record; nil behind the last one.
+    /// The next record; nil after the last one.
     package mutating func next() throws -> HandoffRecord? {
         if let ahead = self.ahead {
             self.ahead = nil
@@ -37,7 +37,7 @@ package struct HandoffInput {
         }
     }
 
-    /// Reads to the end: throws if anything is damaged or missing.
+    /// Reads to the end, and throws if anything is corrupt or missing.
     package mutating func check() throws {
         while try self.next() != nil {}
     }
@@ -48,7 +48,7 @@ package struct HandoffInput {
         return record.payload
     }
 
-    /// The next bytes of records that hold nothing else.
+    /// Reads `count` bytes from consecutive `bytes` records.
     package mutating func read(_ count: Int) throws -> ByteBuffer {
         var result = ByteBuffer()
         while result.readableBytes < count {

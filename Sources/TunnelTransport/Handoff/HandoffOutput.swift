@@ -3,13 +3,13 @@ import TunnelSession
 import TunnelWire
 
 extension HandoffKind {
-    /// What is known of connections besides their sessions: entries, each behind its length.
+    /// Length-prefixed entries with the state of connections that is not in their sessions.
     package static let connections = HandoffKind(rawValue: 0x0201)
-    /// Bytes, whose meaning and lengths stand in the records before.
+    /// Raw bytes, whose meaning and lengths are given by the preceding records.
     package static let bytes = HandoffKind(rawValue: 0x0202)
 }
 
-/// Writes a handoff to where it is kept, a piece at a time.
+/// Writes a handoff in chunks.
 package struct HandoffOutput {
     private var writer: HandoffWriter
     private var pending = ByteBuffer()
@@ -19,7 +19,7 @@ package struct HandoffOutput {
 
     /// - Parameters:
     ///   - software: the version of this program.
-    ///   - sink: takes what is written, in order.
+    ///   - sink: receives the chunks in order.
     package init(software: String, sink: @escaping (ByteBuffer) throws -> Void) {
         self.writer = HandoffWriter(software: software)
         self.sink = sink
@@ -31,7 +31,7 @@ package struct HandoffOutput {
         try self.drain()
     }
 
-    /// Bytes go into records of their own, as many as it takes.
+    /// Appends raw bytes, split over as many `bytes` records as needed.
     package mutating func append(_ bytes: ByteBuffer) throws {
         var rest = bytes
         while let piece = rest.readSlice(length: min(rest.readableBytes, Self.piece)), piece.readableBytes > 0 {
@@ -67,7 +67,7 @@ extension HandoffOutput {
     }
 
     /// ```
-    /// connections  number u32, then entries, over as many records as it takes
+    /// connections  count u32, then the entries, over as many records as needed
     /// entry        length u16 · id u32 · flags u8 · age (ns) u64 · OPEN
     ///              · cookie, pair, bytes read, bytes written u64 · unsent, unread u32   (with a socket)
     /// bytes        unsent and unread of each connection
@@ -88,8 +88,8 @@ extension HandoffOutput {
         }
     }
 
-    /// Five numbers (u64: fragments, credit, peer's credit, untold, length of the incomplete message), then length (u32) and end
-    /// (u8) of each fragment, then all those bytes; all of it as bytes.
+    /// Layout, all in `bytes` records: five u64 (fragment count, credit, peer's credit, owed credit, length of the incomplete
+    /// message), the length (u32) and last flag (u8) of each fragment, then the fragments and the incomplete message.
     package mutating func append(_ gossipChannel: GossipChannel.Frozen) throws {
         var head = ByteBuffer()
         let numbers = [
@@ -107,7 +107,6 @@ extension HandoffOutput {
     }
 }
 
-/// The bits of a connection's flags.
 struct FrozenConnectionFlags: OptionSet {
     var rawValue: UInt8
 
@@ -130,7 +129,7 @@ extension FrozenConnection {
         if socket.sawEnd { flags.insert(.sawEnd) }
         if socket.isOutputClosed { flags.insert(.isOutputClosed) }
         if socket.finishWhenDrained { flags.insert(.finishWhenDrained) }
-        // The other end may have been reset since this one was frozen: event loops stop one after the other.
+        // The other end may have been reset since this one was frozen, because event loops stop one after the other.
         if socket.isPairReset || socket.mark?.isRaised == true { flags.insert(.isPairReset) }
         return flags
     }

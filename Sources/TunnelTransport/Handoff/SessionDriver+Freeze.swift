@@ -4,22 +4,22 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// From one process to the next. Everything happens on the driver's event loop.
+/// Handoff to the next process. Everything runs on the driver's event loop.
 extension SessionDriver {
-    /// Stops everything and hands the session over with its streams. The link, if there is one, is told why it ends.
+    /// Stops the driver and returns the session with its streams, or nil if the session has ended. A link is closed with
+    /// `closeFrame`.
     ///
-    /// Streams that were asked for here and are not open are withdrawn: whoever asked has the local connection and asks
-    /// again. Those that the peer asked for and that are not answered are answered by the next process. A stream whose
-    /// connection cannot be handed over is reset. Nil: the session had ended.
+    /// Locally opened streams that are not open yet are cancelled: the opener holds their connections and retries. Unanswered
+    /// OPENs from the peer are answered by the next process. A stream whose connection cannot be handed over is reset.
     package func freeze(closeFrame: Close) -> FrozenDriver? {
         guard !self.isEnded else { return nil }
         self.leaveLink(closeFrame)
-        // What the link brought last may have ended it.
+        // The last bytes read from the link may have ended the session.
         guard !self.isEnded else { return nil }
         let now = self.environment.now
         var connections: [FrozenConnection] = []
         for id in self.locals.keys.sorted() {
-            // One that the session is done with has nothing left to carry, and closes by itself.
+            // A stream that the session has finished has nothing to hand over and closes by itself.
             guard let local = self.locals[id], self.session.isLive(id) else { continue }
             if local.socket == nil, local.isOpenedHere {
                 self.cancel(id)
@@ -52,12 +52,12 @@ extension SessionDriver {
         self.detachLink(saying: closeFrame, link)
     }
 
-    /// Goes on with a session that another process has frozen. It has no link yet; a session whose parts do not fit together is
-    /// lost, and its sockets with it.
+    /// Restores a session that another process froze. It has no link yet. An inconsistent session is lost, along with its
+    /// sockets.
     ///
     /// - Parameters:
-    ///   - descriptor: finds a socket again; nil: it is gone, and its stream is reset.
-    ///   - completion: called once every connection is in its place, with how many streams were lost.
+    ///   - descriptor: looks up a socket's descriptor; if it returns nil, the stream is reset.
+    ///   - completion: called with the number of lost streams once all connections are restored.
     package static func thaw(
         _ frozen: FrozenDriver, configuration: SessionConfiguration, environment: TransportEnvironment, pairs: SharedPairs,
         descriptor: (FrozenSocket) -> CInt?, completion: @escaping (_ lost: Int) -> Void
@@ -81,8 +81,8 @@ extension SessionDriver {
             }
             group.adopt(socket, open, pairs.mark(of: socket), as: connection.id)
         }
-        // What the session knows and nobody has a connection for. One whose connection had ended in order is not among the
-        // lost: the session has the last of its bytes, and sends them.
+        // Reset the streams that have no connection, except those that ended cleanly: the session holds their last bytes and
+        // still sends them.
         let unheld = known.subtracting(frozen.connections.map(\.id))
         let ended = Set(frozen.session.streams.filter { $0.isLocalFinished && $0.isRemoteFinished }.map(\.id))
         for id in unheld.subtracting(ended).sorted() { group.lost(id) }
@@ -90,7 +90,7 @@ extension SessionDriver {
         return driver
     }
 
-    /// Asks for what the peer had asked for and the other process had not answered. To be called once there is a delegate.
+    /// Dispatches the OPENs that the previous process left unanswered and starts the timers. Call once the delegate is set.
     package func resumeAfterThaw() {
         self.dispatchRequestedStreams()
         self.planTimer()
@@ -98,7 +98,7 @@ extension SessionDriver {
     }
 }
 
-/// Waits until the sockets of a session are channels again. Bound to the event loop.
+/// Waits until all sockets of a thawed session have channels. Bound to the event loop.
 private final class ThawGroup {
     private let driver: SessionDriver
     private var completion: ((Int) -> Void)?
@@ -138,7 +138,8 @@ private final class ThawGroup {
 }
 
 extension StreamSocket {
-    /// Makes a channel of a connection that another process had. `completion` is called once, on the event loop; nil: it is gone.
+    /// Creates a channel for an inherited connection. `completion` is called once on the event loop, with nil if the connection
+    /// is gone.
     static func thaw(
         _ frozen: FrozenSocket, _ descriptor: CInt, _ mark: ResetMark?, _ environment: TransportEnvironment,
         completion: @escaping (StreamSocket?) -> Void

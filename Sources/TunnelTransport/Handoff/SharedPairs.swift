@@ -1,7 +1,7 @@
 import NIOConcurrencyHelpers
 
-/// The two ends of relays that were taken over, by the number of the pair: they share a mark again. Ends may live on different
-/// event loops.
+/// Reunites the two ends of each inherited relay by pair number, so that they share a `ResetMark` again. The ends may be on
+/// different event loops.
 package final class SharedPairs: Sendable {
     private let marks = NIOLockedValueBox<[UInt64: ResetMark]>([:])
 
@@ -17,7 +17,7 @@ package final class SharedPairs: Sendable {
         }
     }
 
-    /// The ends that a session here has are lost. For the others that is no orderly end.
+    /// Marks the relay ends of a lost session as reset, so that the other ends do not see a clean close.
     package func lose(_ driver: FrozenDriver) {
         for socket in driver.connections.compactMap(\.socket) { self.mark(of: socket)?.raise() }
     }

@@ -4,21 +4,21 @@ import NIOSSL
 import NIOTLS
 import TunnelWire
 
-/// What a server does with a dialer that has proved who it is. One per event loop, bound to it.
+/// Provides sessions for authenticated clients. One per event loop, bound to it.
 package protocol LinkHost: AnyObject {
-    /// Finds the session the peer asks for, or makes one.
+    /// Finds the session that the peer wants to resume, or creates one.
     func session(for peer: AuthenticatedPeer) -> SessionDecision
 }
 
-/// Told of every handshake that came to nothing. Called from event loops.
+/// Notified of every failed handshake. Called from event loops.
 package protocol HandshakeObserver: Sendable {
     func handshakeFailed(_ error: HandshakeError, address: String)
 }
 
-/// What every connection to a server needs; the certificate is that of the moment it was accepted.
+/// What the handshake of an accepted connection needs. The certificate is the one in use when it was accepted.
 struct AcceptorSetup {
     var party: LocalParty
-    /// What is believed now.
+    /// Returns the current credentials, which a reload may replace during the handshake.
     var authenticator: () -> Authenticator
     var certificate: CertificateFingerprint
     var place: AcceptorPlace
@@ -26,15 +26,15 @@ struct AcceptorSetup {
     var metrics: TransportMetrics
 }
 
-/// What lives on the event loop to which the TLS greeting led.
+/// What the event loop selected by the ClientHello serves.
 enum AcceptorPlace {
-    /// Sessions of clients and peers; the loop's index and how many there are, to check a client's placement.
+    /// Sessions of clients and peers. The loop's index and the loop count are for checking a client's placement.
     case loop(index: Int, count: Int, clients: any LinkHost, peers: (any PeerHost)?)
     /// Control links of peers.
     case control(any ControlHost, PeerPace)
 }
 
-/// Drives the acceptor's handshake on one connection, then makes way for a `LinkHandler`.
+/// Drives the acceptor's handshake on one connection, then replaces itself with a `LinkHandler`.
 final class AcceptorHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -97,7 +97,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
     }
 
-    /// A reload since the TLS handshake has verified all sessions again, but this is none yet. The dialer tries once more.
+    /// A reload verifies all sessions again, but misses handshakes in progress. Reject those, so that the dialer retries.
     private func currentCertificate() throws(HandshakeError) -> VerifiedCertificate? {
         let verified = self.seen.value.verified
         guard let trust = self.setup.authenticator().trust, trust != verified?.trust else { return verified }
@@ -149,7 +149,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         do {
             try driver.attach(link, peerReceived: peerReceived, unread: self.decoder.takeUnread())
         } catch {
-            // The count that the dialer claims to have received cannot be: it was authenticated, but goes no further.
+            // The dialer is authenticated, but the received count it claims is impossible.
             driver.end(.violation(error))
             return self.reject(context, .malformed(error))
         }
@@ -171,14 +171,14 @@ final class AcceptorHandler: ChannelInboundHandler {
         context.pipeline.syncOperations.removeHandler(self, promise: nil)
     }
 
-    /// The handshake is over: what the link carries comes behind the WELCOME.
+    /// Completes the handshake by sending PROOF and WELCOME.
     private func becomeLink(
         _ context: ChannelHandlerContext, _ welcome: Welcome, _ secret: SessionSecret?
     ) throws -> LinkHandler? {
         guard let frames = self.handshake?.welcome(welcome, secret: secret) else { return nil }
         self.isOver = true
         self.deadline.finish()
-        // Whatever is written from now on comes behind this, and need not be anything.
+        // Flush now: the session may have nothing to write after this.
         context.writeAndFlush(self.wrapOutboundOut(frames), promise: nil)
         let link = LinkHandler(allocator: context.channel.allocator)
         try context.pipeline.syncOperations.addHandler(link, position: .after(self))
@@ -188,7 +188,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private func fail(_ context: ChannelHandlerContext, _ error: HandshakeError) {
         guard !self.isOver else { return }
         self.isOver = true
-        // The place in the gate is kept until the connection is closed: who does not answer TLS's good-bye keeps it open.
+        // Hold the gate slot until the connection closes: a peer that ignores close_notify can keep it open.
         self.deadline.stop()
         self.reject(context, error)
     }
@@ -223,7 +223,7 @@ final class AcceptorHandler: ChannelInboundHandler {
 extension AcceptorHandler: RemovableChannelHandler {}
 
 extension ChannelHandlerContext {
-    /// The other end's address as text, for logs.
+    /// The remote address, for logs.
     var addressText: String { self.remoteAddress?.shortText ?? "unknown" }
 }
 

@@ -2,12 +2,12 @@ import Identity
 import NIOCore
 import TunnelWire
 
-/// What the acceptor believes, replaceable by a reload.
+/// The credentials that the acceptor checks dialers against. Replaced on reload.
 package struct Authenticator: Sendable {
     package var tokens: TokenRing
-    /// Nil: this server belongs to no cluster and takes no peers.
+    /// Nil if this server is not in a cluster and accepts no peers.
     package var peers: PeerCredentials?
-    /// By which certificates are accepted now.
+    /// The version of the current certificate trust.
     package var trust: CertificateTrust.Version?
 
     package init(tokens: TokenRing, peers: PeerCredentials? = nil, trust: CertificateTrust.Version? = nil) {
@@ -17,32 +17,30 @@ package struct Authenticator: Sendable {
     }
 }
 
-/// A dialer that has proved who it is.
 package struct AuthenticatedPeer: Sendable {
     package var hello: Hello
-    /// The token it used, or the cluster secret of a server; nil with a certificate.
+    /// The client token or cluster secret it used; nil with a certificate.
     package var token: VerifiedToken?
     /// Its address, for logs and status.
     package var address: String
     let transcript: HandshakeTranscript
     let resumeProof: HandshakeProof?
-    /// When its handshake began. A later one has taken its place if that led to a session first: what the network held up for
-    /// long must not end what was made meanwhile.
+    /// When its handshake began. Used to ignore a delayed handshake, which must not replace a session that a later one created.
     package var since = NIODeadline.uptimeNanoseconds(0)
     /// The certificate it used; nil with a token.
     package var certificate: VerifiedCertificate?
 
-    /// Whether the dialer proved to hold the secret of the session it wants to continue.
+    /// Whether the dialer proved that it holds the secret of the session it wants to resume.
     package func provesSession(_ secret: SessionSecret) -> Bool {
         self.resumeProof.map { self.transcript.verifyResume($0, for: .dialer, secret: secret) } ?? false
     }
 }
 
-/// The acceptor's half of a handshake, sans-IO: it proves itself only after the dialer did.
+/// The acceptor's half of the handshake, sans-IO. It sends its proof only after verifying the dialer's.
 struct AcceptorHandshake {
     enum Step {
         case wait
-        /// Find or make the session, then call `welcome`.
+        /// Find or create the session, then call `welcome`.
         case authenticated(AuthenticatedPeer)
     }
 
@@ -60,7 +58,7 @@ struct AcceptorHandshake {
 
     private var state = State.awaitingHello
     private let party: LocalParty
-    /// To be kept up to date by the driver: a token that is removed between HELLO and PROOF counts no more.
+    /// The driver must keep this current, so that a token removed between HELLO and PROOF is rejected.
     var authenticator: Authenticator
     private let certificate: CertificateFingerprint
     private let dialerCertificate: CertificateIdentity?
@@ -68,8 +66,8 @@ struct AcceptorHandshake {
     private let hello: Hello
 
     /// - Parameters:
-    ///   - certificate: of the leaf that this process shows.
-    ///   - dialerCertificate: what the dialer's verified certificate names, if it showed one.
+    ///   - certificate: the fingerprint of the leaf certificate that this process presents.
+    ///   - dialerCertificate: the identity in the dialer's verified certificate, if it presented one.
     init(
         party: LocalParty, authenticator: Authenticator, certificate: CertificateFingerprint,
         dialerCertificate: CertificateIdentity?, address: String, nonce: [UInt8]
@@ -109,7 +107,7 @@ struct AcceptorHandshake {
         }
     }
 
-    /// Our PROOF and the WELCOME. `secret` is the session's, to prove a resume with; a control link has none.
+    /// Our PROOF and the WELCOME. `secret` is the session secret, used to prove a resume; a control link has none.
     func welcome(_ welcome: Welcome, secret: SessionSecret?) -> ByteBuffer? {
         guard case .authenticated(let transcript, let token) = self.state else { return nil }
         let link = token.map { transcript.proof(for: .acceptor, key: $0.key).bytes } ?? []
@@ -119,7 +117,7 @@ struct AcceptorHandshake {
         return frames
     }
 
-    /// Whether a dialer of this role may go on to prove itself.
+    /// Throws unless a dialer of this role may proceed to authentication.
     private func admit(_ dialer: Hello) throws(HandshakeError) {
         guard dialer.role == .server else { return }
         guard self.authenticator.peers != nil else {
@@ -144,7 +142,7 @@ struct AcceptorHandshake {
         return token
     }
 
-    /// Client tokens and cluster secrets are looked for in rings of their own: one of the other kind is an unknown one.
+    /// Client tokens and cluster secrets are in separate rings, so a secret of the wrong kind is treated as unknown.
     private func verifyToken(
         _ dialer: Hello, _ proof: Proof, _ transcript: HandshakeTranscript
     ) throws(HandshakeError) -> VerifiedToken? {
@@ -162,7 +160,7 @@ struct AcceptorHandshake {
         return token
     }
 
-    /// TLS has judged the certificate; here it has to be the dialer's own.
+    /// TLS has verified the chain; this checks that the certificate matches the dialer's role and name.
     private func verifyCertificate(_ dialer: Hello) throws(HandshakeError) -> VerifiedToken? {
         guard let identity = self.dialerCertificate else {
             throw .authentication("no certificate from \(self.who(dialer)), although it chose that method")

@@ -4,22 +4,22 @@ import NIOSSL
 import NIOTLS
 import TunnelWire
 
-/// A link that stands: authenticated, ready to carry a session.
+/// An authenticated link, ready to carry a session.
 package struct DialedLink {
     let link: LinkHandler
-    /// Bytes that came behind the handshake.
+    /// Bytes received after the handshake.
     let unread: ByteBuffer
-    /// What this end told the server to have received of the session.
+    /// The received count that this end sent in its HELLO.
     let received: UInt64
     /// The server that answered.
     package let peer: Hello
     package let welcome: Welcome
     package let remoteAddress: String
-    /// The server's, if an authority vouches for it.
+    /// The server's certificate, if a trusted CA signed it.
     package var certificate: VerifiedCertificate?
 }
 
-/// Drives the dialer's handshake on one connection, then makes way for a `LinkHandler`.
+/// Drives the dialer's handshake on one connection, then replaces itself with a `LinkHandler`.
 final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -30,10 +30,10 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         var pins: CertificatePins
         var ticket: ResumeTicket?
         var received: UInt64
-        /// How long the handshake may take from the moment the connection stands.
+        /// The handshake timeout, counted from when TCP connects.
         var limit: TimeAmount
         var purpose = LinkPurpose.client
-        /// Nil when the server that answers is wanted, else what it is told.
+        /// Returns nil to accept the server that answered, or the CLOSE to send it.
         var vet: NIOLoopBound<(Hello) -> Close?>
     }
 
@@ -51,8 +51,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.seen = seen
     }
 
-    /// The connection is the one that is wanted: of several to the addresses of one name, the first that stood.
-    /// `completion` is called once.
+    /// Called on the connection that won, when a name has several addresses. `completion` is called once.
     func whenDone(_ completion: @escaping (Result<DialedLink, HandshakeError>) -> Void) {
         if let failure = self.failure { return completion(.failure(failure)) }
         self.completion = completion
@@ -91,7 +90,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         context.writeAndFlush(self.wrapOutboundOut(handshake.start()), promise: nil)
     }
 
-    /// A token is proved by both ends; without one, only the TLS handshake can say who the server is.
+    /// A token authenticates both ends. Without one, only TLS can authenticate the server.
     private var isServerVouchedFor: Bool {
         guard case .certificate = self.setup.credential else { return true }
         return self.seen.value.identity != nil || !self.setup.pins.fingerprints.isEmpty
@@ -121,7 +120,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    /// The server tells a stranger nothing more than that it failed. This end knows what it proved itself with.
+    /// The server gives an unauthenticated dialer no details, so add what this end knows: which secret it used.
     private func explained(_ error: HandshakeError) -> HandshakeError {
         guard error.heard?.code == .authenticationFailed, case .token(let key) = self.setup.credential else { return error }
         var error = error

@@ -4,7 +4,7 @@ import TunnelWire
 
 /// The dialer's half of a handshake, sans-IO: HELLO, PROOF, then the acceptor's PROOF and WELCOME.
 struct DialerHandshake {
-    /// What the acceptor is and which session the link now carries.
+    /// The acceptor's identity and the session that the link now carries.
     struct Result {
         var peer: Hello
         var welcome: Welcome
@@ -12,7 +12,7 @@ struct DialerHandshake {
 
     enum Step {
         case wait
-        /// The other end has said who it is. Call `prove` to go on.
+        /// The other end has identified itself, not yet with proof. Call `prove` to continue.
         case meet(Hello)
         case done(Result)
     }
@@ -41,10 +41,10 @@ struct DialerHandshake {
     private let hello: Hello
 
     /// - Parameters:
-    ///   - certificate: of the leaf that this connection showed.
-    ///   - serverCertificate: what that leaf names, where an authority vouches for it.
+    ///   - certificate: the fingerprint of the server's leaf certificate on this connection.
+    ///   - serverCertificate: the identity in that certificate, if a trusted CA signed it.
     ///   - received: bytes of sequenced frames received in the session that `ticket` is for.
-    ///   - isControlLink: a server asks another for a control link, which carries no session.
+    ///   - isControlLink: request a control link between servers, which carries no session.
     init(
         party: LocalParty, credential: DialerCredential, certificate: CertificateFingerprint,
         serverCertificate: CertificateIdentity? = nil, ticket: ResumeTicket?, received: UInt64, nonce: [UInt8],
@@ -88,7 +88,7 @@ struct DialerHandshake {
         }
     }
 
-    /// A resumed session has its secret already, a control link has no session; every other WELCOME brings one.
+    /// A resumed session already has its secret and a control link has no session; every other WELCOME must carry a secret.
     private func isAnswer(_ welcome: Welcome) -> Bool {
         guard welcome.resumed == (self.ticket != nil) else { return false }
         return welcome.secret.count == (welcome.resumed || self.isControlLink ? 0 : SessionSecret.length)
@@ -111,7 +111,7 @@ struct DialerHandshake {
         return .meet(peer)
     }
 
-    /// This end's PROOF, once it has been decided that the other end is wanted.
+    /// This end's PROOF. Call once the other end's HELLO has been accepted.
     mutating func prove() throws(HandshakeError) -> ByteBuffer {
         guard case .met(let peer, let transcript) = self.state else {
             throw .malformed(WireError(.unexpected, "a proof out of turn"))

@@ -1,18 +1,18 @@
 import NIOCore
 
-/// The time that a connection has from being read to being authenticated, and its place in the gate.
+/// A connection's handshake timeout, counted from its first read, and its slot in the gate.
 final class HandshakeDeadline {
-    /// Fired down the pipeline when the time is over.
+    /// Fired down the pipeline on timeout.
     struct Expired {}
 
-    /// What another event loop needs in order to go on counting.
+    /// The state that another event loop needs to continue the countdown.
     struct Rest: Sendable {
         var pass: HandshakePass?
         var limit: TimeAmount
         var expires: NIODeadline
     }
 
-    /// What a connection has unless told otherwise.
+    /// The default timeout.
     package static let standard = TimeAmount.seconds(5)
 
     private let limit: TimeAmount
@@ -20,44 +20,43 @@ final class HandshakeDeadline {
     private var timer: Scheduled<Void>?
     private var pass: HandshakePass?
 
-    /// The time begins now.
+    /// Starts the countdown now.
     init(pass: HandshakePass?, limit: TimeAmount) {
         self.pass = pass
         self.limit = limit
         self.expires = .now() + limit
     }
 
-    /// The time goes on.
+    /// Continues a countdown from another event loop.
     init(_ rest: Rest) {
         self.pass = rest.pass
         self.limit = rest.limit
         self.expires = rest.expires
     }
 
-    /// Counts on the channel's event loop.
+    /// Schedules the timer on the channel's event loop.
     func start(on channel: any Channel) {
         self.timer = channel.eventLoop.assumeIsolated().scheduleTask(deadline: self.expires) {
             channel.pipeline.fireUserInboundEventTriggered(Expired())
         }
     }
 
-    /// The time does not matter any more; the place is kept.
+    /// Cancels the timer but keeps the gate slot.
     func stop() {
         self.timer?.cancel()
         self.timer = nil
     }
 
-    /// The TLS greeting is read.
     func receivedClientHello() { self.pass?.receivedClientHello() }
 
-    /// The handshake is over, one way or the other.
+    /// Cancels the timer and releases the gate slot, whether the handshake succeeded or not.
     func finish() {
         self.stop()
         self.pass?.release()
         self.pass = nil
     }
 
-    /// The connection moves to another event loop, which goes on counting.
+    /// Call when the connection moves to another event loop.
     func handOver() -> Rest {
         self.timer?.cancel()
         self.timer = nil
@@ -65,12 +64,12 @@ final class HandshakeDeadline {
         return Rest(pass: self.pass, limit: self.limit, expires: self.expires)
     }
 
-    /// The time it gives, for people: `5 s`.
+    /// The timeout as text: `5 s`.
     var limitText: String { self.limit.text }
 }
 
 extension TimeAmount {
-    /// For people: `5 s`, `250 ms`.
+    /// For messages: `5 s`, `250 ms`.
     var text: String {
         let milliseconds = self.nanoseconds / 1_000_000
         return milliseconds % 1_000 == 0 ? "\(milliseconds / 1_000) s" : "\(milliseconds) ms"

@@ -1,19 +1,18 @@
 import NIOConcurrencyHelpers
 import NIOCore
 
-/// How many handshakes may be under way, in all and from one address; the excess waits unread.
+/// Limits concurrent handshakes, in total and per source address. Excess connections wait unread.
 ///
-/// Whoever opens connections and says nothing holds places for no longer than others want them: a newcomer gets the place of the one
-/// that has been silent longest.
+/// Idle connections cannot exhaust the slots: a new connection evicts the one that has gone longest without a ClientHello.
 ///
-/// The counting is a value of its own; this wraps it for use from several event loops.
+/// This is the thread-safe wrapper of `PendingHandshakes`.
 package final class HandshakeGate: Sendable {
-    /// Not the standard library's Mutex, which Thread Sanitizer does not know.
+    /// Not the standard library's Mutex, which Thread Sanitizer does not understand.
     private let pending: NIOLockedValueBox<PendingHandshakes>
 
     /// - Parameters:
-    ///   - reserve: places beside the others, for the peers' addresses alone.
-    ///   - patience: for so long a connection that has said nothing keeps its place in any case.
+    ///   - reserve: additional slots for the peers' addresses only.
+    ///   - evictAfter: a connection that has sent no ClientHello keeps its slot for at least this long.
     package init(
         limit: Int, perSource: Int = 64, waiting: Int = 4_096, reserve: Int = 64, evictAfter: TimeAmount = .milliseconds(500)
     ) {
@@ -21,8 +20,8 @@ package final class HandshakeGate: Sendable {
             PendingHandshakes(limit: limit, perSource: perSource, waiting: waiting, reserve: reserve, evictAfter: evictAfter))
     }
 
-    /// Asks for a place. `proceed` runs at once or when a place becomes free, `evict` when it is another's before `receivedClientHello`; both on
-    /// whatever thread that happens. Nil when too many wait already: the connection is to be reset.
+    /// Requests a slot. `proceed` runs at once or when a slot is free; `evict` runs if the slot is taken away before
+    /// `receivedClientHello`. Both may run on any thread. Returns nil if the queue is full: reset the connection.
     func enter(
         source: String, proceed: @escaping @Sendable () -> Void, evict: @escaping @Sendable () -> Void
     ) -> HandshakePass? {
@@ -41,12 +40,12 @@ package final class HandshakeGate: Sendable {
         }
     }
 
-    /// A new bound for all together; those inside stay.
+    /// Changes the total limit. Handshakes in progress are not affected.
     package func setLimit(_ limit: Int) {
         for proceed in self.pending.withLockedValue({ $0.setLimit(limit, now: .now()) }) { proceed() }
     }
 
-    /// The IP addresses that peers dial from: when the gate is full for others, a reserve is left for them.
+    /// Sets the IP addresses that peers dial from. They may use the reserve when the gate is full.
     package func setPeerAddresses(_ addresses: Set<String>) {
         for proceed in self.pending.withLockedValue({ $0.setPeerAddresses(addresses, now: .now()) }) { proceed() }
     }
@@ -57,11 +56,11 @@ package final class HandshakeGate: Sendable {
 
     fileprivate func receivedClientHello(_ ticket: UInt64) { self.pending.withLockedValue { $0.receivedClientHello(ticket) } }
 
-    /// Handshakes under way and waiting, for metrics.
+    /// Active and waiting handshakes, for metrics.
     package var load: (active: Int, waiting: Int) { self.pending.withLockedValue { ($0.active, $0.queue.count) } }
 }
 
-/// A place in the gate, or in the queue before it. Give it back exactly once; further times do nothing.
+/// A slot in the gate or a position in its queue. Must be released; releasing it again does nothing.
 final class HandshakePass: Sendable {
     private let gate: HandshakeGate
     private let ticket: UInt64
@@ -73,11 +72,11 @@ final class HandshakePass: Sendable {
 
     func release() { self.gate.leave(self.ticket) }
 
-    /// The other end has said something that only a TLS client says: it keeps its place until its time is over.
+    /// Protects the slot from eviction until the handshake times out.
     func receivedClientHello() { self.gate.receivedClientHello(self.ticket) }
 }
 
-/// The book of a gate: who is inside, who waits. One that waits does not hold up others behind it from elsewhere.
+/// The gate's active and waiting handshakes. A waiting connection does not block later ones from other addresses.
 struct PendingHandshakes {
     enum Outcome {
         case admitted(UInt64)
@@ -97,15 +96,15 @@ struct PendingHandshakes {
     private let waiting: Int
     private let reserve: Int
     private let evictAfter: TimeAmount
-    /// IP addresses as ``plain(_:)`` writes them.
+    /// IP addresses, normalised by ``plain(_:)``.
     private var peerAddresses: Set<String> = []
-    /// Tickets of those inside that hold a place of the reserve.
+    /// Tickets that hold a reserve slot.
     private var inReserve: Set<UInt64> = []
     private var nextTicket: UInt64 = 0
     private var inside: [UInt64: Place] = [:]
     private var perSourceCount: [String: Int] = [:]
     private(set) var queue: [Waiting] = []
-    /// What the one is to run whose place the last newcomer got.
+    /// The `evict` callback of the connection that the last `enter` displaced.
     var evicted: (@Sendable () -> Void)?
 
     struct Waiting {
@@ -125,7 +124,7 @@ struct PendingHandshakes {
         self.evictAfter = evictAfter
     }
 
-    /// A newcomer does not queue behind those who hold their places in silence, or wait to do so.
+    /// Evicts a silent connection if necessary, so that a new one does not queue behind silent ones, active or waiting.
     mutating func enter(
         source: String, now: NIODeadline = .uptimeNanoseconds(0), proceed: @escaping @Sendable () -> Void,
         evict: @escaping @Sendable () -> Void = {}
@@ -142,7 +141,7 @@ struct PendingHandshakes {
         return .waiting(new.ticket)
     }
 
-    /// Who has had its place for long enough and has said nothing; of the same address if that has its full share.
+    /// The oldest evictable connection without a ClientHello. It must be from `source` if that has reached its own limit.
     private func longestSilent(blocking source: String, _ now: NIODeadline) -> UInt64? {
         let isShareFull = (self.perSourceCount[source] ?? 0) >= self.perSource
         return self.inside.filter { ticket, place in
@@ -151,10 +150,10 @@ struct PendingHandshakes {
         }.min { ($0.value.since, $0.key) < ($1.value.since, $1.key) }?.key
     }
 
-    /// It is no longer to be had by whoever comes.
+    /// Protects the slot from eviction.
     mutating func receivedClientHello(_ ticket: UInt64) { self.inside[ticket]?.isSilent = false }
 
-    /// Returns what those who have a place now are to run.
+    /// Returns the `proceed` callbacks of the connections admitted as a result.
     mutating func leave(_ ticket: UInt64, now: NIODeadline = .uptimeNanoseconds(0)) -> [@Sendable () -> Void] {
         guard self.remove(ticket) != nil else {
             self.queue.removeAll { $0.ticket == ticket }
@@ -171,13 +170,13 @@ struct PendingHandshakes {
         return place
     }
 
-    /// Returns what those who have a place now are to run.
+    /// Returns the `proceed` callbacks of the connections admitted as a result.
     mutating func setLimit(_ limit: Int, now: NIODeadline = .uptimeNanoseconds(0)) -> [@Sendable () -> Void] {
         self.limit = limit
         return self.admitWaiting(now)
     }
 
-    /// Returns what those who have a place now are to run.
+    /// Returns the `proceed` callbacks of the connections admitted as a result.
     mutating func setPeerAddresses(
         _ addresses: Set<String>, now: NIODeadline = .uptimeNanoseconds(0)
     ) -> [@Sendable () -> Void] {
@@ -185,7 +184,7 @@ struct PendingHandshakes {
         return self.admitWaiting(now)
     }
 
-    /// Those that fit take their places, the longest waiting first.
+    /// Admits the waiting connections that fit, oldest first.
     private mutating func admitWaiting(_ now: NIODeadline) -> [@Sendable () -> Void] {
         var admitted: [@Sendable () -> Void] = []
         while self.isAnythingFree,
@@ -211,7 +210,7 @@ struct PendingHandshakes {
         self.inReserve.count < self.reserve && self.peerAddresses.contains(Self.plain(source))
     }
 
-    /// Gives a place if there is one for this source.
+    /// Assigns a slot if one is free for this source.
     private mutating func admit(_ new: Waiting, _ now: NIODeadline) -> Bool {
         if self.hasRoom(new.source) {
             self.perSourceCount[new.source, default: 0] += 1
@@ -224,7 +223,7 @@ struct PendingHandshakes {
         return true
     }
 
-    /// A listener on both families shows an IPv4 address as `::ffff:192.0.2.1`.
+    /// A dual-stack listener reports an IPv4 address as `::ffff:192.0.2.1`.
     private static func plain(_ address: String) -> String {
         let mapped = "::ffff:"
         return address.hasPrefix(mapped) && address.contains(".") ? String(address.dropFirst(mapped.count)) : address

@@ -4,10 +4,10 @@ enum LinkPurpose: Equatable {
     case client
     /// A server's control link to a peer.
     case peerControl
-    /// A server's data session with a peer, for its own event loop of this index.
+    /// A server's data session with a peer, for the dialer's event loop with this index.
     case peerSession(loop: Int)
 
-    /// What the TLS greeting says, so that the acceptor knows the event loop.
+    /// The SNI host name, from which the acceptor chooses the event loop.
     func hostName(of party: LocalParty) -> String {
         switch self {
         case .client: Placement.hostName(client: party.name)

@@ -2,15 +2,15 @@ import Identity
 import Support
 import TunnelWire
 
-/// Who this process says it is in every HELLO.
+/// The identity that this process sends in every HELLO.
 package struct LocalParty: Sendable {
     package var role: WireRole
     package var name: String
     package var installation: WireID
     package var instance: WireID
-    /// The cluster's id in hexadecimal; empty where there is no cluster, or none yet.
+    /// The cluster id in hexadecimal; empty without a cluster, or before it is bootstrapped.
     package var cluster: String
-    /// Program and version, for people.
+    /// Program name and version, for display.
     package var software: String
 
     package init(
@@ -35,11 +35,11 @@ package struct LocalParty: Sendable {
     }
 }
 
-/// What a dialer proves itself with.
+/// What a dialer authenticates with.
 package enum DialerCredential: Sendable {
-    /// A client's token, or the cluster secret of a server: the key says which.
+    /// A client token or a cluster secret, depending on the key's purpose.
     case token(AuthenticationKey)
-    /// The certificate that its TLS context shows.
+    /// The certificate of its TLS context.
     case certificate
 
     var method: AuthenticationMethod {
@@ -57,7 +57,7 @@ package enum DialerCredential: Sendable {
     }
 }
 
-/// What a dialer remembers of a session in order to continue it over a new link.
+/// What a dialer keeps in order to resume a session over a new link.
 package struct ResumeTicket: Sendable {
     package var server: WireID
     package var session: WireID
@@ -70,18 +70,17 @@ package struct ResumeTicket: Sendable {
     }
 }
 
-/// Why a handshake stops here. The other end is told the code and a reason that gives nothing away.
+/// Why a handshake failed. The other end gets only a code and a reason that discloses nothing.
 package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     package var failure: HandshakeFailure
-    /// For this side's log, printable.
+    /// Printable text for the local log.
     package var detail: String
-    /// What the other end is told, if anything.
+    /// The CLOSE to send, if any.
     package var closeFrame: Close?
-    /// What the other end told us, if it ended the handshake.
+    /// The CLOSE received, if the other end aborted the handshake.
     package var heard: Close?
-    /// The other end ended TLS because it does not believe this end's certificate.
+    /// The other end rejected our certificate with a TLS alert.
     var isAlert = false
-    /// Nobody listened at the address.
     package var isConnectionRefused = false
 
     init(_ failure: HandshakeFailure, _ detail: String, closeFrame: Close? = nil, heard: Close? = nil) {
@@ -97,17 +96,17 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
         HandshakeError(.malformed, error.description, closeFrame: Close(.protocolViolation, error.description))
     }
 
-    /// This end does not want the server that answered, for now.
+    /// This end has no use for the server that answered, for now.
     static func unwanted(_ closeFrame: Close) -> HandshakeError {
         HandshakeError(.unwanted, closeFrame.reason, closeFrame: closeFrame)
     }
 
-    /// This end does not want the end that it met, by this CLOSE.
+    /// This end rejects the other with `close`.
     static func objection(_ close: Close) -> HandshakeError {
         close.code == .forbidden ? .forbidden(close.reason) : .unwanted(close)
     }
 
-    /// One error for a wrong, an unknown and a missing secret.
+    /// The same CLOSE for a wrong, an unknown and a missing secret.
     static func authentication(_ detail: String) -> HandshakeError {
         HandshakeError(.authentication, detail, closeFrame: Close(.authenticationFailed, "authentication failed"))
     }
@@ -122,8 +121,8 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
         return HandshakeError(.version, reason, closeFrame: Close(.versionMismatch, reason))
     }
 
-    /// Whether the server said, by a CLOSE or a TLS alert, that it does not want this dialer; trying again without a change of
-    /// configuration makes no sense then. What this side holds against the server is none: an impostor may go away.
+    /// Whether the server rejected this dialer with a CLOSE or a TLS alert, so that retrying is pointless until the configuration
+    /// changes. Our own rejection of the server does not count: an impostor may go away.
     package var isRefusal: Bool {
         switch self.failure {
         case .authentication, .forbidden, .version: self.heard != nil || self.isAlert
@@ -133,7 +132,7 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
 }
 
 extension DecodedFrame {
-    /// The payload of a handshake frame of the wanted type; a CLOSE ends the handshake with what it says.
+    /// Decodes a handshake frame of the expected type. A CLOSE is thrown as an error with its reason.
     func handshake<Message: WirePayload>(_ type: Message.Type) throws(HandshakeError) -> (message: Message, bytes: [UInt8]) {
         guard case .frame(let header, var payload) = self else {
             throw .malformed(WireError(.unexpected, "data before the handshake"))

@@ -1,8 +1,8 @@
-/// Which event loop of a server the other end of a link lives on.
+/// Maps links to a server's event loops.
 ///
-/// A session and its streams share a loop, so every link of a client must arrive there. The client says where to
-/// by the host name in its TLS greeting, which is read before anything else; it is made from the client's name alone and
-/// shows no more than sixteen bits of it.
+/// A session and its streams share a loop, so every link of a client must land on it. The client selects the loop by the SNI host
+/// name in its ClientHello, which is read first. That name is derived from the client's name alone and reveals at most 16 bits
+/// about it.
 package enum Placement {
     private static let suffix = ".gotunnel"
 
@@ -18,11 +18,10 @@ package enum Placement {
         "p\(String(self.key(client: name), radix: 16))\(self.suffix)"
     }
 
-    /// What a server sends that dials a peer's control link, which has an event loop of its own there.
+    /// The host name for a control link, which has a dedicated event loop at the peer.
     package static let controlHostName = "control" + suffix
 
-    /// What a server sends for the data session of its event loop `index`: at the peer it lives on the loop `index` modulo
-    /// the number of loops there.
+    /// The host name for the data session of event loop `index`. The peer serves it on loop `index` modulo its loop count.
     package static func hostName(loop index: Int) -> String {
         "p\(String(UInt16(truncatingIfNeeded: index), radix: 16))\(self.suffix)"
     }

@@ -1,7 +1,6 @@
-/// Turns the results of single checks into a verdict that does not flap: down after several failures in a row, up after
-/// one success. Nothing is known to be down before it was checked.
+/// Debounces health checks: unhealthy after several consecutive failures, healthy after one success. A target starts as healthy.
 package struct HealthTracker: Sendable, Equatable {
-    /// Failures in a row after which the target counts as down; at least 1.
+    /// Consecutive failures that make the target unhealthy; at least 1.
     private let unhealthyAfter: Int
     private var failures = 0
     package private(set) var isHealthy = true
@@ -10,7 +9,7 @@ package struct HealthTracker: Sendable, Equatable {
 
     package init(unhealthyAfter: Int) { self.unhealthyAfter = max(1, unhealthyAfter) }
 
-    /// Takes the result of a check, nil for success. True when the verdict changed.
+    /// Records a check, with nil for success. Returns whether `isHealthy` changed.
     package mutating func record(failure reason: String?) -> Bool {
         let before = self.isHealthy
         self.reason = reason

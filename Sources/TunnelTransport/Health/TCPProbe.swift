@@ -3,9 +3,9 @@ import NIOPosix
 import Support
 import TunnelSession
 
-/// The plainest health check: can a connection be made?
+/// A health check that only opens a TCP connection.
 package enum TCPProbe {
-    /// Nil when `host:port` accepts a connection within `timeout`, otherwise why not, printable.
+    /// Nil if `host:port` accepts a connection within `timeout`, otherwise the printable reason.
     package static func check(host: String, port: Int, timeout: Duration, group: any EventLoopGroup) async -> String? {
         do {
             let eventLoop = group.next()

@@ -4,8 +4,8 @@ import NIOPosix
 import Synchronization
 
 extension ServerBootstrap {
-    /// Leaves some files to the rest of the process. It takes the place of both initializers: `setUp` gets each connection that may
-    /// stay, on that connection's event loop.
+    /// Pauses accepting while the process is low on file descriptors. Replaces both channel initializers: `setUp` is called for
+    /// each admitted connection, on its event loop.
     func pausingWhenLowOnDescriptors(
         counting pauses: Counter, setUp: @escaping @Sendable (any Channel) throws -> Void
     ) -> ServerBootstrap {
@@ -24,39 +24,39 @@ extension ServerBootstrap {
     }
 }
 
-/// The open connections of one listener that have a file of the `DescriptorReserve`: that it is reached shows only when they are accepted.
+/// Counts a listener's connections that use a descriptor of the `DescriptorReserve`. This is only known after `accept`.
 private final class Borrowers: Sendable {
     private let count = Atomic(0)
 
     var isEmpty: Bool { self.count.load(ordering: .relaxed) == 0 }
 
-    /// Throws for a connection that may not keep its file; closing resets it then.
+    /// Throws if the connection may not keep its descriptor; closing it then sends RST.
     func admit(_ connection: any Channel) throws {
         guard let descriptor = connection.descriptor, DescriptorReserve.holds(descriptor) else { return }
         self.count.add(1, ordering: .relaxed)
         connection.closeFuture.whenComplete { _ in self.count.subtract(1, ordering: .relaxed) }
-        // Many listeners together could borrow all of it.
+        // The limit is per process: many listeners together could otherwise use up the reserve.
         if DescriptorReserve.lends(descriptor) { return }
         connection.setResetsOnClose(true)
         throw DescriptorReserve.refusal
     }
 }
 
-/// Of a listening socket: while the reserve is reached, connections wait in the kernel's queue.
+/// Stops a listener from accepting while the descriptor reserve is reached, so connections wait in the kernel's backlog.
 ///
-/// As long as it has borrowers it accepts one at a time: otherwise each connection that ends would let several in.
+/// While it has borrowers it accepts one at a time; otherwise each closed connection would let several in.
 private final class AcceptPause: ChannelInboundHandler {
     typealias InboundIn = any Channel
 
     private static let pollInterval = TimeAmount.milliseconds(100)
-    /// How many connections are accepted in a turn while files are plenty: NIO's default.
+    /// Connections accepted per loop iteration when descriptors are plentiful: NIO's default.
     private static let fullBatch: UInt = 4
 
     private let borrowers: Borrowers
     private let pauses: Counter
     private var pause: Scheduled<Void>?
     private var batch = AcceptPause.fullBatch
-    /// Whether `borrowers` has seen this turn's last connection. That spares opening a file to see how many are left.
+    /// Whether `borrowers` has already seen the last accepted connection. That saves opening a file to probe the reserve.
     private var isLastSeen = false
 
     init(borrowers: Borrowers, pauses: Counter) {
@@ -74,7 +74,7 @@ private final class AcceptPause: ChannelInboundHandler {
         self.isLastSeen = false
         self.chooseBatch(context)
         if !hasRoom, self.pause == nil, DescriptorReserve.isReached() {
-            // Holding `read` back is not enough: after an `accept` that failed NIO does not ask, and tries again at once.
+            // Withholding `read` is not enough: after a failed `accept`, NIO retries at once without calling it.
             try? context.channel.syncOptions?.setOption(.autoRead, value: false)
             self.pollAgain(context)
         }

@@ -1,11 +1,11 @@
 import NIOCore
 
 extension Channel {
-    /// The socket, for system calls that NIO does not offer; nil for what is none, or is closed. To be asked on the channel's event
-    /// loop, and valid until the channel closes.
+    /// The socket's descriptor, for system calls that NIO lacks; nil if the channel is closed or not a socket. Call on the
+    /// channel's event loop. Valid until the channel closes.
     ///
-    /// Not by `withUnsafeTransportIfAvailable`: its cast names the transport's type, which the runtime then looks up by its mangled
-    /// name each time, and every new stream would pay for that.
+    /// Avoids `withUnsafeTransportIfAvailable`, whose cast makes the runtime look up the transport type by mangled name on every
+    /// call, a cost for each new stream.
     var descriptor: CInt? { (self as? any NIOTransportAccessibleChannelCore)?.socketHandle }
 }
 

@@ -4,8 +4,8 @@ import NIOConcurrencyHelpers
 import Glibc
 #endif
 
-/// The TCP congestion control of this process's links. All streams of a session share one connection, so with an algorithm that
-/// slows down at each loss they get together what each would get alone. BBR does not take loss for congestion.
+/// The TCP congestion control of this process's links. All streams of a session share one connection, so with a loss-based
+/// algorithm they together get only the throughput of one flow. BBR does not treat loss as congestion.
 package enum CongestionControl {
     private struct State {
         /// Nil: the kernel's default.
@@ -15,26 +15,26 @@ package enum CongestionControl {
 
     private static let state = NIOLockedValueBox(State())
 
-    /// Chooses for all links from now on.
+    /// Sets the algorithm for new links.
     /// - Parameter setting: `auto`, `system`, or the name of an algorithm.
     package static func choose(_ setting: String) {
         self.state.withLockedValue { $0 = State(wanted: self.algorithm(for: setting)) }
     }
 
-    /// What the kernel says that the newest link uses; before the first, what it would use.
+    /// The algorithm that the kernel reports for the newest link, or that the first link would get.
     package static var inUse: String? {
         let state = self.state.withLockedValue { $0 }
         return state.newestLink ?? self.probe(state.wanted)
     }
 
-    /// Why links do not get what `setting` asks for, and what to do about it; nil if they do.
+    /// Why links do not get the algorithm that `setting` asks for, and how to fix it; nil if they do.
     package static func problem(with setting: String) -> String? {
         guard let wanted = self.algorithm(for: setting), let found = self.probe(wanted), found != wanted else { return nil }
         return "links use \(found), because the kernel does not offer \(wanted) to this process; run modprobe tcp_\(wanted), "
             + "and see net.ipv4.tcp_allowed_congestion_control"
     }
 
-    /// Asked anew for each link, so a module that is loaded later takes effect without a restart.
+    /// Tried for each link, so a module that is loaded later takes effect without a restart.
     static func apply(to descriptor: CInt) {
         let name = self.set(self.state.withLockedValue { $0.wanted }, on: descriptor)
         self.state.withLockedValue { $0.newestLink = name ?? $0.newestLink }
@@ -51,7 +51,7 @@ package enum CongestionControl {
         return self.set(wanted, on: descriptor)
     }
 
-    /// Returns what the socket uses afterwards: if the kernel refuses, its default.
+    /// Returns the algorithm in effect afterwards, which is the default if the kernel refuses.
     private static func set(_ wanted: String?, on descriptor: CInt) -> String? {
         if let wanted { setsockopt(descriptor, CInt(IPPROTO_TCP), TCP_CONGESTION, wanted, socklen_t(wanted.utf8.count)) }
         // TCP_CA_NAME_MAX of the kernel.

@@ -4,27 +4,27 @@ import NIOCore
 import Glibc
 #endif
 
-/// The last files that the process may open are not for connections.
+/// Keeps the last file descriptors below RLIMIT_NOFILE away from connections.
 ///
-/// The server's state needs one, and so does the runtime: where libdispatch cannot look at its own threads, which it does every
-/// second, it ends the process (`_dispatch_workq_monitor_pools`), and with it all connections.
+/// The server needs one to write its state, and so does the runtime: libdispatch inspects its threads every second and aborts the
+/// process if it cannot (`_dispatch_workq_monitor_pools`), which would drop all connections.
 enum DescriptorReserve {
-    /// How many files that are.
+    /// The number of reserved descriptors.
     static let size = 32
 
-    /// Whether a connection would take one of them: the kernel gives a new file the lowest number that is free.
+    /// Whether the next descriptor would be a reserved one. The kernel always assigns the lowest free number.
     static func isReached() -> Bool {
         let next = open("/dev/null", O_RDONLY | O_CLOEXEC)
-        // Anything else that is wrong with it is no reason to accept nothing.
+        // Other errors are no reason to stop accepting.
         guard next >= 0 else { return errno == EMFILE || errno == ENFILE }
         close(next)
         return self.holds(next)
     }
 
-    /// Whether an open file is one of them.
+    /// Whether `descriptor` is a reserved one.
     static func holds(_ descriptor: CInt) -> Bool { self.isAmongLast(self.size, descriptor) }
 
-    /// Whether a connection that has been accepted already may keep this one: half of them are never lent.
+    /// Whether an already accepted connection may keep `descriptor`. The upper half of the reserve is never lent.
     static func lends(_ descriptor: CInt) -> Bool { !self.isAmongLast(self.size / 2, descriptor) }
 
     private static func isAmongLast(_ count: Int, _ descriptor: CInt) -> Bool {
@@ -33,6 +33,6 @@ enum DescriptorReserve {
         return UInt64(descriptor) + UInt64(count) >= UInt64(limit.rlim_cur)
     }
 
-    /// What a connection fails with that would take one of them.
+    /// The error for a connection that would need a reserved descriptor.
     static var refusal: IOError { IOError(errnoCode: EMFILE, reason: "the last files are not for connections") }
 }

@@ -1,23 +1,23 @@
 import DequeModule
 
-/// Lets only so many dials be under way at a time, for a process that dials for hundreds of clients: each of them would have a
-/// processor of its own, but here all handshakes share one, and begun at once none would end in time. Bound to one event loop.
+/// Limits concurrent dials in a process that simulates hundreds of clients. Their handshakes share one CPU, so if all started at
+/// once they would all time out. Bound to one event loop.
 package final class DialLimiter {
     private var free: Int
     private var waiting: Deque<() -> Void> = []
-    /// A dial that is begun may end at once, and give its turn back from inside.
+    /// Guards against recursion: a dial may complete synchronously and call `release` again.
     private var isReleasing = false
 
     package init(_ limit: Int) { self.free = limit }
 
-    /// Runs `dial` now, or when another has ended.
+    /// Runs `dial` now, or when a slot is released.
     func acquire(_ dial: @escaping () -> Void) {
         guard self.free > 0 else { return self.waiting.append(dial) }
         self.free -= 1
         dial()
     }
 
-    /// A dial has ended.
+    /// Call when a dial has completed.
     func release() {
         self.free += 1
         guard !self.isReleasing else { return }

@@ -8,12 +8,12 @@ import TunnelWire
 import Glibc
 #endif
 
-/// The first handler of an accepted connection: waits for a place in the gate, reads the TLS greeting, and has the
-/// connection authenticated on the event loop where its other end lives.
+/// The first handler of an accepted connection. Waits for a gate slot, reads the ClientHello, and starts the handshake on the
+/// event loop that its SNI selects.
 final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
-    /// Another connection has the place of this one.
+    /// Fired when the gate gives this connection's slot to another.
     private struct Evicted {}
 
     private let server: LinkServer
@@ -37,7 +37,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    /// A place is free: the five seconds begin, and reading does.
+    /// Starts the handshake timeout and reading, once the connection has a slot.
     private func proceed(_ channel: any Channel) {
         guard !self.isOver, channel.isActive else { return }
         let deadline = HandshakeDeadline(pass: self.pass.take(), limit: self.server.handshakeLimit)
@@ -52,7 +52,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    /// The greeting is read: it says on which loop the other end lives.
+    /// Continues on the event loop that the ClientHello selects.
     private func placed(_ channel: any Channel, by result: SNIResult) -> EventLoopFuture<Void> {
         guard !self.isOver, let deadline = self.deadline.take() else { return channel.eventLoop.makeSucceededVoidFuture() }
         self.isOver = true
@@ -106,8 +106,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     }
 }
 
-/// Takes a connection to another event loop: its descriptor is duplicated, a new channel made from it there, and the
-/// greeting that was read here is given to that one.
+/// Moves a connection to another event loop: duplicates its descriptor, creates a channel there and replays the ClientHello.
 private final class MovingHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
@@ -128,7 +127,7 @@ private final class MovingHandler: ChannelInboundHandler {
         let clientHello = self.unwrapInboundIn(data)
         let duplicate = context.channel.descriptor.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }
         guard let duplicate else {
-            // The channel is closed already, and has no descriptor any more.
+            // The channel is already closed.
             self.fail(context, HandshakeError(.disconnected, "the connection ended at its TLS greeting"))
             return context.close(promise: nil)
         }

@@ -14,10 +14,10 @@ package struct LinkDialer {
     private let handshakeLimit: TimeAmount
     private let localAddress: SocketAddress?
     private let purpose: LinkPurpose
-    /// What it shares with others that dial on the same event loop; nil: it dials at once.
+    /// Shared with other dialers on the same event loop; nil dials at once.
     package var limiter: DialLimiter?
 
-    /// - Parameter localAddress: where connections come from; nil: the kernel chooses.
+    /// - Parameter localAddress: the source address; nil lets the kernel choose.
     package init(
         eventLoop: any EventLoop, tls: TLSContext, party: LocalParty, credential: DialerCredential, pins: CertificatePins,
         connectTimeout: TimeAmount = .seconds(5), handshakeLimit: TimeAmount = HandshakeDeadline.standard,
@@ -43,15 +43,14 @@ package struct LinkDialer {
         self.purpose = purpose
     }
 
-    /// By which it accepts servers' certificates; nil if it needs no authority.
+    /// The CAs that server certificates are verified against; nil if none is required.
     package var trust: CertificateTrust? { self.tls.trust }
 
-    /// Dials `host:port`. `completion` is called once, on the event loop, where
-    /// this must be called too. With `ticket`, the session it is for is to go on; `received` is its count.
+    /// Dials `host:port`. Call on the event loop, where `completion` is called once. With `ticket` it resumes that session, whose
+    /// received count is `received`.
     /// - Parameters:
-    ///   - patience: bounds the attempt to connect further.
-    ///   - vet: asked when the server has said who it is, before anything is proved: nil to go on, else what it is told
-    ///     instead. What it says may not be true at that point.
+    ///   - timeout: shortens the connect timeout.
+    ///   - vet: called with the server's HELLO, which is not authenticated yet. Returns nil to continue, or the CLOSE to send.
     package func dial(
         host: String, port: Int, ticket: ResumeTicket? = nil, received: UInt64 = 0, timeout: TimeAmount? = nil,
         vet: @escaping (Hello) -> Close? = { _ in nil }, completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
@@ -80,7 +79,7 @@ package struct LinkDialer {
             .linkOptions()
             .connectTimeout(timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout)
             .channelInitializer { channel in
-                // A name may lead to several addresses, and several connections are tried then: each has handlers of its own.
+                // Runs once per connection attempt when a name has several addresses, so each needs its own handlers.
                 channel.eventLoop.makeCompletedFuture {
                     let seen = SeenCertificate()
                     let operations = channel.pipeline.syncOperations
@@ -103,9 +102,9 @@ package struct LinkDialer {
 }
 
 extension SessionDriver {
-    /// Carries the session over a link that was dialled.
+    /// Attaches a dialled link.
     ///
-    /// The session must have had no link since it was dialled: what another link brought meanwhile would come again.
+    /// The session must have had no link since the dial began, or the bytes received on that link would be replayed.
     package func attach(_ dialed: DialedLink) throws(WireError) {
         guard dialed.received == self.received else {
             throw WireError(.impossibleCount, "\(dialed.received) bytes were announced as received, not \(self.received)")
@@ -115,6 +114,6 @@ extension SessionDriver {
 }
 
 extension DialedLink {
-    /// The link is not wanted after all. For a new session only: see ``SessionDriver/decline(_:_:)``.
+    /// Closes an unwanted link. For a new session only; otherwise use ``SessionDriver/decline(_:_:)``.
     package func discard(_ close: Close) { self.link.close(close) }
 }

@@ -3,7 +3,7 @@ import NIOSSL
 import Support
 import TunnelWire
 
-/// Words for the errors that a connection ends with; the libraries' own are for their makers.
+/// Describes connection errors for operators; the libraries' own descriptions are meant for developers.
 enum LinkError {
     static func text(_ error: any Error) -> String {
         switch error {
@@ -17,8 +17,8 @@ enum LinkError {
         }
     }
 
-    /// Whether the other end ended TLS because it does not believe this end's certificate (the alerts 42 to 48 and 116 of
-    /// RFC 8446, section 6.2). The library tells them apart by text alone.
+    /// Whether the other end rejected our certificate with a TLS alert (42 to 48 and 116 of RFC 8446, section 6.2). The library
+    /// distinguishes alerts only by their text.
     static func refusesCertificate(_ error: any Error) -> Bool {
         let text = String(describing: error).uppercased()
         return ["ALERT_BAD_CERTIFICATE", "ALERT_UNSUPPORTED_CERTIFICATE", "ALERT_CERTIFICATE_", "ALERT_UNKNOWN_CA"]

@@ -4,10 +4,10 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// Where an authenticated link hands its bytes.
+/// Receives the bytes and events of an authenticated link.
 protocol LinkOwner: AnyObject {
     func link(_ link: LinkHandler, received bytes: ByteBuffer)
-    /// A batch of bytes is over; answers may go out together.
+    /// The end of a batch of reads, so responses can be written together.
     func linkReadCompleted(_ link: LinkHandler)
     func linkBecameWritable(_ link: LinkHandler)
     func linkClosed(_ link: LinkHandler, cause: LinkLoss)
@@ -15,11 +15,11 @@ protocol LinkOwner: AnyObject {
 
 /// How a link ended.
 package enum LinkLoss: Equatable, Sendable, CustomStringConvertible {
-    /// The peer said why.
+    /// The peer sent CLOSE.
     case closedByPeer(Close)
-    /// The connection was reset, or ended without a word.
+    /// The connection was reset, or closed without a CLOSE frame.
     case broken(String)
-    /// Nothing was heard for the heartbeat timeout.
+    /// Nothing was received within the heartbeat timeout.
     case silent
     /// This side closed it.
     case closedHere
@@ -46,45 +46,44 @@ final class LinkHandler: ChannelInboundHandler {
     private var lossCause: LinkLoss?
     private var unsent = UnsentBound()
     private var pacer = Pacer()
-    /// Whether its rate may be limited, to keep the queues of routers short.
+    /// Whether the sending rate may be limited to keep router queues short.
     var isPaced = true
-    /// The kernel holds more than it should, and has not said so.
+    /// The kernel's send queue is above the bound although the socket is still writable.
     private var isHeldBack = false
-    /// What the kernel holds unsent at most: what it held when it was asked last, and all that was written since.
+    /// An upper bound on the kernel's unsent bytes: the last measurement plus everything written since.
     private var heldAtMost = 0
 
-    /// Frames up to this size travel together: a TLS record of its own costs more than the copy.
+    /// Frames up to this size are coalesced, because a separate TLS record costs more than the copy.
     private static let joinedFrame = 2_048
     private static let joinedTotal = 16_384
-    /// How long to wait before asking the kernel again: a quarter of the time in which nothing has left, within these bounds.
+    /// Bounds on the interval for polling the send queue, which is a quarter of the time since it last shrank.
     private static let pollInterval = TimeAmount.milliseconds(2)...TimeAmount.milliseconds(32)
 
     init(allocator: ByteBufferAllocator) {
         self.joined = allocator.buffer(capacity: Self.joinedTotal)
     }
 
-    /// Bytes go to `owner` from now on.
     func setOwner(_ owner: any LinkOwner) { self.owner = owner }
 
     var isWritable: Bool { !self.isHeldBack && self.context?.channel.isWritable ?? false }
 
-    /// How long ago the kernel has received bytes last, read or not.
+    /// The time since the kernel last received data, whether or not it was read.
     var quietTime: Duration? { self.context.flatMap { TCPInfo.of($0.channel)?.quietTime } }
 
     private var path: PathSample? { self.context.flatMap { TCPInfo.of($0.channel)?.path } }
 
-    /// Whether 64 KiB pass so quickly that nobody minds waiting for them.
+    /// Whether the link is so fast that waiting behind 64 KiB is negligible.
     var isFast: Bool { self.unsent.isFast }
 
-    /// It takes bytes again, whether there are any or not.
+    /// Call when the link becomes writable, even if there is nothing to write.
     func drained(now: Instant) { self.unsent.drained(now: now) }
 
-    /// How much to write, in bytes, before asking again whether the link takes more.
+    /// Bytes to write before checking writability again.
     var batch: Int { self.unsent.queue.upperBound }
 
     var remoteAddress: SocketAddress? { self.context?.remoteAddress }
 
-    /// Sets an option of the connection, if it is still there.
+    /// Sets a socket option, if the connection is still open.
     func setOption(_ option: ChannelOptions.Types.SocketOption, _ value: Int) {
         try? self.context?.channel.syncOptions?.setOption(option, value: value)
     }
@@ -98,14 +97,14 @@ final class LinkHandler: ChannelInboundHandler {
         }
         if self.joined.readableBytes + frame.readableBytes > Self.joinedTotal { self.writeJoined() }
         if self.isJoinedWritten {
-            // After a flush nobody else holds it any more, so that this allocates nothing.
+            // After a flush the storage is uniquely owned again, so this does not allocate.
             self.joined.clear()
             self.isJoinedWritten = false
         }
         self.joined.writeImmutableBuffer(frame)
     }
 
-    /// Pushes out what was written. `bytes` of it were frames, for the measurement of the link's rate.
+    /// Flushes pending writes. `bytes` is the size of the frames written, used to measure the link's rate.
     func flush(bytes: Int = 0, now: Instant? = nil) {
         self.writeJoined()
         self.context?.flush()
@@ -125,7 +124,7 @@ final class LinkHandler: ChannelInboundHandler {
         self.setOption(LinkOptions.pacingRateOption, self.pacer.limit ?? LinkOptions.unlimitedRate)
     }
 
-    /// Tells the channel what has changed.
+    /// Applies a changed unsent bound to the channel.
     private func apply(_ bound: Int?) {
         guard let bound else { return }
         let options = self.context?.channel.syncOptions
@@ -134,8 +133,8 @@ final class LinkHandler: ChannelInboundHandler {
         try? options?.setOption(.writeBufferWaterMark, value: .init(low: queue.lowerBound, high: queue.upperBound))
     }
 
-    /// The kernel minds TCP_NOTSENT_LOWAT only when it begins another packet buffer, and fills the last one up to 64 KiB: on a slow
-    /// link with losses, a tenth of a second. So it is asked how much it holds, and given no more until half of that has left.
+    /// The kernel checks TCP_NOTSENT_LOWAT only when it starts a new socket buffer, and fills the last one up to 64 KiB, which
+    /// takes 100 ms on a slow, lossy link. So measure the send queue, and stop writing until it is down to half the bound.
     private func holdBack() {
         guard !self.isHeldBack, !self.unsent.isFast, self.heldAtMost > self.unsent.bytes, let held = self.heldByKernel else {
             return
@@ -146,9 +145,9 @@ final class LinkHandler: ChannelInboundHandler {
         self.pollSendQueue(last: held, since: .now())
     }
 
-    /// The kernel held `last` bytes, and has sent none of them since then.
+    /// `last` is the queue length at the previous poll, and `since` is when it last shrank.
     private func pollSendQueue(last: Int, since: NIODeadline) {
-        // There may be a thousand such links: none is asked before the answer can be another.
+        // There may be a thousand such links, so do not poll before the queue can have drained.
         let needed = TimeAmount.nanoseconds(self.unsent.time(for: last - self.unsent.bytes / 2).wholeNanoseconds)
         let wait = max(needed, TimeAmount.nanoseconds((NIODeadline.now() - since).nanoseconds / 4))
         let bounded = min(max(wait, Self.pollInterval.lowerBound), Self.pollInterval.upperBound)
@@ -164,7 +163,7 @@ final class LinkHandler: ChannelInboundHandler {
         }
     }
 
-    /// Unsent bytes in the kernel; nil when the link is gone, or the kernel says by itself that it takes no more.
+    /// Unsent bytes in the kernel; nil if the link is closed or already unwritable.
     private var heldByKernel: Int? {
         guard let channel = self.context?.channel, channel.isWritable else { return nil }
         return SendQueue.unsent(of: channel)
@@ -176,7 +175,7 @@ final class LinkHandler: ChannelInboundHandler {
         self.isJoinedWritten = true
     }
 
-    /// Closes the link, saying why where there is something to say. `linkClosed` follows, with `cause`.
+    /// Closes the link, after sending `closeFrame` if given. `linkClosed` follows with `cause`.
     func close(_ closeFrame: Close?, cause: LinkLoss = .closedHere) {
         guard let context = self.context else { return }
         if self.lossCause == nil { self.lossCause = cause }
@@ -187,7 +186,7 @@ final class LinkHandler: ChannelInboundHandler {
         context.close(promise: nil)
     }
 
-    /// Closes the link without a word and without waiting for TLS to say good-bye: what it carried goes over another.
+    /// Closes the link without a CLOSE frame or a TLS shutdown. Its session continues over another link.
     func abandon() {
         self.owner = nil
         guard let context = self.context else { return }
@@ -205,7 +204,7 @@ final class LinkHandler: ChannelInboundHandler {
         if let descriptor = context.channel.descriptor { CongestionControl.apply(to: descriptor) }
     }
 
-    /// Also where the connection was closed before this handler was there, and nothing else says so.
+    /// Also covers a connection that closed before this handler was added, which gets no `channelInactive`.
     func handlerRemoved(context: ChannelHandlerContext) {
         if self.context != nil { self.ended() }
     }

@@ -9,15 +9,15 @@ enum LinkOptions {
     /// TCP_USER_TIMEOUT of <linux/tcp.h>, in milliseconds.
     static let userTimeoutOption = ChannelOptions.Types.SocketOption(
         level: .tcp, name: NIOBSDSocket.Option(rawValue: 18))
-    /// SO_MAX_PACING_RATE of <asm-generic/socket.h>, in bytes a second; all bits set mean no limit.
+    /// SO_MAX_PACING_RATE of <asm-generic/socket.h>, in bytes per second; all bits set means no limit.
     static let pacingRateOption = ChannelOptions.Types.SocketOption(
         level: .socket, name: NIOBSDSocket.Option(rawValue: 47))
     static let unlimitedRate = -1
     static let waterMark = ChannelOptions.Types.WriteBufferWaterMark(
         low: UnsentBound().queue.lowerBound, high: UnsentBound().queue.upperBound)
-    /// Reads per event: each is up to 64 KiB, and answers go out after all of them.
+    /// Reads per event, each up to 64 KiB. Responses are written after all of them.
     static let messagesPerRead: UInt = 4
-    /// A write that was taken in part is not tried again at once: the kernel is full, and says when it is not.
+    /// Do not retry a partial write: the send buffer is full, and the kernel signals when it has room.
     static let writeSpin: UInt = 0
     static let readAllocator = AdaptiveRecvByteBufferAllocator(minimum: 2_048, initial: 16_384, maximum: 65_536)
 }

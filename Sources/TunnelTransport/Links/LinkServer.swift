@@ -5,8 +5,8 @@ import NIOPosix
 import NIOTLS
 import TunnelWire
 
-/// What a server shows and believes. A reload puts others in place: connections that are under way keep the certificate that they were
-/// shown, and are believed only by what is in force when they prove themselves.
+/// What a server presents and accepts. After a reload, handshakes in progress keep the certificate they were presented, but are
+/// authenticated against the new credentials.
 package struct LinkCredentials: Sendable {
     package var tls: TLSContext
     package var certificate: CertificateFingerprint
@@ -19,11 +19,11 @@ package struct LinkCredentials: Sendable {
     }
 }
 
-/// Accepts links and brings each, authenticated, to the host of the event loop where its other end lives.
+/// Accepts and authenticates links, and passes each to the host on the event loop that owns its session.
 package final class LinkServer: Sendable {
     let gate: HandshakeGate
     let loops: [any EventLoop]
-    /// How long a connection may take to authenticate itself.
+    /// The handshake timeout.
     let handshakeLimit: TimeAmount
     private let party: NIOLockedValueBox<LocalParty>
     private let hosts: [NIOLoopBound<any LinkHost>]
@@ -34,7 +34,7 @@ package final class LinkServer: Sendable {
 
     /// - Parameters:
     ///   - hosts: one for each event loop, in the order of `loops`.
-    ///   - peers: where peers are taken; whether any are is up to the credentials. Nil: nowhere.
+    ///   - peers: receives the links of peers, if the credentials allow any.
     package init(
         party: LocalParty, credentials: LinkCredentials, gate: HandshakeGate, loops: [any EventLoop],
         hosts: [NIOLoopBound<any LinkHost>], observer: any HandshakeObserver, metrics: TransportMetrics,
@@ -52,8 +52,8 @@ package final class LinkServer: Sendable {
         self.handshakeLimit = handshakeLimit
     }
 
-    /// New credentials for the links that are not authenticated yet.
-    /// - Returns: those that were in force.
+    /// Replaces the credentials for links that are not authenticated yet.
+    /// - Returns: the previous credentials.
     @discardableResult
     package func replace(_ credentials: LinkCredentials) -> LinkCredentials {
         self.credentials.withLockedValue { current in
@@ -62,18 +62,18 @@ package final class LinkServer: Sendable {
         }
     }
 
-    /// Who this server is for the links that come from now on: its cluster may have been founded.
+    /// Replaces the identity sent on new links, as when the cluster has been bootstrapped.
     package func replace(_ party: LocalParty) { self.party.withLockedValue { $0 = party } }
 
-    /// The IP addresses that peers dial from: a reserve of the gate is theirs.
+    /// Sets the IP addresses that peers dial from, for which the gate keeps a reserve.
     package func setPeerAddresses(_ addresses: Set<String>) { self.gate.setPeerAddresses(addresses) }
 
-    /// How many handshakes may be under way at a time.
+    /// Sets the maximum number of concurrent handshakes.
     package func setHandshakeLimit(_ limit: Int) { self.gate.setLimit(limit) }
 
-    /// Listens on `host:port`. Accepted connections are spread over the loops until their greeting says where they belong.
+    /// Listens on `host:port`. Accepted connections are spread over the loops until their ClientHello selects one.
     ///
-    /// - Parameter inherited: a socket that listens already, which is used instead.
+    /// - Parameter inherited: an already listening socket to use instead.
     package func bind(
         host: String, port: Int, inherited: CInt? = nil, group: MultiThreadedEventLoopGroup
     ) -> EventLoopFuture<any Channel> {
@@ -88,7 +88,7 @@ package final class LinkServer: Sendable {
         return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
     }
 
-    /// The event loop where the other end of a link lives.
+    /// The event loop that serves a link.
     enum Home: Sendable {
         /// Sessions, by the index of the loop.
         case loop(Int)
@@ -110,7 +110,7 @@ package final class LinkServer: Sendable {
         }
     }
 
-    /// Who takes the links there; to be asked on its event loop.
+    /// Call on the event loop of `home`.
     private func place(_ home: Home) -> AcceptorPlace {
         switch home {
         case .loop(let index):
@@ -121,7 +121,7 @@ package final class LinkServer: Sendable {
         }
     }
 
-    /// TLS and the handshake, on the loop where the other end lives.
+    /// Adds the TLS and handshake handlers. Call on the event loop of `home`.
     func addHandlers(to channel: any Channel, deadline: HandshakeDeadline, home: Home) throws {
         let credentials = self.credentials.withLockedValue { $0 }
         let seen = SeenCertificate()
@@ -134,7 +134,7 @@ package final class LinkServer: Sendable {
         try operations.addHandler(AcceptorHandler(setup: setup, seen: seen, deadline: deadline))
     }
 
-    /// A connection that was accepted on another loop goes on here.
+    /// Continues a connection that was accepted on another loop.
     func adopt(
         _ socket: NIOBSDSocket.Handle, clientHello: ByteBuffer, rest: HandshakeDeadline.Rest, home: Home, address: String
     ) {

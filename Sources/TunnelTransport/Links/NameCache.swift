@@ -1,35 +1,35 @@
 import NIOCore
 import Support
 
-/// The last good answer for each name, and whether a connection should wait for a new one; sans-IO.
+/// Caches the last good DNS answer for each name and decides whether a connection waits for a new one. Sans-IO.
 struct NameCache {
-    /// What a connection does about its name.
+    /// How a connection gets its addresses.
     enum Advice: Equatable {
         /// Use these addresses.
         case use([SocketAddress])
-        /// Use these, and look the name up for the connections to come.
+        /// Use these, and refresh them in the background.
         case useAndRefresh([SocketAddress])
-        /// Look it up, and use these if that takes longer than `grace`.
+        /// Look the name up, and use these if that takes longer than `grace`.
         case refresh(fallback: [SocketAddress])
-        /// Nothing is known: look it up and wait.
+        /// Nothing is cached: look the name up and wait.
         case lookUp
     }
 
     private struct Entry {
         var addresses: [SocketAddress]
         var answered: Instant
-        /// When the last lookup ended, well or not.
+        /// When the last lookup ended, successfully or not.
         var asked: Instant
         /// That lookup was slow or failed, so the next is not worth waiting for.
         var isSlow: Bool
     }
 
-    /// How long a connection waits for a new answer when there is an old one. A resolver that is well answers sooner, so a changed
-    /// record counts for the very next connection.
+    /// How long a connection waits for a new answer when an old one is cached. A healthy resolver is faster, so a changed record
+    /// applies to the very next connection.
     static let grace = Duration.milliseconds(200)
-    /// getaddrinfo does not tell a record's time to live.
+    /// Fixed, because getaddrinfo does not return the TTL.
     static let freshness = Duration.seconds(1)
-    /// How long an answer outlives its record. After that the address may be somebody else's.
+    /// How long an answer is used after its record was deleted. Later the address may have been reassigned.
     static let holdWhenGone = Duration.seconds(30)
     static let capacity = 4_096
 
@@ -41,7 +41,7 @@ struct NameCache {
         return entry.isSlow ? .useAndRefresh(entry.addresses) : .refresh(fallback: entry.addresses)
     }
 
-    /// The last good answer, if it still counts.
+    /// The last good answer, unless it has expired.
     func addresses(of name: String) -> [SocketAddress]? { self.entries[name]?.addresses }
 
     mutating func resolved(_ name: String, to addresses: [SocketAddress], began: Instant, now: Instant) {
@@ -53,10 +53,10 @@ struct NameCache {
         self.entries[name] = Entry(addresses: addresses, answered: now, asked: now, isSlow: now - began >= Self.grace)
     }
 
-    /// A connection has waited for `grace` in vain.
+    /// Call when a lookup has exceeded `grace`.
     mutating func lookupIsSlow(_ name: String) { self.entries[name]?.isSlow = true }
 
-    /// - Parameter isGone: a name server said that there is no such name, as opposed to not answering.
+    /// - Parameter isGone: the name server reported that the name does not exist, as opposed to not answering.
     mutating func failed(_ name: String, isGone: Bool, now: Instant) {
         guard var entry = self.entries[name] else { return }
         entry.asked = now

@@ -9,15 +9,14 @@ import TunnelWire
 import Glibc
 #endif
 
-/// Looks names up in the system's way (getaddrinfo, RFC 3493), on NIO's threads for blocking work, so that a slow name
-/// server never holds an event loop. As many lookups run at a time as that pool has threads; the others wait. Whoever asks for a
-/// name that is being looked up has the same answer, so that a name takes one thread, however often it is asked for.
+/// Resolves names with getaddrinfo (RFC 3493) on a thread pool, so that a slow name server never blocks an event loop. The pool
+/// size limits concurrent lookups. Concurrent requests for one name share a lookup, and so one thread.
 package struct NameResolver: Sendable {
-    /// Why a name leads nowhere; says the name.
+    /// Why a name cannot be resolved. The description includes the name.
     package struct Failure: Error, Equatable, CustomStringConvertible {
         /// Printable, short.
         package let description: String
-        /// A name server said that there is no such name.
+        /// The name server reported that the name does not exist.
         let isGone: Bool
 
         init(_ host: String, _ reason: String, isGone: Bool = false) {
@@ -27,7 +26,7 @@ package struct NameResolver: Sendable {
         }
     }
 
-    /// Blocks until a name is looked up.
+    /// A blocking lookup.
     typealias LookUp = @Sendable (String) -> Result<[SocketAddress], Failure>
 
     /// The lookups of one pool.
@@ -35,7 +34,7 @@ package struct NameResolver: Sendable {
         let pool: NIOThreadPool
         let lookUp: LookUp
         let cache = NIOLockedValueBox(NameCache())
-        /// Who waits for the addresses of a name.
+        /// The pending requests for each name.
         let waiting = NIOLockedValueBox<[String: [EventLoopPromise<[SocketAddress]>]]>([:])
 
         init(_ pool: NIOThreadPool, lookUp: @escaping LookUp) {
@@ -70,10 +69,10 @@ package struct NameResolver: Sendable {
 
     private let lookups: Lookups
 
-    /// For servers: none of a family that this host has no address of, loopback ones not counted.
+    /// For server names. Omits address families for which this host has no non-loopback address.
     package static let ofServers = NameResolver(pool: startedPool(4), flags: AI_ADDRCONFIG)
-    /// For everything else, much of which is on this very host. On threads of its own: a target that no name server knows, asked
-    /// for every few seconds, must not keep a client from finding its servers.
+    /// For targets, many of which are local. A separate pool, so that repeated lookups of an unresolvable target cannot keep a
+    /// client from resolving its servers.
     package static let ofTargets = NameResolver(pool: startedPool(8), flags: 0)
 
     init(pool: NIOThreadPool, flags: CInt = 0) {
@@ -82,22 +81,22 @@ package struct NameResolver: Sendable {
 
     init(pool: NIOThreadPool, lookUp: @escaping LookUp) { self.lookups = Lookups(pool, lookUp: lookUp) }
 
-    /// A name that nobody answers for keeps a thread for ten seconds or more; there may be several.
+    /// Several threads, because each unanswered lookup blocks one for ten seconds or more.
     private static func startedPool(_ threads: Int) -> NIOThreadPool {
         let pool = NIOThreadPool(numberOfThreads: threads)
         pool.start()
         return pool
     }
 
-    /// Every address that a host leads to, each once, in the system's order of preference (RFC 6724); never empty.
-    /// Fails with `Failure`. An IP address leads to itself, at once.
-    /// - Parameter port: put into every address.
+    /// All distinct addresses of a host, in the system's order of preference (RFC 6724); never empty. Fails with `Failure`. An IP
+    /// address is returned at once.
+    /// - Parameter port: set in every address.
     package func resolve(host: String, port: Int, on eventLoop: any EventLoop) -> EventLoopFuture<[SocketAddress]> {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return eventLoop.makeSucceededFuture([address]) }
         return self.lookups.addresses(of: host, on: eventLoop).map { $0.with(port: port) }
     }
 
-    /// As `resolve`, for making a connection: the last good answer stands in while the name server is slow or fails.
+    /// Like `resolve`, but falls back to the last good answer while the name server is slow or failing.
     package func addresses(host: String, port: Int, on eventLoop: any EventLoop) -> EventLoopFuture<[SocketAddress]> {
         let cache = self.lookups.cache
         switch cache.withLockedValue({ $0.advice(for: host, now: .now) }) {
@@ -107,7 +106,7 @@ package struct NameResolver: Sendable {
             if self.lookups.waiting.withLockedValue({ $0[host] == nil }) { _ = self.lookups.addresses(of: host, on: eventLoop) }
             return eventLoop.makeSucceededFuture(known.with(port: port))
         case .refresh(let fallback):
-            // Whichever comes first counts: a promise ignores a second result.
+            // The first result wins: a promise ignores the second.
             let promise = eventLoop.makePromise(of: [SocketAddress].self)
             let timer = eventLoop.scheduleTask(in: .nanoseconds(NameCache.grace.wholeNanoseconds)) {
                 cache.withLockedValue { $0.lookupIsSlow(host) }
@@ -121,7 +120,7 @@ package struct NameResolver: Sendable {
         }
     }
 
-    /// Looks names up ahead of their first connection, which a slow name server would otherwise fail.
+    /// Resolves names in advance, so that a slow name server does not make the first connection time out.
     package func prefetch(_ hosts: [String], on eventLoop: any EventLoop) {
         for host in Set(hosts) { _ = self.resolve(host: host, port: 0, on: eventLoop) }
     }
@@ -133,7 +132,7 @@ package struct NameResolver: Sendable {
         hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
         hints.ai_flags = flags
         var list: UnsafeMutablePointer<addrinfo>?
-        // /etc/hosts does not list the absolute form, and no name server needs to know it (RFC 6761).
+        // /etc/hosts does not list the absolute form, and name servers need not know it (RFC 6761).
         let code = getaddrinfo(host == "localhost." ? "localhost" : host, nil, &hints, &list)
         guard code == 0, let list else {
             let reason = code == EAI_SYSTEM ? String(cString: strerror(errno)) : String(cString: gai_strerror(code))
@@ -169,8 +168,8 @@ extension [SocketAddress] {
     }
 }
 
-/// The same for NIO's bootstraps. Their own looks up IP addresses as well as names, one after the other for each event loop: a name
-/// that nobody answers for would keep everybody else from connecting.
+/// Replaces NIO's default resolver, which resolves even IP addresses and does so serially per event loop: one unanswered name
+/// would block all other connections.
 private struct BootstrapResolver: Resolver, Sendable {
     let addresses: EventLoopFuture<[SocketAddress]>
 
@@ -195,7 +194,7 @@ extension ClientBootstrap {
         }
         return self.resolver(BootstrapResolver(addresses: addresses)).connect(host: host, port: port).flatMapErrorThrowing {
             error in
-            // One timeout covers both steps, and its error would blame the host.
+            // The timeout covers both the lookup and the connect, and its error would blame the host.
             guard case ChannelError.connectTimeout = error, !isAnswered.withLockedValue({ $0 }) else { throw error }
             throw NameResolver.Failure(host, "DNS did not answer in time")
         }

@@ -1,15 +1,15 @@
 import Support
 
-/// Decides when a link's sending rate is limited (SO_MAX_PACING_RATE), so that bulk does not fill the queue of a router, where the
-/// bytes of all other streams would wait behind it.
+/// Decides when to limit a link's sending rate (SO_MAX_PACING_RATE), so that bulk traffic does not fill a router's queue and
+/// delay all other streams.
 ///
-/// The kernel's congestion control stays in force; a limit only ever sends less. Whoever gives way to delay is starved by senders
-/// that do not, so the limit is lifted as soon as it costs throughput, and tried again after pauses that grow.
+/// The kernel's congestion control still applies; the limit only lowers the rate. A delay-based sender is starved by loss-based
+/// ones, so the limit is lifted as soon as it costs throughput, and retried with exponential backoff.
 struct Pacer {
     private enum State {
-        /// No limit, and none before this moment. Can transition to: suspecting.
+        /// No limit, and none before this time. Can transition to: suspecting.
         case free(until: Instant)
-        /// No limit; a queue stood in the last round. Can transition to: free, pacing.
+        /// No limit, but the last round had a standing queue. Can transition to: free, pacing.
         case suspecting
         /// Can transition to: free.
         case pacing(PacingControl)
@@ -17,26 +17,26 @@ struct Pacer {
 
     private var state = State.free(until: .distantPast)
     private var pause = Self.pauses.lowerBound
-    /// The measurement that is under way: when it began, what had arrived by then, and how long it lasts at least.
+    /// The current measurement: its start, the bytes delivered by then, and its minimum length.
     private var round: (began: Instant, delivered: Int, length: Duration)?
     private var lastFull: Instant?
 
     private static let pauses = Duration.milliseconds(250)...Duration.seconds(64)
-    /// A limit that has held for so many rounds was right, whatever ends it.
+    /// A limit that lasts this many rounds has worked, so the backoff is reset.
     private static let provenRounds = 256
-    /// A round is a round trip, but long enough to tell a rate from: so long, and so many segments.
+    /// A round is one round trip, but at least this long and this many segments, so that the rate is meaningful.
     private static let shortestRound = Duration.milliseconds(20)
     private static let fewestSegments = 24
-    /// A link that was not full for so long carries no bulk any more, or is stuck.
+    /// A link that has not been full for this long is idle or stalled.
     private static let idleTime = Duration.milliseconds(250)
 
-    /// In bytes a second, below 2^31; nil: as fast as the kernel likes.
+    /// In bytes per second, below 2^31; nil means no limit.
     var limit: Int? {
         if case .pacing(let control) = self.state { Int(control.limit) } else { nil }
     }
 
-    /// Something was written; `isFull` says that the link takes no more. `sample` is asked only of a link that is full, when a round
-    /// may be over.
+    /// Call after each write; `isFull` means the link is no longer writable. `sample` is called only for a full link at the end
+    /// of a round.
     mutating func wrote(isFull: Bool, now: Instant, sample: () -> PathSample?) {
         if let lastFull = self.lastFull, now - lastFull > Self.idleTime { self.forget(now: now) }
         guard isFull else { return }
@@ -54,7 +54,7 @@ struct Pacer {
     private mutating func endRound(_ path: PathSample, rate: Double, now: Instant) {
         switch self.state {
         case .free(let until):
-            // The rate of the round in which the queue began is not yet the bottleneck's.
+            // Wait one more round: the rate of the round in which the queue formed is not yet the bottleneck's.
             if now >= until, PacingControl(path, rate: rate) != nil { self.state = .suspecting }
         case .suspecting:
             self.state = PacingControl(path, rate: rate).map(State.pacing) ?? .free(until: now)
@@ -70,7 +70,7 @@ struct Pacer {
         }
     }
 
-    /// What was measured says nothing of the next transfer. A pause goes on.
+    /// Discards the measurements, which do not apply to the next transfer. A backoff continues.
     private mutating func forget(now: Instant) {
         (self.round, self.lastFull) = (nil, nil)
         switch self.state {

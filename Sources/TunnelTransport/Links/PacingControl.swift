@@ -1,24 +1,23 @@
 import Support
 
-/// Finds the rate at which a bottleneck stays busy and its queue short: a little less than arrives while the queueing delay is above
-/// a target, a little more while it is below. LEDBAT (RFC 6817) does the like with a window.
+/// Finds the rate that keeps a bottleneck busy and its queue short: slightly below the delivery rate while the queueing delay is
+/// above a target, slightly above it otherwise. LEDBAT (RFC 6817) does the same with a window.
 struct PacingControl {
-    /// The rate that the link may send at, in bytes a second.
+    /// The sending rate limit, in bytes per second.
     private(set) var limit: Double
-    /// How many rounds it has seen.
     private(set) var rounds = 0
 
-    /// What the bottleneck carries in bytes a second, smoothed, and what it seemed to carry at first.
+    /// The bottleneck's smoothed capacity and its first estimate, in bytes per second.
     private var capacity: Double
     private let firstCapacity: Double
-    /// Kept here because the kernel forgets it, and would take the queue that is held on purpose for a longer path.
+    /// Kept here because the kernel's minimum expires, after which the intended queue would look like a longer path.
     private var shortestRoundTrip: Duration
 
-    /// Nil unless a queue stands that is worth shortening.
+    /// Nil unless there is a standing queue worth shortening.
     ///
-    /// - Parameter rate: what arrived in the last round, in bytes a second.
+    /// - Parameter rate: the delivery rate of the last round, in bytes per second.
     init?(_ path: PathSample, rate: Double) {
-        // Within one site, or at such rates, delay comes from hosts that wait for a processor rather than from a router.
+        // Within one site, or at such rates, delay comes from hosts waiting for a CPU rather than from a router.
         guard path.shortestRoundTrip >= .milliseconds(1), (32e3..<50e6).contains(rate) else { return nil }
         self.shortestRoundTrip = path.shortestRoundTrip
         (self.capacity, self.firstCapacity, self.limit) = (rate, rate, rate)
@@ -26,25 +25,25 @@ struct PacingControl {
         self.update(path, rate: rate)
     }
 
-    /// The queueing delay that is aimed at: more than timers, a long path and single packets make the round trip vary by. The part
-    /// that is counted in packets is longer for the slower of two links that share a bottleneck, so that it catches up.
+    /// The target queueing delay: above the jitter caused by timers, a long path and single packets. The per-packet term is
+    /// larger for the slower of two links that share a bottleneck, which lets it catch up.
     private func target(segment: Int) -> Duration {
         max(.milliseconds(2), self.shortestRoundTrip / 8) + .seconds(4 * Double(segment) / self.capacity)
     }
 
-    /// A link that has the bottleneck to itself delivers the same whatever the queue's length. If its rate follows the limit instead,
-    /// the delay is not of its making: other senders fill the queue, the path jitters, or it is another path by now.
+    /// A link that has the bottleneck to itself delivers the same rate at any queue length. If its rate follows the limit
+    /// instead, the delay has another cause: other senders, jitter, or a route change.
     var ownsTheQueue: Bool { abs(self.capacity / self.firstCapacity - 1) <= 0.15 }
 
-    /// A round is over, in which `rate` bytes a second have arrived.
+    /// Ends a round with a delivery rate of `rate` bytes per second.
     mutating func update(_ path: PathSample, rate: Double) {
         self.rounds += 1
         self.shortestRoundTrip = min(self.shortestRoundTrip, path.shortestRoundTrip)
         let delay = path.roundTrip - self.shortestRoundTrip
         let target = self.target(segment: path.segment)
-        // With an empty queue, a low rate says only that little was sent.
+        // With an empty queue, a low rate only means that little was sent.
         if delay > target / 2 || rate > self.capacity { self.capacity += (rate - self.capacity) / 4 }
-        // A round lasts eight targets or so. The error is worked off in three, because the effect shows one round late.
+        // A round lasts about eight targets. Correct the error over three rounds, because the effect shows one round late.
         self.limit = self.capacity * max(0.75, 1 + (1 - delay / target) / 24)
     }
 }

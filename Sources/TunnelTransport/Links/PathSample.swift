@@ -1,19 +1,19 @@
 import Support
 
-/// What TCP has measured of the way to the other end, at one moment.
+/// A snapshot of TCP's measurements of the network path.
 struct PathSample {
     /// Smoothed.
     var roundTrip: Duration
-    /// Of the last five minutes: the round trip with empty queues, as far as anybody knows.
+    /// The minimum of the last five minutes: the best estimate of the round trip with empty queues.
     var shortestRoundTrip: Duration
-    /// Bytes that have arrived since the connection was made, those behind a lost segment included.
+    /// Bytes delivered since the connection was opened, including selectively acknowledged ones.
     var delivered: Int
-    /// What a full packet carries, in bytes.
+    /// The maximum segment size, in bytes.
     var segment: Int
-    /// What TCP may have under way, in bytes.
+    /// In bytes.
     var congestionWindow: Int
 
-    /// The most that TCP can send at present, in bytes a second.
+    /// The highest rate that the congestion window allows, in bytes per second.
     var highestRate: Double {
         self.shortestRoundTrip > .zero ? Double(self.congestionWindow) / self.shortestRoundTrip.inSeconds : .infinity
     }

@@ -6,12 +6,12 @@ import Glibc
 import Musl
 #endif
 
-/// How much the kernel holds that it has not sent yet.
+/// The bytes in a socket's send queue that the kernel has not sent yet.
 enum SendQueue {
     /// SIOCOUTQNSD of <linux/sockios.h>.
     private static let request = 0x894B
 
-    /// In bytes; nil for what is no TCP connection, or is closed. To be called on the channel's event loop.
+    /// Nil if the channel is closed or not TCP. Call on the channel's event loop.
     static func unsent(of channel: any Channel) -> Int? {
         guard let socket = channel.descriptor else { return nil }
         var count: CInt = 0

@@ -3,7 +3,7 @@ import NIOCore
 extension SocketAddress {
     /// `192.0.2.1:17000` or `[2001:db8::1]:17000`.
     package var shortText: String {
-        // Every stream has its source written out, and `ipAddress` goes through sprintf for that.
+        // Formatted by hand: every new stream needs this, and `ipAddress` goes through sprintf.
         if case .v4(let v4) = self {
             let ip = UInt32(bigEndian: v4.address.sin_addr.s_addr)
             return "\(ip >> 24).\(ip >> 16 & 255).\(ip >> 8 & 255).\(ip & 255):\(UInt16(bigEndian: v4.address.sin_port))"

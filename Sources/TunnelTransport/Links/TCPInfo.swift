@@ -6,20 +6,20 @@ import Glibc
 import Musl
 #endif
 
-/// What the kernel knows of a connection, from `struct tcp_info` of <linux/tcp.h>. glibc's copy of it lacks the newer fields, so
-/// they are read by their offsets, which never change.
+/// Fields of `struct tcp_info` of <linux/tcp.h>. glibc's definition lacks the newer ones, so they are read by their offsets,
+/// which never change.
 struct TCPInfo {
-    /// How long ago data came, read or not.
+    /// The time since data was last received, whether or not it was read.
     let quietTime: Duration
-    /// Nil where the kernel does not say it: before Linux 4.6.
+    /// Nil before Linux 4.6.
     let path: PathSample?
 
-    /// Where the `tcpi_` fields of these names are, in bytes.
+    /// Byte offsets of the `tcpi_` fields with these names.
     private enum Offset {
         static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148, end = 152
     }
 
-    /// Nil for what is no TCP connection, or is closed. To be called on the channel's event loop.
+    /// Nil if the channel is closed or not TCP. Call on the channel's event loop.
     static func of(_ channel: any Channel) -> TCPInfo? {
         guard let socket = channel.descriptor else { return nil }
         return withUnsafeTemporaryAllocation(byteCount: Offset.end, alignment: 8) { bytes -> TCPInfo? in

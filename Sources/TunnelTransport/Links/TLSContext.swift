@@ -4,22 +4,20 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOSSL
 
-/// TLS for links: version 1.3 only, ALPN `gotunnel/1`, no early data. A dialer never resumes a TLS session: the acceptor's
-/// certificate, which the proofs are bound to, is shown in full handshakes only.
+/// TLS for links: version 1.3 only, ALPN `gotunnel/1`, no early data. A dialer never resumes a TLS session, because the proofs
+/// are bound to the acceptor's certificate, which only a full handshake presents.
 ///
-/// The one seam to the TLS library: who wants another provider changes this file and the handlers that it makes.
+/// This is the seam to the TLS library: another provider replaces this file and the handlers it creates.
 package struct TLSContext: Sendable {
     package static let applicationProtocol = "gotunnel/1"
 
     private let context: NIOSSLContext
     let trust: CertificateTrust?
-    /// Whether a dialer's certificate may be a server's too.
+    /// Whether a dialer may present a server certificate.
     private let acceptsPeers: Bool
 
-    /// For an acceptor. With `trust`, a dialer that shows a certificate is judged by it; one that shows none may still
-    /// prove itself with a token.
-    /// - Parameter acceptsPeers: the certificate may be a peer's, a server's; the handshake sees that it is not used for
-    ///   another role.
+    /// With `trust`, a dialer's certificate is verified against it; a dialer without one may still authenticate with a token.
+    /// - Parameter acceptsPeers: also accept server certificates. The handshake checks that each is used in its own role.
     package static func acceptor(
         _ certificate: ServerCertificate, trust: CertificateTrust?, acceptsPeers: Bool = false
     ) throws -> TLSContext {
@@ -29,11 +27,11 @@ package struct TLSContext: Sendable {
         return try TLSContext(configuration, trust: trust, acceptsPeers: acceptsPeers)
     }
 
-    /// For a dialer. The server's certificate needs no authority: the proofs are bound to it. With `trust` it must be
-    /// a server's by those authorities as well; `certificate` is what this end shows, if anything.
+    /// The server's certificate needs no CA, because the proofs are bound to it. With `trust` it must also be a server
+    /// certificate from those CAs. `certificate` is this end's own, if any.
     package static func dialer(certificate: ServerCertificate? = nil, trust: CertificateTrust? = nil) throws -> TLSContext {
         var configuration = TLSConfiguration.makeClientConfiguration()
-        // A full check would ask for names and authorities of the Web; ours replaces it, see `dialerHandler`.
+        // Full verification would check host names and public CAs; the callback in `dialerHandler` replaces it.
         configuration.certificateVerification = .noHostnameVerification
         if let certificate {
             configuration.certificateChain = try Self.chain(certificate.certificatePEM)
@@ -45,7 +43,7 @@ package struct TLSContext: Sendable {
     private init(_ configuration: TLSConfiguration, trust: CertificateTrust?, acceptsPeers: Bool = false) throws {
         var configuration = configuration
         configuration.minimumTLSVersion = .tlsv13
-        // Chains are judged by our own callback; the system's authorities would only be read and kept for nothing.
+        // Our own callback verifies chains, so loading the system's CAs would only waste time and memory.
         configuration.trustRoots = .certificates([])
         configuration.applicationProtocols = [Self.applicationProtocol]
         // BoringSSL signs with Ed25519 and P-521 keys, but by default accepts neither from the other end.
@@ -105,7 +103,7 @@ package struct TLSContext: Sendable {
     }
 }
 
-/// What the other end showed in the TLS handshake of one connection.
+/// What the other end presented in the TLS handshake of one connection.
 final class SeenCertificate: Sendable {
     struct Content: Sendable {
         var fingerprint: CertificateFingerprint?

@@ -3,21 +3,20 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// Turns local connections into streams of the best of several sessions: the driver of `HedgedOpener`.
+/// Drives `HedgedOpener`: turns local connections into streams on the best of several sessions.
 ///
-/// Everything is on one event loop. Its owner says which sessions there are and what happens to them; what the sessions
-/// answer to an OPEN comes here by itself.
+/// Bound to one event loop. The owner reports sessions and their state changes; responses to OPEN arrive here directly.
 package final class StreamOpener {
     /// A local connection that is not a stream yet.
     private final class Pending {
         let socket: StreamSocket
         let open: Open
-        /// Told once if there will be no stream.
+        /// Called once if no stream can be opened.
         let onRefusal: (Refusal) -> Void
         let onOpened: ((PathID) -> Void)?
-        /// What was asked for, by path.
+        /// The requested streams, by path.
         var streams: [PathID: StreamID] = [:]
-        /// Bytes of the socket that are charged to the memory budget until a session charges them.
+        /// Bytes read from the socket, charged to the memory budget until a session takes them over.
         var charged = 0
 
         init(socket: StreamSocket, open: Open, onOpened: ((PathID) -> Void)?, onRefusal: @escaping (Refusal) -> Void) {
@@ -31,7 +30,7 @@ package final class StreamOpener {
     package private(set) var opener: HedgedOpener
     private let environment: TransportEnvironment
     private var sessions: [PathID: SessionDriver] = [:]
-    /// Paths to other servers, which pass the stream on.
+    /// Paths to other servers, which relay the stream.
     private var relays: Set<PathID> = []
     private var pending: [OpeningID: Pending] = [:]
     private var lastPath: UInt64 = 0
@@ -39,9 +38,9 @@ package final class StreamOpener {
     private var timerAt: Instant?
     private var isActing = false
     private var heldBefore = 0
-    /// Called when a connection begins to wait because no session is up.
+    /// Called when a connection starts waiting because no session is up.
     package var onHold: (() -> Void)?
-    /// Called when a server to which a stream was relayed does not hold the client.
+    /// Called when a server to which a stream was relayed has no session with the client.
     package var onNotHere: ((PathID) -> Void)?
 
     package init(environment: TransportEnvironment) {
@@ -51,8 +50,8 @@ package final class StreamOpener {
 
     // MARK: Connections
 
-    /// Finds a stream for `socket`; if there is none, the connection is reset and `onRefusal` told why.
-    /// - Parameter onOpened: told by which path the stream goes.
+    /// Opens a stream for `socket`. On failure the connection is reset and `onRefusal` is called.
+    /// - Parameter onOpened: called with the path that carries the stream.
     package func open(
         _ open: Open, for socket: StreamSocket, onRefusal: @escaping (Refusal) -> Void, onOpened: ((PathID) -> Void)? = nil
     ) {
@@ -64,12 +63,12 @@ package final class StreamOpener {
         self.pending[id] = Pending(socket: socket, open: open, onOpened: onOpened, onRefusal: onRefusal)
         socket.onEarlyEnd = { [weak self] in self?.abandoned(id) }
         socket.onEarlyBytes = { [weak self] in self?.charge($0, to: id) }
-        // Most programs speak first; their words are then at hand when the stream is open.
+        // Most clients send first; reading now has their data ready when the stream opens.
         socket.readMore()
         self.act()
     }
 
-    /// A program that sends and finishes at once is read to its end, whether or not there is a stream for it.
+    /// Needed because NIO reads a half-closed connection to EOF, whether or not it has a stream.
     private func charge(_ bytes: Int, to id: OpeningID) {
         guard let pending = self.pending[id] else { return }
         pending.charged += bytes
@@ -88,7 +87,7 @@ package final class StreamOpener {
     /// Connections that wait for a session.
     package var heldCount: Int { self.opener.held }
 
-    /// Gives up on every connection that is not a stream yet.
+    /// Resets every connection that is not a stream yet.
     package func close() {
         for id in self.pending.keys.sorted() {
             self.pending[id]?.socket.abandon()
@@ -97,7 +96,7 @@ package final class StreamOpener {
         self.timer?.cancel()
     }
 
-    /// Hands over the connections that are not streams yet. What was asked for is withdrawn; the next process asks again.
+    /// Hands over the connections that are not streams yet. Their OPENs are cancelled; the next process sends them again.
     package func freeze() -> [FrozenConnection] {
         self.timer?.cancel()
         var frozen: [FrozenConnection] = []
@@ -106,7 +105,7 @@ package final class StreamOpener {
             for (path, stream) in pending.streams { self.sessions[path]?.cancel(stream) }
             pending.socket.onEarlyEnd = nil
             guard var socket = pending.socket.freeze() else { continue }
-            // Nobody was told of the end: it is noticed again.
+            // No session has seen the EOF, so let the next process read it again.
             socket.sawEnd = false
             frozen.append(
                 FrozenConnection(
@@ -124,10 +123,9 @@ package final class StreamOpener {
 
     // MARK: Sessions
 
-    /// A session with a link; gives the name by which it is spoken of from now on. `rank` is random, or says which of
-    /// several sessions to prefer.
-    /// - Parameter isRelay: the other end is a server that passes streams on: it is asked where no session of this end's own
-    ///   is well, whatever the round trips say.
+    /// Adds a session that has a link, and returns its path id. `rank` breaks ties between sessions and may be random.
+    /// - Parameter isRelay: the other end is a server that relays streams. It is used only when no direct session is healthy,
+    ///   regardless of round-trip times.
     package func began(_ session: SessionDriver, rank: UInt64, isRelay: Bool = false) -> PathID {
         self.lastPath += 1
         let path = PathID(self.lastPath)
@@ -156,7 +154,7 @@ package final class StreamOpener {
 
     package func drains(_ path: PathID, _ drains: Bool) { self.change { $0.path(path, drains: drains, now: $1) } }
 
-    /// A server that passes streams on is about to stop, or is not any more: it is asked when nobody else is left.
+    /// Sets whether a relay server is about to stop, which makes it the last resort.
     package func retires(_ relay: PathID, _ retires: Bool) {
         self.change { opener, _ in opener.path(relay, preference: retires ? .last : .second) }
     }
@@ -168,20 +166,20 @@ package final class StreamOpener {
         }
     }
 
-    /// New streams go there from now on.
+    /// Sends new streams to `path` from now on.
     package func prefer(_ path: PathID) { self.change { opener, _ in opener.prefer(path) } }
 
-    /// Whether all new streams go there, as far as it serves them.
+    /// Whether all new streams that `path` can serve go there.
     package func isPreferred(_ path: PathID) -> Bool { self.opener.choice.isPreferred(path) }
 
-    /// For so long a new session is worth waiting for.
+    /// Makes openings wait for a new session during `span` instead of failing.
     package func expectSession(for span: Duration) {
         self.change { opener, now in opener.expectsSessionUntil = now + span }
     }
 
-    /// Whether new streams go there at present.
+    /// Whether any new streams currently go to `path`.
     package func isActive(_ path: PathID) -> Bool { self.opener.choice.isActive(path) }
-    /// Whether it is not known to answer.
+    /// Whether `path` may be unresponsive.
     package func isSuspect(_ path: PathID) -> Bool { self.opener.isSuspect(path) }
 
     private func change(_ body: (inout HedgedOpener, Instant) -> Void) {
@@ -192,7 +190,7 @@ package final class StreamOpener {
     // MARK: Actions
 
     private func act() {
-        // What an action brings about may come back here; the loop below goes on with it.
+        // An action may re-enter here; the loop below picks up what it queued.
         guard !self.isActing else { return }
         self.isActing = true
         while let action = self.opener.nextAction() { self.perform(action) }
@@ -247,12 +245,12 @@ package final class StreamOpener {
         case .ended(.opened): self.opener.opened(id, by: path, now: now)
         case .ended(.refused(let refusal)):
             self.pending[id]?.streams[path] = nil
-            // This end's own patience with a silent session is no answer.
+            // A local timeout is not a response from the peer.
             self.opener.refused(id, by: path, refusal, isAnswer: refusal.code != .timedOut, now: now)
             if refusal.code == .notHere { self.onNotHere?(path) }
         case .ended(.reset(let code)):
             self.pending[id]?.streams[path] = nil
-            // The end of a session is told by itself in a moment, when it is known whether another may come.
+            // The end of the session is reported separately, once it is known whether another may follow.
             if self.sessions[path]?.isEnded == true { return }
             self.opener.refused(
                 id, by: path, Refusal(.unreachable, "the stream was reset (\(code.label))"), isAnswer: true, now: now)

@@ -2,13 +2,13 @@ import DequeModule
 import NIOCore
 import TunnelWire
 
-/// The messages of the cluster on one data session: cut into fragments on the way out, put together on the way in. Sans-IO.
+/// Fragments and reassembles cluster messages on one data session. Sans-IO.
 ///
-/// A credit of its own keeps a long message from taking the session for itself: only ``ClusterLimits/gossipWindow`` bytes
-/// are in the session at a time, what comes after them waits here, and other frames pass it. A lane belongs to one session.
+/// It has its own flow control, so that a long message cannot monopolise the session: at most ``ClusterLimits/gossipWindow``
+/// bytes are in flight, and the rest waits here while other frames pass.
 package struct GossipChannel: Sendable {
     private var queue: Deque<ByteBuffer> = []
-    /// Of each fragment in `queue` whether it is the last of its message.
+    /// For each fragment in `queue`, whether it ends its message.
     private var lasts: Deque<Bool> = []
     /// Bytes that wait for credit.
     package private(set) var queuedBytes = 0
@@ -17,19 +17,19 @@ package struct GossipChannel: Sendable {
     private var owedCredit = 0
     private var assembler = FragmentAssembler()
 
-    /// What may wait beside one message of the longest kind, in bytes.
+    /// The queue holds one message of the maximum size plus 1 MiB.
     private static let queueLimit = ClusterLimits.dataMessage + (1 << 20)
 
     package init() {}
 
-    /// Bytes kept of a message that is not complete.
+    /// Bytes of queued fragments and of the incomplete incoming message.
     package var heldBytes: Int { self.assembler.heldBytes + self.queuedBytes }
 
-    /// A lane between two processes. It belongs to a session that is carried over with it.
+    /// The channel's state during a handoff, carried along with its session.
     package struct Frozen: Sendable {
-        /// Fragments that wait, and whether each is the last of its message.
+        /// Queued fragments, and whether each ends its message.
         package var fragments: [(bytes: ByteBuffer, isLast: Bool)] = []
-        /// What may be sent, what the peer may send, what it was not given back, in bytes.
+        /// In bytes: what we may send, what the peer may send, and what is not yet granted back to the peer.
         package var credit = ClusterLimits.gossipWindow
         package var peerCredit = ClusterLimits.gossipWindow
         package var owedCredit = 0
@@ -59,7 +59,7 @@ package struct GossipChannel: Sendable {
         self.assembler = FragmentAssembler(incomplete: frozen.incomplete)
     }
 
-    /// Queues a message. False, and dropped, when it is too long or too much waits already.
+    /// Queues a message. Drops it and returns false if it is too long or the queue is full.
     package mutating func enqueue(_ message: ByteBuffer) -> Bool {
         guard message.readableBytes <= ClusterLimits.dataMessage,
             self.queuedBytes + message.readableBytes <= Self.queueLimit
@@ -72,7 +72,7 @@ package struct GossipChannel: Sendable {
         return true
     }
 
-    /// What the session is to send next: nil when nothing waits, or it waits for credit.
+    /// The next frame to send; nil if the queue is empty or waits for credit.
     package mutating func next() -> Gossip? {
         if self.owedCredit >= ClusterLimits.gossipWindow / 4 {
             let credit = self.owedCredit
@@ -89,7 +89,7 @@ package struct GossipChannel: Sendable {
         return .fragment(first, hasMore: !isLast)
     }
 
-    /// Takes what came. The whole message, if this was its end; call `next` afterwards.
+    /// Processes a received frame, and returns the message that it completes, if any. Call `next` afterwards.
     package mutating func take(_ gossip: Gossip) throws(WireError) -> ByteBuffer? {
         switch gossip {
         case .credit(let bytes):
@@ -107,24 +107,23 @@ package struct GossipChannel: Sendable {
         }
     }
 
-    /// Short fragments are not free: each is a frame that the session keeps.
+    /// Includes the frame overhead, so that tiny fragments cannot bypass the window.
     private static func cost(_ bytes: ByteBuffer) -> Int { bytes.readableBytes + Limits.frameHeader + 1 }
 }
 
-/// What a process does that talks to a peer over a session: from the other end of anybody else's, GOSSIP is a violation.
+/// Marks the delegate of a session between servers. On any other session, GOSSIP is a protocol violation.
 package protocol GossipReceiver: SessionDelegate {}
 
 extension SessionDriver {
-    /// Sends a message to the peer at the other end, by the session's lane: in order, repeated after a broken link, lost only
-    /// with the session. False, and dropped, when too much waits already.
+    /// Sends a message to the peer: in order, replayed after a link failure, and lost only with the session. Drops it and returns
+    /// false if the queue is full.
     package func gossip(_ message: ByteBuffer, by gossipChannel: inout GossipChannel) -> Bool {
         guard !self.isEnded, gossipChannel.enqueue(message) else { return false }
         self.drain(&gossipChannel)
         return true
     }
 
-    /// Takes the GOSSIP that the session has received. The whole message, if this was its end. After an error the session
-    /// has ended.
+    /// Processes a received GOSSIP frame, and returns the message that it completes, if any. An error ends the session.
     package func take(_ gossip: Gossip, by gossipChannel: inout GossipChannel) -> ByteBuffer? {
         do throws(WireError) {
             let message = try gossipChannel.take(gossip)

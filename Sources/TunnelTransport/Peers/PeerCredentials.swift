@@ -2,11 +2,11 @@ import Identity
 import Support
 import TunnelWire
 
-/// How an acceptor knows its peers, the other servers of its cluster.
+/// How an acceptor authenticates the other servers of its cluster.
 package struct PeerCredentials: Sendable {
-    /// The cluster's secrets, a new one beside the old while they are being exchanged; all for ``KeyPurpose/clusterSecret``.
+    /// The cluster secrets, old and new during a rotation; all for ``KeyPurpose/clusterSecret``.
     package var secrets: TokenRing
-    /// Whether a certificate for `gotunnel://CLUSTER/server/NAME` is a proof too.
+    /// Whether a certificate for `gotunnel://CLUSTER/server/NAME` is accepted too.
     package var acceptsCertificates: Bool
 
     package init(secrets: TokenRing, acceptsCertificates: Bool = false) {
@@ -16,9 +16,9 @@ package struct PeerCredentials: Sendable {
     }
 
     /// - Parameters:
-    ///   - secrets: the cluster's, the one that this server shows first.
-    ///   - clientTokens: none of which may be among them.
-    ///   - generator: a cryptographic one outside tests.
+    ///   - secrets: the cluster secrets, starting with the one that this server dials with.
+    ///   - clientTokens: must not be among the secrets.
+    ///   - generator: must be cryptographically secure outside tests.
     package init(
         secrets: [Token], distinctFrom clientTokens: [Token], acceptsCertificates: Bool = false,
         using generator: inout some RandomNumberGenerator
@@ -30,16 +30,16 @@ package struct PeerCredentials: Sendable {
 }
 
 extension DialerCredential {
-    /// What a server proves itself with to its peers.
+    /// The credential with which a server authenticates to its peers.
     package static func clusterSecret(_ secret: Token) -> DialerCredential {
         .token(AuthenticationKey(secret, for: .clusterSecret))
     }
 }
 
-/// Whether two servers belong together. Both ends of a link ask: the dialer before it proves anything, the acceptor after
-/// the dialer did.
+/// Checks that two servers belong to the same cluster. The dialer checks before it sends its proof, the acceptor after verifying
+/// it.
 package enum PeerCheck {
-    /// Why `peer` is no peer of this server; nil if it is one.
+    /// The CLOSE that rejects `peer`; nil if it is a valid peer.
     package static func objection(to peer: Hello, of own: LocalParty) -> Close? {
         if peer.installation == own.installation {
             guard peer.name == own.name else {
@@ -61,7 +61,7 @@ package enum PeerCheck {
         return nil
     }
 
-    /// So that what matters still fits into a reason.
+    /// Truncated so that the hint still fits into the CLOSE reason.
     private static func short(_ name: String) -> String { PrintableText.clean(name, limit: 28) }
     private static func id(_ cluster: String) -> String { PrintableText.clean(cluster, limit: 32) }
 }

@@ -14,9 +14,9 @@ package struct PeerDialer {
     private let localAddress: SocketAddress?
 
     /// - Parameters:
-    ///   - party: this server, as it is now.
+    ///   - party: this server's current identity.
     ///   - credential: the cluster secret, see ``DialerCredential/clusterSecret(_:)``, or a certificate.
-    ///   - pins: of the peers' certificates; none are needed with a secret.
+    ///   - pins: fingerprints of the peers' certificates; not needed with a secret.
     package init(
         eventLoop: any EventLoop, tls: TLSContext, party: LocalParty, credential: DialerCredential,
         pins: CertificatePins = CertificatePins([]), connectTimeout: TimeAmount = .seconds(2),
@@ -32,10 +32,9 @@ package struct PeerDialer {
         self.localAddress = localAddress
     }
 
-    /// Dials a control link. `completion` is called once, on the event loop, where this must be called too; it has to start
-    /// the link or close it.
-    /// - Parameter vet: asked when the other end has said who it is, before anything is proved, and after ``PeerCheck``: nil to
-    ///   go on, else what it is told.
+    /// Dials a control link. Call on the event loop, where `completion` is called once; it must start or close the link.
+    /// - Parameter vet: called after ``PeerCheck`` with the peer's HELLO, which is not authenticated yet. Returns nil to
+    ///   continue, or the CLOSE to send.
     package func control(
         host: String, port: Int, pace: PeerPace = PeerPace(), vet: @escaping (Hello) -> Close? = { _ in nil },
         completion: @escaping (Result<PeerLink, HandshakeError>) -> Void
@@ -50,8 +49,8 @@ package struct PeerDialer {
         }
     }
 
-    /// Dials a link for the data session of this server's event loop `index`, a new session or the one of `ticket`, which has
-    /// received so many bytes. `completion` is called once, on the event loop, where this must be called too.
+    /// Dials a link for the data session of event loop `index`: a new session, or the one of `ticket` with its `received` count.
+    /// Call on the event loop, where `completion` is called once.
     package func session(
         host: String, port: Int, loop index: Int, ticket: ResumeTicket? = nil, received: UInt64 = 0,
         vet: @escaping (Hello) -> Close? = { _ in nil }, completion: @escaping (Result<DialedLink, HandshakeError>) -> Void

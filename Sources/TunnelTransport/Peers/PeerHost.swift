@@ -1,25 +1,25 @@
 import NIOCore
 import TunnelWire
 
-/// What a server does with the data sessions of its peers. One per event loop, bound to it.
+/// Provides data sessions for authenticated peers. One per event loop, bound to it.
 package protocol PeerHost: AnyObject {
-    /// Finds the session that the peer asks for, or makes one.
+    /// Finds the session that the peer wants to resume, or creates one.
     func session(for peer: AuthenticatedPeer) -> SessionDecision
 }
 
-/// What a server does with the control links that its peers dialled. Bound to the event loop of the control plane.
+/// Receives the control links that peers dialled. Bound to the control plane's event loop.
 package protocol ControlHost: AnyObject {
-    /// The link stands. It has to be started or closed before this returns; otherwise it is closed.
+    /// Must start the link before returning; otherwise it is closed.
     func control(link: PeerLink, from peer: AuthenticatedPeer)
 }
 
-/// Where a server takes its peers.
+/// The hosts that receive links from peers.
 package struct PeerAcceptor: Sendable {
-    /// On the control plane's own event loop, which no traffic shares.
+    /// On the control plane's dedicated event loop, which carries no data traffic.
     package let control: NIOLoopBound<any ControlHost>
     /// One for each event loop, in the order of the server's `loops`.
     package let hosts: [NIOLoopBound<any PeerHost>]
-    /// How often, and how long, the accepted control links wait.
+    /// The heartbeat timing of accepted control links.
     package let pace: PeerPace
 
     package init(control: NIOLoopBound<any ControlHost>, hosts: [NIOLoopBound<any PeerHost>], pace: PeerPace = PeerPace()) {

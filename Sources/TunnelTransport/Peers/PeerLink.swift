@@ -4,13 +4,12 @@ import TunnelWire
 
 /// How a control link ended.
 package enum PeerLinkEnd: Equatable, Sendable, CustomStringConvertible {
-    /// The peer said why: it ends on purpose, or does not want this link.
+    /// The peer sent CLOSE: it is shutting down, or does not want this link.
     case announced(Close)
-    /// The connection was reset, or ended without a word: perhaps its process is gone.
+    /// The connection was reset, or closed without a CLOSE frame; the peer may have crashed.
     case broken(String)
-    /// Nothing was heard for the span that was set.
+    /// Nothing was received within `PeerPace.silence`.
     case silent
-    /// The peer broke the protocol.
     case violation(WireError)
 
     package var description: String {
@@ -23,19 +22,19 @@ package enum PeerLinkEnd: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Who uses a control link. Called on its event loop.
+/// Receives the messages of a control link. Called on its event loop.
 package protocol PeerLinkOwner: AnyObject {
     func link(_ link: PeerLink, received message: ByteBuffer)
-    /// The link is over; not called after `close`.
+    /// Not called after `close`.
     func link(_ link: PeerLink, ended end: PeerLinkEnd)
 }
 
-/// A control link between two servers, after its handshake: whole messages, each sent at once or not at all.
+/// An authenticated control link between two servers. Each message is sent at once or dropped.
 ///
-/// Nothing is counted, kept or sent again. PINGs keep it alive and measure its round trip. Bound to the event loop of the
-/// control plane.
+/// Nothing is acknowledged or replayed. PINGs keep the link alive and measure its round trip. Bound to the control plane's event
+/// loop.
 package final class PeerLink {
-    /// What the other end said of itself; it has proved it.
+    /// The peer's authenticated HELLO.
     package let peer: Hello
     /// Whether this end opened the connection.
     package let isDialed: Bool
@@ -53,7 +52,7 @@ package final class PeerLink {
     private var pongMark: UInt64?
     private var timer: Scheduled<Void>?
 
-    /// How much the kernel may hold unsent: what is older than that is not worth sending any more. In bytes.
+    /// The limit on the kernel's unsent bytes. Messages queued behind more would be stale on arrival.
     private static let unsentBound = 16_384
 
     init(
@@ -68,20 +67,20 @@ package final class PeerLink {
         self.unread = unread
         self.liveness = PeerLiveness(pace, now: .now)
         link.setOption(LinkOptions.notSentLowWaterOption, Self.unsentBound)
-        // A dead link must not stay in the kernel after this process has given it up.
+        // Keeps the kernel from retransmitting on a dead link long after this process has closed it.
         link.setOption(LinkOptions.userTimeoutOption, Int(clamping: pace.silence.wholeMilliseconds * 2))
     }
 
     /// Smoothed; nil until the first PING was answered.
     package var roundTrip: Duration? { self.liveness.roundTrip }
 
-    /// Whether a PING was not answered in time: what is sent may be lost.
+    /// Whether a PING is overdue, so messages may be getting lost.
     package var isLate: Bool { self.liveness.isLate }
 
-    /// Whether a message would be taken now.
+    /// Whether `send` would accept a message now.
     package var isWritable: Bool { !self.isEnded && self.link.isWritable }
 
-    /// Messages go to `owner` from now on, which is not retained; what has arrived already is delivered before this returns.
+    /// Starts delivering messages to `owner`, which is not retained. Those already received are delivered before this returns.
     package func start(_ owner: any PeerLinkOwner) {
         guard !self.isStarted, !self.isEnded else { return }
         self.isStarted = true
@@ -95,8 +94,8 @@ package final class PeerLink {
         self.timerFired()
     }
 
-    /// Sends a message of at most ``ClusterLimits/controlMessage`` bytes. False, and dropped, when the link does not take it
-    /// now: it would be late, and later ones replace it.
+    /// Sends a message of at most ``ClusterLimits/controlMessage`` bytes. Drops it and returns false if the link is not writable:
+    /// it would arrive late, and later messages supersede it.
     package func send(_ message: ByteBuffer) -> Bool {
         assert(message.readableBytes <= ClusterLimits.controlMessage, "a control message has to fit one frame")
         guard self.isWritable, message.readableBytes <= ClusterLimits.controlMessage else { return false }
@@ -105,18 +104,17 @@ package final class PeerLink {
         return true
     }
 
-    /// Says why and closes; the owner hears nothing more.
+    /// Sends `close` and closes the link. The owner is not notified.
     package func close(_ close: Close) {
         guard self.finish() else { return }
         self.link.close(close)
     }
 
-    /// Nobody wants it.
     func closeUnlessStarted() {
         if !self.isStarted { self.close(Close(.busy, "this server does not take the link now")) }
     }
 
-    /// - Parameter closing: what is to be done with the connection, if it is still there. It may tell at once that it closed.
+    /// - Parameter closing: closes the connection if it is still open. It may call `linkClosed` synchronously.
     private func end(_ end: PeerLinkEnd, closing: (LinkHandler) -> Void = { _ in }) {
         let owner = self.owner
         guard self.finish() else { return }
@@ -124,7 +122,7 @@ package final class PeerLink {
         owner?.link(self, ended: end)
     }
 
-    /// True the first time.
+    /// Returns true the first time.
     private func finish() -> Bool {
         guard !self.isEnded else { return false }
         self.isEnded = true

@@ -1,10 +1,10 @@
 import Support
 
-/// The times of a control link.
+/// The heartbeat timing of a control link.
 package struct PeerPace: Sendable {
     /// Between two PINGs.
     package var interval: Duration
-    /// A link on which nothing was heard for this long is silent.
+    /// The link times out when nothing is received for this long.
     package var silence: Duration
 
     package init(interval: Duration = .milliseconds(500), silence: Duration = .seconds(3)) {
@@ -13,10 +13,10 @@ package struct PeerPace: Sendable {
     }
 }
 
-/// When to send a PING on a control link, how long its round trip is, and when it has been silent for too long. Sans-IO.
+/// Schedules PINGs on a control link, measures its round trip and detects timeouts. Sans-IO.
 ///
-/// Only time that this process watched counts as silence: when it was stopped or starved, its own late timer comes before
-/// what the other end had sent meanwhile, and must not condemn it.
+/// Only time during which this process was running counts as silence. After it was stopped or starved of CPU, its late timer
+/// fires before the pending input is read, and must not time the peer out.
 struct PeerLiveness: Sendable {
     private let pace: PeerPace
     private var unheard = Duration.zero
@@ -30,15 +30,15 @@ struct PeerLiveness: Sendable {
         self.pingAt = now
     }
 
-    /// Some bytes came.
+    /// Call when any bytes are received.
     mutating func heard(now: Instant) {
         self.unheard = .zero
         self.watchedAt = now
     }
 
-    /// A PONG came with the mark of its PING, when that was sent. Marks that cannot be are ignored.
+    /// Records a PONG, whose mark is the time its PING was sent. Impossible marks are ignored.
     mutating func answered(mark: Instant, now: Instant) {
-        // The mark is any 64 bits that the peer likes.
+        // The peer controls all 64 bits of the mark.
         let (nanoseconds, isImpossible) = now.nanoseconds.subtractingReportingOverflow(mark.nanoseconds)
         let sample = Duration.nanoseconds(nanoseconds)
         guard !isImpossible, sample >= .zero, sample <= self.pace.silence * 2 else { return }
@@ -46,7 +46,7 @@ struct PeerLiveness: Sendable {
         self.roundTrip = self.roundTrip.map { ($0 * 7 + sample) / 8 } ?? sample
     }
 
-    /// Nothing was heard from one PING to the next.
+    /// Nothing was received for a whole PING interval.
     var isLate: Bool { self.unheard > self.pace.interval }
 
     enum Verdict: Equatable {
@@ -55,7 +55,7 @@ struct PeerLiveness: Sendable {
         case silent
     }
 
-    /// The timer went off.
+    /// Call when the timer fires.
     mutating func tick(now: Instant) -> Verdict {
         self.unheard += min(now - self.watchedAt, self.pace.interval * 2)
         self.watchedAt = now

@@ -1,26 +1,24 @@
 import Support
 
-/// When to dial a peer again for a data session, and when to give a session up whose link broke. Sans-IO.
+/// Decides when to redial a peer's data session, and when to abandon a session that lost its link. Sans-IO.
 struct PeerRedial: Sendable {
-    /// What came of a dial that was to resume a session.
+    /// Why a dial to resume a session failed.
     enum Failure: Sendable, Equatable {
-        /// Nobody listens there.
         case connectionRefused
-        /// Another instance answers there; nothing is proved until it has authenticated itself.
+        /// Another instance answered, but it is not authenticated yet.
         case otherInstance
-        /// The right instance does not know the session, or wants no more of this server.
+        /// The right instance does not know the session, or rejects this server.
         case unknownSession
-        /// Anything that may pass.
+        /// A transient error.
         case other
     }
 
-    /// What to do now.
     enum Step: Sendable, Equatable {
         /// Dial again, for the same session, after this long.
         case resume(after: Duration)
         /// The session is over.
         case abandon
-        /// Dial for a new session beside the old one; when it stands, the old one is over.
+        /// Dial a new session, and end the old one only once that succeeds.
         case replace
     }
 
@@ -28,42 +26,41 @@ struct PeerRedial: Sendable {
     private static let longest = Duration.seconds(2)
     /// Two refused connections this far apart mean that the process is gone.
     private static let recheckDelay = Duration.milliseconds(200)
-    /// A link that lasted less does not make the next wait shorter.
+    /// A link that lasted less than this does not reset the backoff.
     private static let short = Duration.seconds(1)
 
     private var ceiling = Self.first
     private var refusedAt: Instant?
     private var linkedAt: Instant?
 
-    /// The next wait, between half and the whole of a ceiling that doubles.
+    /// Exponential backoff with jitter: between half of a doubling ceiling and all of it.
     mutating func wait(using rng: inout some RandomNumberGenerator) -> Duration {
         let wait = self.ceiling * Double.random(in: 0.5...1, using: &rng)
         self.ceiling = min(self.ceiling * 2, Self.longest)
         return wait
     }
 
-    /// Somebody knows that the peer is there: the next waits are short again.
     mutating func resetBackoff() { self.ceiling = Self.first }
 
-    /// A link carries the session.
+    /// Call when a link is attached.
     mutating func linked(now: Instant) {
         self.linkedAt = now
         self.refusedAt = nil
     }
 
-    /// The link is gone. How long to wait before the first dial: not at all, unless it did not last.
+    /// Call when the link is lost. Returns the delay before redialling: zero, unless the link was short-lived.
     mutating func lost(now: Instant, using rng: inout some RandomNumberGenerator) -> Duration {
         self.didLast(now: now) ? .zero : self.wait(using: &rng)
     }
 
-    /// The session is over. How long to wait before another is dialled.
+    /// Call when the session ends. Returns the delay before dialling a new one.
     mutating func ended(now: Instant, using rng: inout some RandomNumberGenerator) -> Duration {
         self.refusedAt = nil
         _ = self.didLast(now: now)
         return self.wait(using: &rng)
     }
 
-    /// Whether the link that is gone now has earned short waits.
+    /// Whether the lost link lasted long enough; if so, resets the backoff.
     private mutating func didLast(now: Instant) -> Bool {
         let lasted = self.linkedAt.map { now - $0 } ?? .zero
         self.linkedAt = nil
@@ -72,7 +69,7 @@ struct PeerRedial: Sendable {
         return true
     }
 
-    /// A dial to resume came to nothing.
+    /// Call when a dial to resume the session fails.
     mutating func failed(
         _ failure: Failure, isRestarting: Bool, now: Instant, using rng: inout some RandomNumberGenerator
     ) -> Step {

@@ -4,23 +4,23 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// Who uses a data session with a peer. Called on its event loop.
+/// Receives the events of a data session with a peer. Called on its event loop.
 package protocol PeerSessionOwner: AnyObject {
-    /// A server has said who it is, nothing is proved yet: nil to go on, else what it is told.
+    /// Called with a server's HELLO, which is not authenticated yet. Returns nil to continue, or the CLOSE to send.
     func peerSession(_ session: PeerSession, meets peer: Hello) -> Close?
-    /// A session stands and has a link in a moment: what is sent now is the first that the peer hears.
+    /// A session was created and is about to get its link. Messages sent now are the first that the peer receives.
     func peerSession(_ session: PeerSession, began driver: SessionDriver)
-    /// A link carries the session, the first or another.
+    /// A link was attached, initially or on a resume.
     func peerSessionLinked(_ session: PeerSession)
-    /// The link is gone; another is looked for.
+    /// The link was lost; it is redialled.
     func peerSession(_ session: PeerSession, lostLink cause: LinkLoss)
-    /// The session is over and its streams were reset; another is looked for.
+    /// The session ended and its streams were reset; a new one is dialled.
     func peerSession(_ session: PeerSession, ended end: SessionEnd)
-    /// A dial came to nothing; there will be another.
+    /// A dial failed; it is retried.
     func peerSession(_ session: PeerSession, cannotDial error: HandshakeError)
-    /// The peer wants a stream: dial, then call `serve` or `refuse` of the driver.
+    /// The peer requests a stream: dial the target, then call the driver's `serve` or `refuse`.
     func peerSession(_ session: PeerSession, asks id: StreamID, for open: Open, on driver: SessionDriver)
-    /// A whole message of the cluster.
+    /// A complete cluster message.
     func peerSession(_ session: PeerSession, received message: ByteBuffer)
     /// Session control other than GOSSIP.
     func peerSession(_ session: PeerSession, received control: ControlMessage)
@@ -32,20 +32,19 @@ extension PeerSessionOwner {
     package func peerSession(_ session: PeerSession, heartbeat: HeartbeatReport) {}
 }
 
-/// The data session that this server dials to one peer from one event loop, for as long as it is wanted: dialled until it
-/// stands, resumed when its link breaks, begun anew when it is over. Bound to its event loop.
+/// Maintains the data session from one event loop to one peer until it is stopped: dials until it succeeds, resumes after a link
+/// failure, and starts a new session when one ends. Bound to its event loop.
 package final class PeerSession {
-    /// What a session is made with.
     package struct Setup {
-        /// Where the peer is; asked for each dial. A name is resolved anew each time.
+        /// The peer's address. Called, and resolved, for each dial.
         package var address: () -> (host: String, port: Int)
-        /// Asked for each dial, so that new credentials and a cluster founded meanwhile count.
+        /// Called for each dial, to pick up new credentials and a newly bootstrapped cluster.
         package var dialer: () -> PeerDialer
         package var configuration: SessionConfiguration
         package var environment: TransportEnvironment
         /// The index of this event loop among those of this server.
         package var loop: Int
-        /// How long a session without a link is worth waiting for.
+        /// How long a session waits for a new link.
         package var resumeWindow: Duration
 
         package init(
@@ -64,16 +63,16 @@ package final class PeerSession {
     }
 
     package weak var owner: (any PeerSessionOwner)?
-    /// Who answered last; nil until somebody has proved himself.
+    /// The last authenticated peer; nil until there is one.
     package private(set) var peer: Hello?
-    /// The peer said that it restarts: that nobody listens does not mean that it is gone, and its streams are worth a longer wait.
+    /// The peer announced a restart, so a refused connection does not mean it is gone, and the resume window is longer.
     package var isRestarting = false {
         didSet {
             if self.isRestarting != oldValue { self.driver?.setResumeWindow(self.resumeWindow) }
         }
     }
     private var resumeWindow: Duration { max(self.setup.resumeWindow, self.isRestarting ? Self.restartWindow : .zero) }
-    /// How long servers wait for one that restarts.
+    /// How long servers wait for a restarting peer.
     package static let restartWindow = Duration.seconds(15)
     private let setup: Setup
     private var rng: any RandomNumberGenerator
@@ -82,15 +81,15 @@ package final class PeerSession {
     private var ticket: ResumeTicket?
     private var gossipChannel = GossipChannel()
     private var isDialing = false
-    /// The next dial is for a new session, although there is one.
+    /// The next dial is for a new session, although one exists.
     private var isReplacementWanted = false
-    /// A new session stands; the old one is being ended.
+    /// The old session is being ended because a new one is established.
     private var isReplacing = false
     private var isStopped = false
     private var isDeclaredDead = false
     private var retry: Scheduled<Void>?
 
-    /// - Parameter rng: for the waits between dials.
+    /// - Parameter rng: for backoff jitter.
     package init(_ setup: Setup, owner: any PeerSessionOwner, rng: any RandomNumberGenerator) {
         self.setup = setup
         self.owner = owner
@@ -100,25 +99,24 @@ package final class PeerSession {
     /// The session, with or without a link; nil while there is none.
     package var driver: SessionDriver? { self.current.flatMap { $0.isEnded ? nil : $0 } }
     package var isUp: Bool { self.driver?.isAttached ?? false }
-    /// Bytes of messages that wait, or are not complete yet.
+    /// Bytes of queued and incomplete cluster messages.
     package var gossipBytes: Int { self.gossipChannel.heldBytes }
 
-    /// Begins to dial.
     package func start() { self.dial() }
 
-    /// Hands the session over, nil when there is none. To be stopped for good: nothing is said of it to the owner.
+    /// Stops permanently, without notifying the owner, and returns the session for the handoff; nil if there is none.
     package func freeze(closeFrame: Close) -> Frozen? {
         self.isStopped = true
         self.retry?.cancel()
         self.retry = nil
         self.owner = nil
-        // The peer hears of it before the farewell.
+        // The peer must receive the longer window before the CLOSE.
         self.driver?.setResumeWindow(max(self.setup.resumeWindow, Self.restartWindow))
         guard let ticket, let driver = self.driver?.freeze(closeFrame: closeFrame) else { return nil }
         return Frozen(driver: driver, ticket: ticket, gossipChannel: self.gossipChannel.freeze())
     }
 
-    /// A session between two processes.
+    /// The session's state during a handoff.
     package struct Frozen {
         package var driver: FrozenDriver
         package var ticket: ResumeTicket
@@ -131,7 +129,7 @@ package final class PeerSession {
         }
     }
 
-    /// Goes on with a session of another process; `start` dials for its link.
+    /// Restores a session from the previous process; `start` dials its link.
     package func thaw(_ driver: SessionDriver, ticket: ResumeTicket, gossipChannel: GossipChannel.Frozen) {
         self.current = driver
         self.ticket = ticket
@@ -142,19 +140,19 @@ package final class PeerSession {
         driver.resumeAfterThaw()
     }
 
-    /// Sends a message of at most ``ClusterLimits/dataMessage`` bytes: in order, and over another link if this one breaks.
-    /// False, and dropped, without a session or when too much waits already.
+    /// Sends a message of at most ``ClusterLimits/dataMessage`` bytes, in order and across link failures. Drops it and returns
+    /// false without a session or if the queue is full.
     package func send(_ message: ByteBuffer) -> Bool { self.driver?.gossip(message, by: &self.gossipChannel) ?? false }
 
-    /// The cluster says that the peer is dead. A link on which it still answers knows better; otherwise the session ends, now or as
-    /// soon as that link falls silent.
+    /// Call when the cluster declares the peer dead. A responsive link overrides that; otherwise the session ends, now or as soon
+    /// as its heartbeats go unanswered.
     package func peerIsDead() {
         self.isDeclaredDead = true
         guard let driver = self.driver, !driver.isResponsive else { return }
         driver.end(.peerGone)
     }
 
-    /// The cluster says that the peer is there: it is dialled soon.
+    /// Call when the cluster reports the peer alive. Resets the backoff.
     package func peerIsAlive() {
         self.isDeclaredDead = false
         self.redial.resetBackoff()
@@ -162,7 +160,7 @@ package final class PeerSession {
         self.after(self.redial.wait(using: &self.rng))
     }
 
-    /// Says good-bye and dials no more. The owner hears nothing of it.
+    /// Ends the session with `close` and stops dialling. The owner is not notified.
     package func stop(_ close: Close) {
         self.isStopped = true
         self.retry?.cancel()
@@ -205,7 +203,7 @@ package final class PeerSession {
             dialed.discard(Close(.protocolViolation, "a WELCOME without a secret"))
             return self.failed(.malformed(WireError(.malformed, "a WELCOME without a secret")), resuming: nil)
         }
-        // Another instance has proved itself where the old one was: what that held is gone.
+        // A new session is authenticated at this address, so the old one is gone.
         self.isReplacing = true
         self.driver?.end(.peerGone)
         self.isReplacing = false
@@ -223,7 +221,7 @@ package final class PeerSession {
 
     private func resume(_ driver: SessionDriver, _ dialed: DialedLink) {
         guard driver === self.driver else {
-            // It ended while its dial was under way.
+            // The session ended during the dial.
             driver.decline(dialed, Close(.superseded, "the session has ended"))
             return self.after(self.redial.wait(using: &self.rng))
         }
@@ -239,9 +237,9 @@ package final class PeerSession {
             driver.decline(dialed, Close(.protocolViolation, error.description))
             return driver.end(.violation(error))
         }
-        // What came together with the WELCOME may have ended it again.
+        // Frames that arrived with the WELCOME may have ended the session.
         guard driver === self.driver, driver.isAttached else { return }
-        // One of another process of this server has the longer one of its restart.
+        // A thawed session still has the longer resume window of the restart.
         driver.setResumeWindow(self.resumeWindow)
         self.owner?.peerSessionLinked(self)
     }
@@ -281,7 +279,7 @@ extension PeerSession: GossipReceiver {
     package func session(_ session: SessionDriver, received message: ControlMessage) {
         guard session === self.current else { return }
         guard case .gossip(let gossip) = message else { return self.owner?.peerSession(self, received: message) ?? () }
-        // Out of its place meanwhile: a violation ends the session within the call, and what follows from that replaces the lane.
+        // Work on a local copy: a violation ends the session within the call, which replaces `self.gossipChannel`.
         var gossipChannel = GossipChannel()
         swap(&gossipChannel, &self.gossipChannel)
         let whole = session.take(gossip, by: &gossipChannel)
@@ -292,7 +290,7 @@ extension PeerSession: GossipReceiver {
     package func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
         guard session === self.current else { return }
         self.owner?.peerSession(self, lostLink: cause)
-        // What the owner made of it may have ended the session.
+        // The owner may have ended the session.
         guard session === self.driver else { return }
         let wait = self.redial.lost(now: self.setup.environment.now, using: &self.rng)
         if wait == .zero { self.dial() } else { self.after(wait) }
@@ -300,7 +298,7 @@ extension PeerSession: GossipReceiver {
 
     package func session(_ session: SessionDriver, ended end: SessionEnd) {
         guard session === self.current else { return }
-        // With all that it kept for a peer that is gone.
+        // Release everything that was buffered for the peer.
         self.current = nil
         self.ticket = nil
         self.gossipChannel = GossipChannel()
@@ -317,7 +315,7 @@ extension PeerSession: GossipReceiver {
 }
 
 extension Result where Success == DialedLink, Failure == HandshakeError {
-    /// Nobody wants the link any more that was dialled for `session`, nil for a new one.
+    /// Closes a link that is no longer wanted. `session` is the one it was to resume, or nil for a new one.
     fileprivate func discard(for session: SessionDriver?) {
         guard case .success(let dialed) = self else { return }
         let closeFrame = Close(.superseded, "the dial is of no use any more")

@@ -10,22 +10,20 @@ package enum OpenOutcome: Equatable, Sendable {
     case reset(ResetCode)
 }
 
-/// What is heard of an attempt to open a stream.
+/// The progress of an attempt to open a stream.
 package enum OpenProgress: Equatable, Sendable {
-    /// The other end has the OPEN and dials.
+    /// The other end has received the OPEN and is dialling the target.
     case accepted
-    /// The last that is heard of it.
+    /// Always the last report.
     case ended(OpenOutcome)
 }
 
-/// A stream with its local connection. An object, because it is looked up for every frame and would be copied each time.
+/// A stream with its local connection. A class, because it is looked up for every frame and a struct would be copied each time.
 final class LocalStream {
-    /// Nil while the local side of a stream that the peer opened is being dialled, and before a stream that was asked
-    /// for here is open.
+    /// Nil while the target of the peer's OPEN is being dialled, and until a locally requested stream is open.
     var socket: StreamSocket?
-    /// Told how the opening goes, until it ended; only for streams opened here.
+    /// Receives the progress of the opening until it ends. Only for locally opened streams.
     var report: ((OpenProgress) -> Void)?
-    /// What was asked for.
     let open: Open
     let isOpenedHere: Bool
     let since: Instant
@@ -46,14 +44,13 @@ final class LocalStream {
     var source: String { self.open.source }
 }
 
-/// A stream as status shows it.
+/// A stream's state, for status output.
 package struct StreamSnapshot: Sendable {
     package var id: StreamID
     package var destination: Destination
     package var source: String
     package var isOpenedHere: Bool
     package var isOpen: Bool
-    /// How long it has lived.
     package var age: Duration
     /// Bytes read from the local program.
     package var bytesFromLocal: UInt64
@@ -61,11 +58,11 @@ package struct StreamSnapshot: Sendable {
     package var bytesToLocal: UInt64
 }
 
-/// A session as status shows it.
+/// A session's state, for status output.
 package struct SessionSnapshot: Sendable {
     package var isAttached: Bool
     package var isSuspect: Bool
-    /// The other end drains: it takes no new streams.
+    /// The other end accepts no new streams.
     package var isPeerDraining: Bool
     package var roundTrip: Duration?
     package var streams: Int
@@ -73,7 +70,7 @@ package struct SessionSnapshot: Sendable {
     package var heldBytes: Int
     package var resumes: Int
     package var replayedBytes: UInt64
-    /// Bytes of stream data and control frames over all links, repeated ones not counted.
+    /// Bytes of stream data and control frames over all links, excluding replays.
     package var bytesReceived: UInt64
     package var bytesSent: UInt64
 }

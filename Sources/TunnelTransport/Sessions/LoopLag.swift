@@ -2,7 +2,7 @@ import NIOCore
 import Support
 import TunnelSession
 
-/// Measures how late the timers of an event loop run: what everything on the loop waits.
+/// Measures how late an event loop's timers fire, which is the delay that everything on the loop sees.
 package final class LoopLag {
     private static let interval = Duration.seconds(1)
     private let environment: TransportEnvironment

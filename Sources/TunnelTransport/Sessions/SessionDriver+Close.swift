@@ -1,20 +1,21 @@
 import TunnelSession
 import TunnelWire
 
-/// The last word on a link. Where another link was cut inside a frame, the other end takes whatever comes first for its rest.
+/// Closing links. If the previous link broke inside a frame, the peer reads the first bytes of the next as the rest of that
+/// frame, so the rest must be sent before a CLOSE.
 extension SessionDriver {
-    /// Closes the link that carries the session, behind the rest of a frame that the last one was cut in.
+    /// Closes the session's link, after completing a partly sent frame.
     func close(_ link: LinkHandler, saying closeFrame: Close) {
         if let rest = self.session.finishFrame() { link.write(rest) }
-        // The other end then knows of streams whose last bytes have just arrived that they are complete. What cannot be understood was not
-        // received, though it may be counted.
+        // A final ACK tells the peer which streams are complete. Not after a violation: the count may include bytes that were
+        // never processed.
         if closeFrame.code != .protocolViolation { link.write(self.session.lastAcknowledgement()) }
         link.close(closeFrame)
     }
 
-    /// Closes a link that was made for this session and will not carry it.
+    /// Closes a link that was dialled for this session but will not carry it.
     ///
-    /// Of a session that another process has nothing is said: the other end is to look for that process.
+    /// After a handoff no CLOSE is sent, so that the peer redials and reaches the next process.
     func decline(_ link: LinkHandler, peerReceived: UInt64, _ closeFrame: Close) {
         guard !self.isHandedOff else { return link.abandon() }
         do throws(WireError) {
@@ -25,7 +26,7 @@ extension SessionDriver {
         }
     }
 
-    /// A link that was dialled to resume the session is not wanted after all.
+    /// Closes a link that was dialled to resume the session but is no longer wanted.
     package func decline(_ dialed: DialedLink, _ closeFrame: Close) {
         self.decline(dialed.link, peerReceived: dialed.welcome.received, closeFrame)
     }

@@ -3,11 +3,11 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// What the link says.
+/// Events from the link.
 extension SessionDriver: LinkOwner {
     func link(_ link: LinkHandler, received bytes: ByteBuffer) {
         guard self.link === link else { return }
-        // A write that fails makes NIO read what is left, and that may be the write of an answer.
+        // Can be re-entered from writing OPENED, because a failed write makes NIO read the remaining input.
         self.adoptConnections()
         let now = self.environment.now
         self.environment.metrics.bytesIn.increment(by: Int64(bytes.readableBytes))
@@ -42,7 +42,7 @@ extension SessionDriver: LinkOwner {
     func linkClosed(_ link: LinkHandler, cause: LinkLoss) {
         guard self.link === link, !self.isEnded else { return }
         self.link = nil
-        // What arrived behind the last complete batch counts as received, and will not come again.
+        // Process what arrived after the last complete batch: it counts as received and will not be replayed.
         self.dispatchRequestedStreams()
         self.flushSockets()
         self.finishSockets()
@@ -70,7 +70,7 @@ extension SessionDriver: LinkOwner {
         }
     }
 
-    /// The link is done with at once: what is written from now on belongs on another.
+    /// Detaches at once, so that later writes wait for the next link.
     private func linkClosedByPeer(_ close: Close) {
         guard let link = self.link else { return }
         link.close(nil, cause: .closedByPeer(close))
@@ -92,7 +92,7 @@ extension SessionDriver: LinkOwner {
         self.requested.append((id, open))
     }
 
-    /// Says what the heartbeat found, when it is news.
+    /// Notifies the delegate if the heartbeat state has changed.
     func reportHeartbeat() {
         let status = self.session.heartbeatStatus(now: self.environment.now)
         guard status.answeredPing != self.lastHeartbeat?.answeredPing || status.isLate != self.lastHeartbeat?.isLate else {
@@ -126,7 +126,7 @@ extension SessionDriver: LinkOwner {
     }
 
     private func streamReset(_ id: StreamID, _ code: ResetCode) {
-        // An end that came before it stays before it.
+        // Deliver earlier FINs first, to keep their order relative to the reset.
         self.finishSockets()
         guard let stream = self.locals.removeValue(forKey: id) else { return }
         self.environment.metrics.reset(code)
@@ -139,10 +139,10 @@ extension SessionDriver: LinkOwner {
     }
 
     func flushSockets() {
-        // Flushing may close a socket and come back here; it never adds to the list.
+        // Flushing may close a socket and re-enter here; it never adds to the list.
         var sockets: [StreamSocket] = []
         swap(&sockets, &self.dirty)
-        // A keystroke does not wait until a download is written.
+        // Small writes first, so that a keystroke does not wait for a download.
         for socket in sockets where socket.hasSmallBacklog {
             socket.flush()
         }

@@ -5,8 +5,8 @@ import TunnelWire
 
 /// Pumping and timers.
 extension SessionDriver {
-    /// Pumps once all events of this turn of the loop are in, so that what belongs together travels together. They may leave tasks
-    /// behind, such as a new connection that is yet to become active: these come first.
+    /// Schedules a pump after all events of this loop iteration, so that their frames are written together. Two hops, so that
+    /// tasks those events queue, such as activating a new connection, run first.
     func planPump() {
         guard !self.isPumpPlanned, !self.isEnded else { return }
         self.isPumpPlanned = true
@@ -16,8 +16,7 @@ extension SessionDriver {
 
     private var loop: NIOIsolatedEventLoop { self.environment.eventLoop.assumeIsolated() }
 
-    /// Making and ending connections takes far longer than passing a message on. So what the peer waits for goes out first, and it
-    /// has work meanwhile.
+    /// Opening and closing connections is far slower than forwarding data, so write to the peer first and let it work meanwhile.
     private func endTurn() {
         if self.reads > 0 { self.wasReadOnce = self.reads == 1 }
         if self.reads > 0, !self.requested.isEmpty { self.pump() }
@@ -28,7 +27,7 @@ extension SessionDriver {
         self.finishSockets()
     }
 
-    /// Writes what the session has for the link, and has the sources read that have room again.
+    /// Writes the session's pending frames to the link, and resumes reading from the sources that have room again.
     func pump() {
         guard !self.isPumping, !self.isEnded else { return }
         self.isPumping = true
@@ -43,9 +42,9 @@ extension SessionDriver {
         self.settle()
     }
 
-    /// On a fast link a stream's turn is a whole buffer: nobody notices how long that takes, and nothing has to be cut and
-    /// copied. On a slow one it is one TLS record, sources that compete are read by no more than that, and a frame is no longer than
-    /// what the link takes at a time: whatever becomes urgent waits for the frame that is under way.
+    /// Sets the scheduler's quantum. On a fast link it is a whole buffer, which adds no noticeable delay and avoids splitting and
+    /// copying. On a slow link it is one TLS record, competing sources read no more than that, and a frame is at most one write
+    /// batch, because urgent data has to wait for the frame in progress.
     private func chooseTurn() {
         guard let link = self.link, !link.isFast else {
             self.environment.sizing.isCompeting = false
@@ -72,7 +71,7 @@ extension SessionDriver {
         return written >= batch
     }
 
-    /// Brings budget and timer up to date.
+    /// Updates the memory budget, the gauges and the timer.
     private func settle() {
         guard !self.isEnded else { return }
         let upkeep = self.session.upkeep()
@@ -93,12 +92,12 @@ extension SessionDriver {
         (self.countedStreams, self.countedReplay) = (streams, replay)
     }
 
-    /// Forgets the openings that were answered, up to the first that was not.
+    /// Removes answered openings from the front of the queue.
     private func dropAnsweredOpenings() {
         while let first = self.openings.first, self.locals[first.id]?.isOpen ?? true { self.openings.removeFirst() }
     }
 
-    /// Gives up on the streams whose OPEN was not answered in time.
+    /// Resets the streams whose OPEN has timed out.
     private func expireOpenings(now: Instant) {
         self.dropAnsweredOpenings()
         while let first = self.openings.first, first.deadline <= now {
@@ -123,12 +122,13 @@ extension SessionDriver {
         if let timerAt = self.timerAt, timerAt <= wanted { return }
         self.timer?.cancel()
         self.timerAt = wanted
-        // Unlike a task, a callback is not allocated, and every delayed ACK needs one. A loop that refuses it is ending.
+        // A callback, unlike a task, is not allocated, and every delayed ACK needs one. It fails only if the loop is shutting
+        // down.
         self.timer = try? self.loop.scheduleCallback(at: .uptimeNanoseconds(UInt64(clamping: wanted.nanoseconds)), handler: self)
     }
 
     fileprivate func timerFired() {
-        // `timer` stays: it may be a later one, planned when this one was due and could not be cancelled any more.
+        // Keep `timer`: it may be a later one, scheduled when this one was already due and could not be cancelled.
         self.timerAt = nil
         #if FAULTS
         self.timerFirings += 1
@@ -138,9 +138,9 @@ extension SessionDriver {
         self.expireOpenings(now: now)
         switch self.session.onTimer(now: now) {
         case .linkSilent:
-            // The connection may take long to close; the session does not wait for it.
+            // The connection may be slow to close, so the session does not wait for it.
             guard let link = self.link else { return }
-            // On a very slow link a TLS record takes longer than that, and nothing of it can be read before its end.
+            // On a very slow link one TLS record can outlast the timeout, and none of it is readable before its end.
             if let quiet = link.quietTime, self.session.heardUnread(at: now + (.zero - quiet), now: now) { return self.pump() }
             link.abandon()
             self.linkClosed(link, cause: .silent)

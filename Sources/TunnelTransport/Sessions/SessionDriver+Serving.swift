@@ -1,13 +1,13 @@
 import TunnelSession
 import TunnelWire
 
-/// Streams that the peer asks for.
+/// Serving the streams that the peer opens.
 extension SessionDriver {
-    /// Of many streams that are asked for at once, so many are answered together: the peer works on them while the next are dialled.
+    /// In a burst of OPENs, write after this many responses, so the peer can process them while the next targets are dialled.
     private static let answersPerWrite = 8
 
-    /// Connects to the target of a stream that the peer asked for. `completion` is called once, possibly before this returns, and is to
-    /// `serve`, `refuse`, or dial another target.
+    /// Connects to the target of the peer's stream. `completion` is called once, possibly before this returns, and must `serve`,
+    /// `refuse`, or dial another target.
     package func dial(
         _ target: DialTarget, timeout: Duration, for id: StreamID, completion: @escaping (Result<StreamSocket, Refusal>) -> Void
     ) {
@@ -18,13 +18,13 @@ extension SessionDriver {
         }
         guard let adopt else { return }
         guard self.isAnswering else { return adopt() }
-        // The connection stands, and the peer need not wait until it has a channel.
+        // Already connected: send OPENED before creating the channel, so that the peer does not wait for that.
         self.markOpen(id)
         self.unadopted.append((id, adopt))
         if self.unadopted.count.isMultiple(of: Self.answersPerWrite) { self.pump() }
     }
 
-    /// The local side of a stream that the peer opened is connected.
+    /// Attaches the connected target to a stream that the peer opened.
     package func serve(_ id: StreamID, with socket: StreamSocket) {
         guard !self.isEnded, self.session.isLive(id), self.locals[id] != nil else { return socket.abort() }
         self.markOpen(id)
@@ -33,13 +33,13 @@ extension SessionDriver {
         self.planPump()
     }
 
-    /// Whether the peer still waits for a stream that it asked for.
+    /// Whether the peer is still waiting for a stream that it opened.
     package func isWanted(_ id: StreamID) -> Bool { self.locals[id] != nil }
 
-    /// Whether another local connection may be made for the peer. A stream that it gives up counts no longer, its dial still does.
+    /// Whether another dial may start. Counted apart from streams, because a dial continues after the peer cancels its stream.
     package var mayDial: Bool { self.dials < self.session.configuration.streams }
 
-    /// A stream that the peer opened cannot be served. If the peer was told that it is open, it is reset.
+    /// Refuses a stream that the peer opened, or resets it if OPENED was already sent.
     package func refuse(_ id: StreamID, _ refusal: Refusal) {
         guard let stream = self.locals.removeValue(forKey: id) else { return }
         self.environment.metrics.refused(refusal.code)
@@ -47,7 +47,7 @@ extension SessionDriver {
         self.planPump()
     }
 
-    /// Has the streams dialled that the peer asked for, except those it has withdrawn in the same breath.
+    /// Passes the peer's OPENs to the delegate, except those cancelled in the same batch.
     func dispatchRequestedStreams() {
         guard !self.requested.isEmpty else { return }
         self.isAnswering = true
@@ -64,7 +64,7 @@ extension SessionDriver {
         self.adoptConnections()
     }
 
-    /// Afterwards every open stream has its socket, as it must before bytes can come for it.
+    /// Gives every open stream its socket. Must run before data for those streams is processed.
     func adoptConnections() {
         while let (id, adopt) = self.unadopted.popFirst() {
             adopt()

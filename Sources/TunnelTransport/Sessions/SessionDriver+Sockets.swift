@@ -2,12 +2,12 @@ import NIOCore
 import TunnelSession
 import TunnelWire
 
-/// What the local connections of streams say.
+/// Events from the streams' local connections.
 extension SessionDriver: StreamSocketOwner {
     func socket(_ id: StreamID, read bytes: consuming ByteBuffer) -> Bool {
-        // What fills a buffer is sent while the processor has it at hand, and the source need not stop reading.
+        // Send a full buffer at once, while it is in the CPU cache, so the source can keep reading.
         let isFull = bytes.readableBytes >= BufferPool.medium && self.link?.isFast == true
-        // Nor does a question wait for company where there was none last time, as between a program and its only connection.
+        // Also skip batching if the previous iteration had a single read, as with one request/response connection.
         self.reads += 1
         let isAlone = self.reads == 1 && self.wasReadOnce && !self.isPumpPlanned
         let mayReadOn = self.session.send(id, bytes, pool: self.environment.pool)
@@ -27,9 +27,9 @@ extension SessionDriver: StreamSocketOwner {
 
     func socketClosed(_ id: StreamID, isClean: Bool) {
         guard let stream = self.locals.removeValue(forKey: id) else { return }
-        // After a clean end the session may still have bytes of it to send, and sends them.
+        // After a clean close the session still sends the stream's remaining bytes.
         if !isClean, self.session.isLive(id) {
-            // A program that refuses a request often says why and resets at once. What the link takes now goes ahead of the RESET.
+            // Servers often send an error and reset at once. Write what the link accepts now, ahead of the RESET.
             if !self.isReadingLink, self.session.hasUndeliveredData(id) {
                 self.pump()
             }

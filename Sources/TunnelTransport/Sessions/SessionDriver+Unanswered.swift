@@ -1,8 +1,8 @@
 import TunnelWire
 
 extension SessionDriver {
-    /// Resets the streams to a destination here whose program has left them unanswered for `timeout`. Returns how many.
-    /// - Parameter isSuspect: told the lease of a stream's socket; the time counts only while it says yes.
+    /// Resets the streams to `destination` whose local program has not responded for `timeout`, and returns their number.
+    /// - Parameter isSuspect: called with the lease of a stream's socket; time counts only while it returns true.
     package func resetUnanswered(to destination: Destination, after timeout: Duration, isSuspect: (AnyObject?) -> Bool) -> Int {
         let now = self.environment.now
         let silent = self.locals.filter { _, stream in

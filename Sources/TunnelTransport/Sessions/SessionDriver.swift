@@ -4,15 +4,15 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// What a session asks of its process.
+/// Receives the events of a session.
 package protocol SessionDelegate: AnyObject {
-    /// The peer wants a stream: dial, then call `serve` or `refuse`.
+    /// The peer requests a stream: dial the target, then call `serve` or `refuse`.
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open)
     func session(_ session: SessionDriver, received message: ControlMessage)
     /// The link is gone; the session waits for another.
     func session(_ session: SessionDriver, lostLink cause: LinkLoss)
     func session(_ session: SessionDriver, ended end: SessionEnd)
-    /// The round trip was measured, or heartbeats go unanswered, or no longer.
+    /// The round trip was measured, or heartbeats became late or recovered.
     func session(_ session: SessionDriver, heartbeat: HeartbeatReport)
 }
 
@@ -20,7 +20,7 @@ extension SessionDelegate {
     package func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {}
 }
 
-/// What the heartbeat of a session's link says.
+/// The heartbeat state of a session's link.
 package struct HeartbeatReport: Equatable, Sendable {
     /// Smoothed; nil until measured.
     package var roundTrip: Duration?
@@ -36,10 +36,10 @@ package struct HeartbeatReport: Equatable, Sendable {
     }
 }
 
-/// Runs one `Session`: moves bytes between its link and its streams' sockets, and keeps its timers.
+/// Runs one `Session`: moves bytes between its link and its streams' sockets, and manages its timers.
 ///
-/// Holds no protocol decisions: it hands over what happened and does what the session says. Everything is on one event
-/// loop, so nothing here waits or hops.
+/// It makes no protocol decisions: it reports events to the session and carries out the results. Everything is on one event loop,
+/// so nothing here blocks or hops.
 package final class SessionDriver {
     package let environment: TransportEnvironment
     package weak var delegate: (any SessionDelegate)?
@@ -47,41 +47,41 @@ package final class SessionDriver {
     var link: LinkHandler?
     var locals: [StreamID: LocalStream] = [:]
     var dirty: [StreamSocket] = []
-    /// Sockets whose peer has finished in this turn of the loop, and whose programs have not been told yet.
+    /// Sockets that received FIN in this loop iteration and have not passed it on yet.
     var finishing: Deque<StreamSocket> = []
     var chargedBytes = 0
     var countedStreams = 0
     var countedReplay = 0
-    /// Local connections that are being made for the peer; counted by whoever makes them.
+    /// Dials in progress for the peer's streams. Updated by the code that starts them.
     package var dials = 0
-    /// Streams that the peer asked for in this turn of the loop.
+    /// OPENs received in this loop iteration.
     var requested: Deque<(id: StreamID, open: Open)> = []
-    /// They are being dialled, and those that stand at once have their channels made afterwards.
+    /// True while `requested` is being dispatched. Dials that connect at once get their channels afterwards.
     var isAnswering = false
     var unadopted: Deque<(id: StreamID, adopt: () -> Void)> = []
     var lastHeartbeat: HeartbeatReport?
-    /// Streams opened here that are not answered yet, the oldest first.
+    /// Locally opened streams that are not answered yet, oldest first.
     var openings: Deque<(id: StreamID, deadline: Instant)> = []
     var timer: NIOScheduledCallback?
     var timerAt: Instant?
     var isPumping = false
     var isPumpPlanned = false
-    /// How often local connections were read since the last planned pump, and whether it was once when they were read last.
+    /// Local reads since the last scheduled pump, and whether the last iteration that had any reads had exactly one.
     var reads = 0
     var wasReadOnce = false
-    /// The events of a batch of bytes are being handled: nothing is written until all of them are known.
+    /// A batch of input is being processed; writes wait until it is complete.
     var isReadingLink = false
     package private(set) var isEnded = false
-    /// Another process has the session.
+    /// The session was handed to the next process.
     private(set) var isHandedOff = false
     #if FAULTS
-    /// How often the timer went off, for tests.
+    /// How often the timer fired, for tests.
     var timerFirings = 0
     #endif
 
-    /// How long an OPEN may stay unanswered, a broken link included; then the local connection is reset.
+    /// How long an OPEN may stay unanswered, link outages included, before the local connection is reset.
     static let openTimeout = Duration.seconds(10)
-    /// How often a session looks again whether memory has become free.
+    /// How often a session checks whether memory pressure has eased.
     static let pressurePoll = Duration.milliseconds(100)
 
     package init(side: SessionSide, configuration: SessionConfiguration, environment: TransportEnvironment) {
@@ -89,13 +89,13 @@ package final class SessionDriver {
         self.session = Session(side: side, configuration: configuration, now: environment.now)
     }
 
-    /// Goes on with a session of another process.
+    /// Takes a thawed session.
     init(_ session: Session, environment: TransportEnvironment) {
         self.environment = environment
         self.session = session
     }
 
-    /// Nothing that happens from now on counts: the session goes on elsewhere.
+    /// Stops the driver after a handoff; all later events are ignored.
     func retire() {
         self.isEnded = true
         self.isHandedOff = true
@@ -116,11 +116,11 @@ package final class SessionDriver {
     package var isAttached: Bool { self.session.isAttached }
     /// Whether there is a link and heartbeats on it are answered.
     package var isResponsive: Bool { self.session.isAttached && !self.session.isSuspect(now: self.environment.now) }
-    /// Whether there is a link that takes nothing at present.
+    /// Whether there is a link and it is not writable.
     var isLinkBlocked: Bool { self.link.map { !$0.isWritable } ?? false }
     package var resumeWindow: Duration { self.session.resumeWindow }
 
-    /// The link, if there is one, carries nothing any more. Called before counts are exchanged for a new one.
+    /// Drops the link, if any. Call before exchanging received counts for a new one.
     package func detachLink() {
         guard let link = self.link else { return }
         self.link = nil
@@ -133,7 +133,7 @@ package final class SessionDriver {
         self.planTimer()
     }
 
-    /// The same, and the other end is told why first.
+    /// Drops the link after sending `closeFrame`.
     func detachLink(saying closeFrame: Close, _ link: LinkHandler) {
         self.link = nil
         self.environment.metrics.links.decrement()
@@ -143,7 +143,7 @@ package final class SessionDriver {
         self.finishSockets()
     }
 
-    /// A link carries the session from now on; `unread` are bytes that came behind the handshake.
+    /// Attaches a link; `unread` holds the bytes received after the handshake.
     func attach(_ link: LinkHandler, peerReceived: UInt64, unread: ByteBuffer) throws(WireError) {
         guard !self.isEnded else {
             return self.decline(link, peerReceived: peerReceived, Close(.unknownSession, "the session has ended"))
@@ -165,8 +165,8 @@ package final class SessionDriver {
         self.linkReadCompleted(link)
     }
 
-    /// Ends the session: its streams are reset, the peer is told if there is a link. Programs that only have to take the rest of what has
-    /// arrived for them still get it.
+    /// Ends the session, resets its streams, and sends CLOSE if there is a link. Complete streams still deliver their remaining
+    /// bytes to the local program.
     package func end(_ reason: SessionEnd) {
         guard !self.isEnded else { return }
         self.isEnded = true
@@ -205,7 +205,7 @@ package final class SessionDriver {
         self.planPump()
     }
 
-    /// How long this end will look for a new link when this one breaks; the peer is told that, or `announced`.
+    /// Sets how long this end waits for a new link. The peer is sent that value, or `announced` if given.
     package func setResumeWindow(_ window: Duration, announcing announced: Duration? = nil) {
         guard !self.isEnded else { return }
         self.session.setResumeWindow(window, announcing: announced, now: self.environment.now)
@@ -213,19 +213,19 @@ package final class SessionDriver {
         self.planPump()
     }
 
-    /// Finds out whether the other end still answers.
+    /// Sends a PING now.
     package func probe() {
         self.session.probe()
         self.planPump()
     }
 
-    /// No new streams from the peer; it is told how long the old ones have.
+    /// Refuses new streams from the peer, and tells it how long the existing ones may continue.
     package func drain(deadline: Duration, reason: String) {
         self.session.drain(deadline: deadline, reason: reason)
         self.planPump()
     }
 
-    /// The drain was called off.
+    /// Cancels the drain.
     package func undrain() {
         self.session.undrain()
         self.planPump()
@@ -233,10 +233,11 @@ package final class SessionDriver {
 
     package var streamCount: Int { self.locals.count }
 
-    /// Whether the other end still lacks something of streams that may not be counted any more: to end the session now would cut them short.
+    /// Whether the peer has yet to receive the end of some stream, possibly one that is already closed here. Ending the session
+    /// now would truncate it.
     package var hasUnconfirmedData: Bool { !self.isEnded && self.session.hasUnconfirmedData }
 
-    /// How many streams `isCounted` picks by where they lead and whether this end has opened them.
+    /// The number of streams for which `isCounted` returns true.
     package func streamCount(where isCounted: (_ destination: Destination, _ isOpenedHere: Bool) -> Bool) -> Int {
         self.locals.values.count { isCounted($0.destination, $0.isOpenedHere) }
     }
@@ -264,8 +265,8 @@ package final class SessionDriver {
 
     // MARK: Streams
 
-    /// Opens a stream for a local connection. `report` is called once, possibly before this returns; unless the stream
-    /// was opened, the connection has been reset by then.
+    /// Opens a stream for a local connection. `report` is called once, possibly before this returns; on failure the connection
+    /// has been reset by then.
     package func open(_ open: Open, for socket: StreamSocket, report: @escaping (OpenOutcome) -> Void) {
         do throws(Refusal) {
             let id = try self.request(open) { progress in
@@ -278,8 +279,8 @@ package final class SessionDriver {
         }
     }
 
-    /// Asks for a stream that has no local connection yet. `report` is told of `accepted` and, last, how it ended; never
-    /// before this returns. On `opened` it must call `adopt`, or the stream is withdrawn.
+    /// Requests a stream that has no local connection yet. `report` gets `accepted` and finally the outcome, never before this
+    /// returns. On `opened` it must call `adopt`, or the stream is cancelled.
     package func request(_ open: Open, report: @escaping (OpenProgress) -> Void) throws(Refusal) -> StreamID {
         let id: StreamID
         do throws(Refusal) {
@@ -298,7 +299,7 @@ package final class SessionDriver {
         return id
     }
 
-    /// The local connection of a stream that was asked for with `request`.
+    /// Attaches the local connection of a stream from `request`.
     package func adopt(_ id: StreamID, _ socket: StreamSocket) {
         guard self.locals[id] != nil else { return socket.abort() }
         self.connect(socket, to: id)
@@ -311,7 +312,7 @@ package final class SessionDriver {
         socket.attach(to: self, as: id)
     }
 
-    /// Withdraws what was asked for with `request`; `report` is not called any more.
+    /// Cancels a stream from `request`; its `report` is not called again.
     package func cancel(_ id: StreamID) {
         guard self.locals.removeValue(forKey: id) != nil else { return }
         self.environment.metrics.reset(.cancelled)
@@ -319,10 +320,10 @@ package final class SessionDriver {
         self.planPump()
     }
 
-    /// Ends the streams that `isAffected` picks: what they lead to is no longer allowed, or a drain is over.
+    /// Resets the streams that `isAffected` selects, as when a destination is no longer allowed or a drain has timed out.
     ///
-    /// - Parameter isAffected: told where a stream leads, and whether it is passed on to another session of this process, or may be: it is not
-    ///   open yet.
+    /// - Parameter isAffected: called with a stream's destination and whether it is relayed to another session of this process. A
+    ///   stream that is not open yet counts as relayed, because it may be.
     package func resetStreams(
         _ code: ResetCode, where isAffected: (Destination, _ isPassedOn: Bool) -> Bool = { _, _ in true }
     ) {

@@ -1,16 +1,15 @@
 import TunnelWire
 
-/// Why a session is over. Its streams have been reset by then, those excepted that needed it no more.
+/// Why a session ended. Its streams have been reset by then, except complete ones.
 package enum SessionEnd: Equatable, Sendable, CustomStringConvertible {
-    /// The peer said good-bye, or refused to continue.
+    /// The peer sent a CLOSE that ends the session.
     case closedByPeer(Close)
-    /// The peer broke the protocol.
     case violation(WireError)
     /// No new link within the resume window.
     case resumeExpired
     /// This side ended it.
     case closedHere(CloseCode, String)
-    /// Nobody is there any more: dialling was refused twice, or another instance answers, or it knows of no session.
+    /// The peer is gone: connections were refused twice, another instance answers, or it does not know the session.
     case peerGone
 
     package var description: String {
@@ -23,7 +22,7 @@ package enum SessionEnd: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether programs may still take what the session has brought: not if it cannot be believed, nor if the memory is needed.
+    /// Whether complete streams may still deliver their data: not if it cannot be trusted, or if the memory is needed.
     var sparesStreams: Bool {
         switch self {
         case .violation, .closedHere(.busy, _): false
@@ -31,7 +30,7 @@ package enum SessionEnd: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What the other end is told on a link that is still there.
+    /// The CLOSE to send if there is still a link.
     var closeFrame: Close? {
         switch self {
         case .closedByPeer, .resumeExpired, .peerGone: nil

@@ -3,7 +3,7 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// What all sessions of an event loop share. An object, so that asking it for one thing does not copy the others.
+/// What all sessions of an event loop share. A class, so that reading one property does not copy the others.
 package final class TransportEnvironment {
     package let eventLoop: any EventLoop
     package let pool: BufferPool
@@ -23,7 +23,7 @@ package final class TransportEnvironment {
         self.dialer = TargetDialer(eventLoop: eventLoop, allocator: StreamReadAllocator(pool: self.pool, sizing: self.sizing))
     }
 
-    /// Connects to a target for which there is no session's stream. `completion` is called once, possibly before this returns.
+    /// Connects to a target outside any session. `completion` is called once, possibly before this returns.
     package func dial(_ target: DialTarget, timeout: Duration, completion: @escaping (Result<StreamSocket, Refusal>) -> Void) {
         self.dialer.dial(target, timeout: timeout, completion: completion)?()
     }

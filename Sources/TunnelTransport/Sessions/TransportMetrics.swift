@@ -3,14 +3,13 @@ import Synchronization
 import TunnelSession
 import TunnelWire
 
-/// What the sessions of a process have come to since its start, for status.
+/// Totals over all sessions since the process started, for status output.
 package final class TransportTotals: Sendable {
     private let resumeCount = Atomic<Int>(0)
     private let resumedByteCount = Atomic<Int>(0)
 
-    /// Resumptions.
     package var resumes: Int { self.resumeCount.load(ordering: .relaxed) }
-    /// Bytes sent again by resumptions.
+    /// Bytes replayed on resumes.
     package var resumedBytes: Int { self.resumedByteCount.load(ordering: .relaxed) }
 
     func resumed(bytes: UInt64) {
@@ -19,7 +18,7 @@ package final class TransportTotals: Sendable {
     }
 }
 
-/// The counters that links, sessions and streams feed. Made once, after the metrics backend is in place.
+/// The metrics of links, sessions and streams. Create once, after the metrics backend is bootstrapped.
 package final class TransportMetrics: Sendable {
     package let totals = TransportTotals()
     let bytesIn = Counter(label: "gotunnel_bytes_total", dimensions: [("direction", "in")])
@@ -80,13 +79,12 @@ package final class TransportMetrics: Sendable {
     }
 }
 
-/// Why a handshake came to nothing; one series each.
+/// Why a handshake failed. Each case is a metric label value.
 package enum HandshakeFailure: String, Sendable, CaseIterable {
     /// Not TLS 1.3 with our ALPN: a scanner, a plain TCP or HTTP client.
     case tls
-    /// Not our frames, or fields that cannot be.
+    /// Invalid frames or field values.
     case malformed
-    /// The five seconds were over.
     case timeout
     /// The connection ended before the handshake did.
     case disconnected
@@ -95,12 +93,12 @@ package enum HandshakeFailure: String, Sendable, CaseIterable {
     /// A name that this secret may not use.
     case forbidden
     case version
-    /// The session to resume is not here.
+    /// The session to resume is unknown here.
     case resume
-    /// As many clients as are allowed.
+    /// The client limit is reached.
     case busy
-    /// More handshakes at a time than are allowed.
+    /// Too many concurrent handshakes.
     case overload
-    /// The dialer has a session with this server already, or enough of them.
+    /// The dialer already has a session with this server, or has enough sessions.
     case unwanted
 }

@@ -7,7 +7,7 @@ import TunnelWire
 import Glibc
 #endif
 
-/// Why a TCP connection did not come to be, told apart as far as an operator cares.
+/// Why a TCP connection failed, in the categories that matter to an operator.
 package struct ConnectFailure: Sendable {
     package let code: RefusalCode
     /// Printable, short.
@@ -36,7 +36,7 @@ package struct ConnectFailure: Sendable {
         }
     }
 
-    /// Several addresses were tried: the first that was reached at all says most.
+    /// When several addresses were tried, reports the first connection error, which is more useful than a DNS error.
     private static func combined(_ error: NIOConnectionError) -> ConnectFailure {
         if let first = error.connectionErrors.first { return ConnectFailure(first.error) }
         if let lookup = error.dnsAError as? NameResolver.Failure { return ConnectFailure(lookup) }
@@ -49,7 +49,7 @@ package struct ConnectFailure: Sendable {
     }
 }
 
-/// Why nobody can listen at an address, and what to do about it.
+/// Why binding an address failed, and how to fix it.
 package struct ListenFailure: Sendable {
     /// Printable, short.
     package let reason: String
@@ -65,6 +65,5 @@ package struct ListenFailure: Sendable {
 }
 
 extension IOError {
-    /// The system's words for the error.
     var localizedText: String { String(cString: strerror(self.errnoCode)) }
 }

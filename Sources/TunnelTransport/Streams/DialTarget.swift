@@ -1,11 +1,11 @@
 import NIOCore
 
-/// Where the streams of a service or an exposure lead. Made once for many streams, so that none has to format or parse an address.
+/// The target of a service or an exposure. Created once for many streams, so that none has to format or parse an address.
 package struct DialTarget: Sendable {
     /// A name or an IP address, without brackets.
     let host: String
     let port: Int
-    /// Its address, if it is a program on this very machine.
+    /// The parsed address, if the host is 127.0.0.1 or ::1.
     let loopback: SocketAddress?
 
     package init(host: String, port: Int) {

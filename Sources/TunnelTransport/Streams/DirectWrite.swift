@@ -4,19 +4,19 @@ import NIOCore
 import Glibc
 #endif
 
-/// Writing to a socket past its channel, in one system call that never waits.
+/// Writes to a socket in one non-blocking system call, bypassing its channel.
 enum DirectWrite {
-    /// How many buffers one call takes at most.
+    /// The maximum number of buffers per call.
     static let maximumPieces = 32
 
-    /// Returns how many bytes of `pieces` the kernel has taken, from the first on; 0 as well when the call failed.
+    /// Returns the number of bytes written, or 0 if the call failed.
     static func send(_ pieces: ArraySlice<ByteBuffer>, to descriptor: CInt) -> Int {
         withUnsafeTemporaryAllocation(of: iovec.self, capacity: self.maximumPieces) { vectors in
             self.send(pieces.prefix(self.maximumPieces), behind: 0, vectors, to: descriptor)
         }
     }
 
-    /// Recursive, because a buffer's address holds only within the closure that is told it.
+    /// Recursive, because a buffer's pointer is valid only inside its `withUnsafeReadableBytes` closure.
     private static func send(
         _ pieces: ArraySlice<ByteBuffer>, behind count: Int, _ vectors: UnsafeMutableBufferPointer<iovec>, to descriptor: CInt
     ) -> Int {

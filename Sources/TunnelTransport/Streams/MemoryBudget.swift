@@ -1,10 +1,10 @@
 import Synchronization
 import TunnelSession
 
-/// The memory that all sessions of the process together may hold for bytes under way.
+/// The limit on memory that all sessions of the process may hold for data in flight.
 ///
-/// From 80 % new streams are refused, from 100 % only what keeps little here goes on (see `MemoryPressure`); what was promised before may
-/// still arrive.
+/// From 80 % new streams are refused. From 100 % only streams that buffer little make progress (see `MemoryPressure`); data for
+/// credit already granted may still arrive.
 package final class MemoryBudget: Sendable {
     private let bound: Atomic<Int>
     private let used = Atomic<Int>(0)
@@ -18,7 +18,7 @@ package final class MemoryBudget: Sendable {
     /// Bytes held now.
     package var held: Int { self.used.load(ordering: .relaxed) }
 
-    /// A session holds `change` bytes more than it said before.
+    /// Adds `change`, which may be negative, to the bytes held.
     package func adjust(by change: Int) {
         if change != 0 { self.used.wrappingAdd(change, ordering: .relaxed) }
     }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Says of a pair of sockets that what ends is no orderly end.
+/// A flag shared by the ends of a socket pair that makes EOF count as a reset.
 final class ResetMark: Sendable {
     private let isSet = Atomic<Bool>(false)
 

@@ -6,7 +6,7 @@ import TunnelWire
 package final class Splice: StreamSocketOwner {
     private struct Side {
         let socket: StreamSocket
-        /// Bytes from the other side that the kernel has not taken.
+        /// Bytes from the other side that are not written to this socket yet.
         var backlog = 0
         var isPaused = false
         var hasFinished = false
@@ -36,7 +36,7 @@ package final class Splice: StreamSocketOwner {
     package func start(onEnd: @escaping (Splice) -> Void) {
         self.onEnd = onEnd
         for index in 0..<2 where self.onEnd != nil { self.sides[index].socket.attach(to: self, as: StreamID(index)) }
-        // Not before both are attached: one that was taken over from another process first has to queue what it had left to write.
+        // Only after both are attached: a thawed socket must first queue its inherited unsent bytes.
         self.isStarted = true
         for index in 0..<2 {
             self.sides[index].socket.flush()
@@ -57,7 +57,7 @@ package final class Splice: StreamSocketOwner {
     }
 
     private func release(_ bytes: Int, of index: Int) {
-        // What another process had left to write was never charged here.
+        // Unsent bytes inherited from the previous process were never charged here.
         let charged = min(bytes, self.sides[index].backlog)
         self.sides[index].backlog -= charged
         self.environment.budget.adjust(by: -charged)
@@ -97,7 +97,7 @@ package final class Splice: StreamSocketOwner {
 
     // MARK: From process to process
 
-    /// Hands both connections over. If either cannot be, both are reset and the result is empty.
+    /// Hands both connections over. If either fails, both are reset and the result is empty.
     package func freeze() -> [FrozenConnection] {
         guard var first = self.sides[0].socket.freeze() else {
             self.abort()
@@ -117,8 +117,8 @@ package final class Splice: StreamSocketOwner {
         }
     }
 
-    /// Makes a splice, not started yet, of two connections that `freeze` gave. `completion` is called once on the event loop, where
-    /// this must be called too; nil: one of them is gone, and the other was reset.
+    /// Creates an unstarted splice from the two connections that `freeze` returned. Call on the event loop, where `completion` is
+    /// called once; it gets nil if one connection is gone, and the other is reset.
     package static func thaw(
         _ first: FrozenConnection, _ second: FrozenConnection, environment: TransportEnvironment, pairs: SharedPairs,
         descriptor: @escaping (FrozenSocket) -> CInt?, completion: @escaping (Splice?) -> Void

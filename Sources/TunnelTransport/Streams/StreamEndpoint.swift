@@ -1,12 +1,12 @@
 import NIOCore
 
-/// What lies between a `StreamSocket` and whatever its bytes are for.
+/// The kind of connection under a `StreamSocket`.
 enum StreamEndpoint {
-    /// Only the kernel's socket.
+    /// A plain socket.
     case socket
-    /// One end of a `StreamPair`; the mark is how the two ends tell each other of a reset.
+    /// One end of a `StreamPair`; the mark signals a reset to the other end.
     case pair(ResetMark)
-    /// A handler that encrypts, with its place in the pipeline.
+    /// A TLS connection, with the context of its TLS handler.
     case tls(ChannelHandlerContext)
 
     init(mark: ResetMark?) { self = mark.map { .pair($0) } ?? .socket }
@@ -17,14 +17,14 @@ enum StreamEndpoint {
     /// and only then can another process take the connection over.
     var isPlain: Bool { if case .tls = self { false } else { true } }
 
-    /// Closes the connection so that the other end cannot mistake that for the end of the data.
+    /// Closes the connection so that the other end cannot mistake it for EOF.
     func reset(_ context: ChannelHandlerContext) {
         switch self {
         case .socket: context.close(promise: nil)
         case .pair(let mark):
             mark.raise()
             context.close(promise: nil)
-        // From beneath the TLS handler, which would send close_notify.
+        // Close below the TLS handler, which would send close_notify.
         case .tls(let tls): tls.close(promise: nil)
         }
     }

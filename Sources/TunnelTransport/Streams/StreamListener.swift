@@ -12,14 +12,14 @@ package struct StreamListener: Sendable {
     private init(channel: any Channel) {
         self.channel = channel
         guard let descriptor = channel.descriptor else { return }
-        // What is accepted inherits these.
+        // Accepted sockets inherit these options.
         let length = socklen_t(MemoryLayout<CInt>.size)
         if channel.localAddress?.isLoopback == true {
             LoopbackConnection.useReno(descriptor)
             var size = CInt(StreamOptions.receiveBuffer)
             setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, length)
         } else {
-            // SO_BUF_LOCK of Linux 5.14: a listener that was handed over by version 0.1.0 has a fixed buffer.
+            // 72 is SO_BUF_LOCK (Linux 5.14). Clear it, because a listener inherited from version 0.1.0 has a fixed buffer size.
             var locks: CInt = 0
             setsockopt(descriptor, SOL_SOCKET, 72, &locks, length)
         }
@@ -27,9 +27,9 @@ package struct StreamListener: Sendable {
 
     package var localAddress: SocketAddress? { self.channel.localAddress }
 
-    /// Listens on `address`. `onAccept` gets each connection on `environment.eventLoop`, where this must be called too.
+    /// Listens on `address`. Call on `environment.eventLoop`, where `onAccept` gets each connection.
     ///
-    /// - Parameter inherited: a socket of an earlier process that listens on this address, perhaps; another is of no use and closed.
+    /// - Parameter inherited: a listening socket from the previous process. It is closed unless it is bound to `address`.
     package static func bind(
         _ address: SocketAddress, inherited: CInt? = nil, environment: TransportEnvironment,
         onAccept: @escaping (StreamSocket, _ source: String) -> Void
@@ -59,8 +59,8 @@ package struct StreamListener: Sendable {
         }.nonisolated()
     }
 
-    /// Another descriptor of the listening socket, close-on-exec: connections go on queueing there when this one is closed. To be
-    /// called on its event loop.
+    /// A close-on-exec duplicate of the listening descriptor, on which connections keep queueing after `close`. Call on the event
+    /// loop.
     package func duplicate() -> CInt? { ListeningSocket.duplicate(self.channel) }
 
     /// Stops listening; accepted connections stay.
@@ -73,13 +73,13 @@ package struct StreamListener: Sendable {
 }
 
 extension SocketAddress {
-    /// Whether only programs on this very machine can reach it: 127.0.0.0/8 or ::1.
+    /// 127.0.0.0/8 or ::1.
     var isLoopback: Bool { self.ipAddress.map { $0.hasPrefix("127.") || $0 == "::1" } ?? false }
 }
 
-/// Listening sockets between two processes.
+/// Helpers for handing listening sockets to the next process.
 package enum ListeningSocket {
-    /// Where a socket is bound; nil when it is closed, or of another kind.
+    /// The socket's local address; nil if it is closed or of an unsupported family.
     package static func address(of descriptor: CInt) -> SocketAddress? {
         var storage = sockaddr_storage()
         var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
@@ -96,7 +96,7 @@ package enum ListeningSocket {
         }
     }
 
-    /// Another descriptor of the socket of a channel, close-on-exec; nil when it is closed, or none is left. To be called on the
-    /// channel's event loop.
+    /// A close-on-exec duplicate of the channel's descriptor; nil if it is closed or the process is out of file descriptors. Call
+    /// on the channel's event loop.
     package static func duplicate(_ channel: any Channel) -> CInt? { channel.descriptor.flatMap(SocketCookie.duplicate) }
 }

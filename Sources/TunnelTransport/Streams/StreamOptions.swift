@@ -3,14 +3,14 @@ import NIOPosix
 
 /// Options of the local connections of streams. NIO's bootstraps set TCP_NODELAY by themselves.
 enum StreamOptions {
-    /// The kernel's receive buffer on loopback, in bytes: bounds what a closing socket can make us read at once. Elsewhere the kernel
-    /// sizes it, because a fixed one allows only that many bytes in each round trip.
+    /// The receive buffer size on loopback, in bytes. It bounds how much NIO reads at once from a closing socket. Elsewhere the
+    /// kernel autotunes it, because a fixed size caps the bytes per round trip.
     static let receiveBuffer = 256 << 10
 
-    /// TCP's keepalive (tcp(7)): after 30 s of silence three probes, 10 s apart.
+    /// TCP keepalive (tcp(7)): after 30 s of silence, three probes 10 s apart.
     ///
-    /// Programs that set their own notice nothing: the kernel at their end of the tunnel answers it. Without this one, the connection
-    /// of a host that has lost its power, its stream and whatever serves it would stay for ever.
+    /// A program's own keepalive does not cross the tunnel, because the kernel at its end answers it. Without ours, a connection
+    /// from a host that lost power would stay open for ever, along with its stream and its backend connection.
     static let keepalive: [(option: ChannelOptions.Types.SocketOption, value: Int)] = [
         (.socketOption(.so_keepalive), 1),
         // TCP_KEEPIDLE, TCP_KEEPINTVL and TCP_KEEPCNT of <linux/tcp.h>.
@@ -18,8 +18,8 @@ enum StreamOptions {
         (.tcpOption(NIOBSDSocket.Option(rawValue: 6)), 3),
     ]
 
-    /// Sets what every stream's channel needs, from its initializer. All at once, because a bootstrap that is given
-    /// options makes a future for each, which new connections pay for.
+    /// Sets the options of a stream's channel; call from its initializer. Bootstrap options would cost each new connection one
+    /// future per option.
     static func apply(to channel: any Channel, _ allocator: StreamReadAllocator) throws {
         guard let options = channel.syncOptions else { return }
         try options.setOption(.autoRead, value: false)
@@ -30,7 +30,7 @@ enum StreamOptions {
 }
 
 extension ServerBootstrap {
-    /// What is accepted has the keepalive of the socket that it was accepted on.
+    /// Enables keepalive on the listener; accepted sockets inherit it.
     func keepingAlive() -> ServerBootstrap {
         StreamOptions.keepalive.reduce(self) { $0.serverChannelOption($1.option, value: $1.value) }
     }

@@ -6,14 +6,13 @@ import TunnelWire
 import Glibc
 #endif
 
-/// Joins two streams of two sessions: a relay. Each end is a socket of a connected pair, so that back pressure, half-close and
-/// the way from one event loop to another are the kernel's affair.
+/// Relays between streams of two sessions over a socket pair, so that the kernel handles back pressure, half-close and the hop
+/// between event loops.
 ///
-/// Such a socket knows no RST, which here must arrive as one and never as an orderly end: it is said beside the pair, before
-/// the end is closed.
+/// Unix sockets have no RST, but a reset must never look like EOF, so it is signalled by a `ResetMark` before the end is closed.
 package enum StreamPair {
-    /// Makes a pair. `near` is called on its environment's event loop, where this must be called too, `far` on its own; in
-    /// both cases once, with a refusal when there are no descriptors left.
+    /// Creates a pair. Call on the event loop of `near`. `onNear` and `onFar` are each called once on their own event loop, with
+    /// a refusal if the process is out of file descriptors.
     package static func make(
         near: TransportEnvironment, far: NIOLoopBound<TransportEnvironment>,
         onNear: @escaping (Result<StreamSocket, Refusal>) -> Void,

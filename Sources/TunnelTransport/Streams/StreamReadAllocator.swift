@@ -1,25 +1,24 @@
 import NIOCore
 import TunnelSession
 
-/// How much the streams of one event loop read at a time; shared by their sockets.
+/// The read size policy shared by the stream sockets of one event loop.
 package final class ReadSizing {
-    /// True while several streams have bytes for a slow link: then a read is kept to one turn of the scheduler.
+    /// True while several streams compete for a slow link; a read is then limited to one scheduler quantum.
     package var isCompeting = false
 
     package init() {}
 }
 
-/// Chooses the buffer for the next read of a stream's socket: small at first, larger while reads fill it.
+/// Chooses the buffer for a stream socket's next read: small at first, larger while reads fill it.
 ///
-/// NIO's own pool keeps one buffer per socket for as long as the socket lives, 64 KiB once it was busy. Saying that the
-/// next buffer may always grow, and naming no size, keeps that pool out of the way; only the very first buffer stays
-/// in it, so that one is small.
+/// NIO's own pool keeps one buffer per socket for its lifetime, 64 KiB once it has been busy. Always reporting that the buffer
+/// may grow, and giving no next size, bypasses that pool. Only the first buffer stays in it, which is why that one is small.
 package struct StreamReadAllocator: RecvByteBufferAllocator, @unchecked Sendable {
-    // Sendable is asked for by the protocol; a socket and its allocator stay on one event loop.
+    // The protocol requires Sendable, but a socket and its allocator stay on one event loop.
     private let pool: BufferPool
     private let sizing: ReadSizing
     private var storage = Self.first
-    /// The last read would have fitted into a small buffer. One such is often just the rest of a longer message.
+    /// The last read would have fitted into a small buffer. A single short read is often just the tail of a longer message.
     private var wasShort = false
 
     private static let first = 512

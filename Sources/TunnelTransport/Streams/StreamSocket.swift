@@ -3,20 +3,20 @@ import NIOPosix
 import TunnelSession
 import TunnelWire
 
-/// Where a stream's socket reports to.
+/// Receives the events of a `StreamSocket`.
 protocol StreamSocketOwner: AnyObject {
-    /// Returns whether the socket may read on at once: nobody will ask it to for these bytes.
+    /// Returns whether the socket should read again at once; no `readMore` follows for these bytes.
     func socket(_ id: StreamID, read bytes: consuming ByteBuffer) -> Bool
     func socketFinished(_ id: StreamID)
     func socket(_ id: StreamID, consumed bytes: Int)
-    /// The connection is gone. `isClean`: it sent its end and was given all that was meant for it.
+    /// The connection has closed. `isClean`: it sent FIN and received all of its data.
     func socketClosed(_ id: StreamID, isClean: Bool)
 }
 
 /// The local connection of one stream: the last handler of its channel.
 ///
-/// It reads only when told to, passes on what arrives, and reports how much of what it was given the kernel has
-/// taken. Bound to the session's event loop.
+/// It reads only on demand, forwards what arrives, and reports how many delivered bytes the kernel has accepted. Bound to the
+/// session's event loop.
 package final class StreamSocket: ChannelInboundHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
@@ -25,23 +25,23 @@ package final class StreamSocket: ChannelInboundHandler {
     private var id: StreamID = 0
     private var context: ChannelHandlerContext?
     private var arrived: ByteBuffer?
-    /// Small pieces that wait behind the backlog, joined: each alone would pin the whole buffer it came in.
+    /// Small pieces behind the backlog, coalesced because each would otherwise pin the whole buffer it arrived in.
     private var waiting: ByteBuffer?
-    /// Bytes written to the channel whose way into the kernel has not been reported yet.
+    /// Delivered bytes that are not yet reported as consumed.
     private var unreported = 0
-    /// What was written to the channel and is not known to be in the kernel: what a handoff has to take along.
+    /// Delivered bytes that may not be in the kernel yet. A handoff must carry them.
     private(set) var unsent = UnsentBytes()
-    /// While the kernel does not take everything at once, each write carries a promise.
+    /// True while the kernel does not accept everything at once; each write then carries a promise.
     private var isBacklogged = false
     private var finishWhenDrained = false
     private var isOutputClosed = false
     private var sawEnd = false
-    /// The connection itself, for what is written past its channel. Nil once the channel is closed: the number may be another's by then.
+    /// For direct writes. Nil once the channel is closed, because the number may be reused.
     private var descriptor: NIOBSDSocket.Handle?
     private var hasFailed = false
-    /// It was taken over from another process: what happened there to its channel, NIO does not know.
+    /// Inherited from the previous process, so NIO does not know about earlier half-closes.
     private let isThawed: Bool
-    /// What that process had not got into the kernel yet.
+    /// Bytes that the previous process had not written yet.
     private var inherited: ByteBuffer?
     var isDirty = false
 
@@ -54,11 +54,11 @@ package final class StreamSocket: ChannelInboundHandler {
     /// Held for as long as the connection is open.
     package var lease: AnyObject?
     private var onActive: ((StreamSocket) -> Void)?
-    /// Called when the connection ends before it was attached to a stream.
+    /// Called if the connection closes before it is attached to a stream.
     package var onEarlyEnd: (() -> Void)?
-    /// Called with how many bytes came before that.
+    /// Called with the size of each read before it is attached.
     var onEarlyBytes: ((Int) -> Void)?
-    /// The session is over; called when the connection is.
+    /// Set when the connection outlives its session; called when it closes.
     private var onOutlived: (() -> Void)?
 
     private let endpoint: StreamEndpoint
@@ -66,7 +66,7 @@ package final class StreamSocket: ChannelInboundHandler {
     /// Whether the other end is a stream of another session in this process.
     var isRelay: Bool { self.mark != nil }
 
-    /// - Parameter onActive: called once when the connection stands.
+    /// - Parameter onActive: called once when the connection is established.
     package convenience init(onActive: ((StreamSocket) -> Void)? = nil) { self.init(.socket, onActive: onActive) }
 
     init(_ endpoint: StreamEndpoint, onActive: ((StreamSocket) -> Void)? = nil) {
@@ -75,7 +75,7 @@ package final class StreamSocket: ChannelInboundHandler {
         self.isThawed = false
     }
 
-    /// The connection as another process left it.
+    /// Restores a connection from the previous process.
     init(thawing frozen: FrozenSocket, mark: ResetMark?) {
         self.endpoint = StreamEndpoint(mark: mark)
         self.isThawed = true
@@ -88,8 +88,8 @@ package final class StreamSocket: ChannelInboundHandler {
         self.bytesWritten = frozen.bytesWritten
     }
 
-    /// Hands the connection over: a second descriptor of it stays open when this channel is closed, and nothing is said to
-    /// either end. Nil when there is nothing to hand over any more; then the connection has been reset.
+    /// Hands the connection over: closes the channel but keeps a duplicate descriptor open, so neither end notices. Returns nil,
+    /// and resets the connection, if it cannot be handed over.
     package func freeze() -> FrozenSocket? {
         guard let context = self.context, self.endpoint.isPlain, !self.hasFailed, context.channel.isActive,
             let buffered = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes),
@@ -98,7 +98,7 @@ package final class StreamSocket: ChannelInboundHandler {
             self.abort()
             return nil
         }
-        // Without a backlog, the channel holds nothing: what was delivered since the last flush was not written to it.
+        // Without a backlog the channel holds nothing: bytes delivered since the last flush were not written to it.
         var unsent = self.inherited.take() ?? self.unsent.last(self.isBacklogged ? buffered : self.unreported)
         if var waiting = self.waiting.take() { unsent.writeBuffer(&waiting) }
         let consumed = self.unreported - min(self.unreported, unsent.readableBytes)
@@ -118,7 +118,7 @@ package final class StreamSocket: ChannelInboundHandler {
         return frozen
     }
 
-    /// Connects the socket to its stream. What happened to the connection before is reported now.
+    /// Attaches the socket to its stream, and reports the data, EOF or close that came earlier.
     func attach(to owner: any StreamSocketOwner, as id: StreamID) {
         self.owner = owner
         self.id = id
@@ -126,12 +126,12 @@ package final class StreamSocket: ChannelInboundHandler {
         guard let context = self.context else { return owner.socketClosed(id, isClean: false) }
         self.descriptor = context.channel.descriptor
         self.passOn()
-        // A session that knows it already minds no second time.
+        // Harmless if a thawed session already knows.
         if self.sawEnd { owner.socketFinished(id) }
         if self.isThawed { self.resumeAfterThaw() }
     }
 
-    /// Goes on where the other process stopped.
+    /// Continues the writes and the shutdown that the previous process left pending.
     private func resumeAfterThaw() {
         guard let context = self.context else { return }
         if let bytes = self.inherited.take() {
@@ -146,20 +146,19 @@ package final class StreamSocket: ChannelInboundHandler {
         }
     }
 
-    /// RST to the local program: there will be no stream for it.
+    /// Resets a connection that will not get a stream.
     package func abandon() { self.abort() }
 
-    /// Whether the connection still stands.
     var isConnected: Bool { self.context != nil }
 
-    /// Whether what waits to be flushed is soon written.
+    /// Whether the pending bytes are few enough to be written quickly.
     var hasSmallBacklog: Bool { self.unreported <= BufferPool.small }
 
     // MARK: Orders from the session
 
     func readMore() { self.context?.read() }
 
-    /// Takes bytes for the program; the next `flush` gives them to the kernel.
+    /// Queues bytes for the local program; the next `flush` writes them.
     func deliver(_ bytes: ByteBuffer) {
         guard let context = self.context, !self.isOutputClosed else { return }
         let count = bytes.readableBytes
@@ -168,7 +167,7 @@ package final class StreamSocket: ChannelInboundHandler {
         self.unreported += count
         if !self.endpoint.isPlain { self.isBacklogged = true }
         guard self.isBacklogged else { return self.unsent.append(bytes) }
-        // A piece that is less than a quarter of its storage is copied: what counts against the budget are the bytes alone.
+        // Copy a piece that uses less than a quarter of its storage, because the budget counts only readable bytes.
         if count * 4 >= bytes.storageCapacity || !self.endpoint.isPlain {
             self.writeWaiting(context)
             self.unsent.append(bytes)
@@ -182,7 +181,7 @@ package final class StreamSocket: ChannelInboundHandler {
 
     private static let waitingLimit = 16_384
 
-    /// How many writes to the channel have not been reported as taken yet.
+    /// Channel writes that have not completed yet.
     private(set) var pendingWrites = 0
 
     private func writeWaiting(_ context: ChannelHandlerContext) {
@@ -191,7 +190,7 @@ package final class StreamSocket: ChannelInboundHandler {
         context.write(self.wrapOutboundOut(bytes), promise: self.reportingPromise(bytes.readableBytes, context))
     }
 
-    /// Pushes what was delivered into the kernel and reports what it took.
+    /// Writes the delivered bytes and reports how many the kernel accepted.
     func flush() {
         self.isDirty = false
         guard let context = self.context else { return }
@@ -211,7 +210,7 @@ package final class StreamSocket: ChannelInboundHandler {
         }
         self.unreported -= taken
         if self.unreported > 0 {
-            // The rest is reported when an empty write behind it completes.
+            // The rest is reported when an empty write queued after it completes.
             self.isBacklogged = true
             let promise = self.reportingPromise(self.unreported, context)
             context.writeAndFlush(self.wrapOutboundOut(ByteBuffer()), promise: promise)
@@ -220,30 +219,29 @@ package final class StreamSocket: ChannelInboundHandler {
         self.finishIfDrained()
     }
 
-    /// Gives the kernel what was delivered: through the channel that takes longer. Only while the channel holds nothing.
-    /// Whatever goes wrong, the channel meets it next, and reports it.
+    /// Writes the delivered bytes straight to the socket, which is faster than through the channel. Only valid while the channel
+    /// buffers nothing. Errors are ignored: the channel hits them next and reports them.
     ///
-    /// Returns how many bytes the kernel took.
+    /// Returns the number of bytes written.
     private func writeDirectly(_ context: ChannelHandlerContext) -> Int {
         guard let descriptor = self.descriptor, context.channel.isActive else { return 0 }
         return DirectWrite.send(self.unsent.pieces, to: descriptor)
     }
 
-    /// The peer sends no more: FIN to the local program once it has everything.
+    /// Sends FIN to the local program once all delivered bytes are written.
     func finishOutput() {
         guard self.unreported == 0 else {
             self.finishWhenDrained = true
             return
         }
         self.isOutputClosed = true
-        // Closing the output of a channel whose input has ended closes all of it, pending writes included, which is why
-        // this waits until there are none.
+        // If the input has ended, this closes the whole channel and drops pending writes, hence the guard above.
         self.context?.close(mode: .output, promise: nil)
-        // A channel that was made from a descriptor does not know that its input had ended before.
+        // A channel created from an inherited descriptor does not know that its input had already ended.
         if self.isThawed, self.sawEnd { self.context?.close(promise: nil) }
     }
 
-    /// RST to the local program.
+    /// Sends RST to the local program.
     func abort() {
         self.owner = nil
         self.onEarlyEnd = nil
@@ -254,7 +252,7 @@ package final class StreamSocket: ChannelInboundHandler {
         self.endpoint.reset(context)
     }
 
-    /// RST to the local program, behind what the kernel takes at once of the bytes delivered: they may say why. No FIN goes with them.
+    /// Writes what the kernel accepts at once, which may be an error message, then sends RST without a FIN.
     func flushAndAbort() {
         self.owner = nil
         self.finishWhenDrained = false
@@ -262,20 +260,20 @@ package final class StreamSocket: ChannelInboundHandler {
         self.abort()
     }
 
-    /// The peer sends no more: the next flush closes the output, behind all that was delivered.
+    /// Makes the next flush send FIN after all delivered bytes.
     func finishOutputAfterFlush() { self.finishWhenDrained = true }
 
-    /// The session is over and needed no more: the program has sent all it had, and gets the rest of what has arrived for it. Those bytes
-    /// count against the budget until then.
+    /// Keeps writing the remaining bytes of a complete stream after its session has ended. They count against the budget until
+    /// then.
     ///
-    /// Returns whether that is so; otherwise nothing has happened.
+    /// Returns false, and does nothing, if the stream is not complete.
     func outlive(budget: MemoryBudget) -> Bool {
         guard self.context != nil, self.sawEnd, self.finishWhenDrained, !self.hasFailed else { return false }
         self.owner = nil
         let bytes = self.unreported
         budget.adjust(by: bytes)
         self.onOutlived = { budget.adjust(by: -bytes) }
-        // Should this process end first, nobody must take what he has for all.
+        // Send RST if we exit before flushing, so truncated data is not mistaken for EOF.
         self.context?.channel.setResetsOnClose(true)
         self.mark?.raise()
         self.flush()
@@ -283,7 +281,7 @@ package final class StreamSocket: ChannelInboundHandler {
         return true
     }
 
-    /// How long a program may take nothing when its session is over.
+    /// How long a program may read nothing after its session has ended.
     private static let stallTimeout = TimeAmount.seconds(30)
 
     private func abortIfStuck() {
@@ -354,21 +352,21 @@ package final class StreamSocket: ChannelInboundHandler {
         }
     }
 
-    /// NIO holds a reference to the buffer until now; passed on earlier, the header could not be written in place. Reading on
-    /// from here spares the selector two changes of what this channel waits for.
+    /// NIO references the buffer until now; forwarded earlier, it could not get its header written in place. Reading again from
+    /// here saves two changes of the selector registration.
     package func channelReadComplete(context: ChannelHandlerContext) {
         let readsOn = self.owner == nil ? self.bytesRead < Self.readAhead : self.passOn()
         if readsOn { context.read() }
     }
 
-    /// A connection without a stream is read on while it has sent fewer bytes than this.
+    /// A connection without a stream is read until it has sent this many bytes.
     private static let readAhead = 256
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed = event as? ChannelEvent { self.inputEnded() }
     }
 
-    /// The local program sends no more. Where the output was closed before, NIO does not say so but closes the channel.
+    /// Handles EOF from the local program. If the output was already closed, NIO reports no EOF but closes the channel.
     private func inputEnded() {
         guard !self.sawEnd else { return }
         if let mark = self.mark, mark.isRaised {
@@ -383,7 +381,7 @@ package final class StreamSocket: ChannelInboundHandler {
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Whatever it is, it ends in channelInactive; there it counts as a reset unless both directions were finished.
+        // Every error leads to channelInactive, where it counts as a reset unless both directions had finished.
         self.hasFailed = true
         self.mark?.raise()
         context.close(promise: nil)
@@ -409,7 +407,7 @@ package final class StreamSocket: ChannelInboundHandler {
 }
 
 extension Optional {
-    /// The value, leaving nil, so that there is never a second owner.
+    /// Moves the value out and leaves nil, so that its storage stays uniquely referenced.
     mutating func take() -> Wrapped? {
         let value = consume self
         self = nil

@@ -2,13 +2,13 @@ import NIOCore
 import NIOPosix
 import TunnelWire
 
-/// Connects to what a stream leads to: a service's target, an exposure's target. Bound to its event loop.
+/// Connects to the targets of services and exposures. Bound to its event loop.
 final class TargetDialer {
     typealias Completion = (Result<StreamSocket, Refusal>) -> Void
 
     private let eventLoop: any EventLoop
     private let allocator: StreamReadAllocator
-    /// For connections that stand already.
+    /// For sockets that are already connected.
     private lazy var adopter = self.bootstrap { _ in }
 
     init(eventLoop: any EventLoop, allocator: StreamReadAllocator) {
@@ -18,8 +18,8 @@ final class TargetDialer {
 
     /// Dials `target`. `completion` is called once, possibly before this returns.
     ///
-    /// Most targets are on this very machine, and the connection stands at once. Then what is left to do is returned: a function that
-    /// makes the channel and calls `completion`, and which must be called, once.
+    /// Most targets are on loopback and connect at once. In that case this returns a function that creates the channel and calls
+    /// `completion`; the caller must call it exactly once.
     func dial(_ target: DialTarget, timeout: Duration, completion: @escaping Completion) -> (() -> Void)? {
         do {
             if let socket = try target.loopback.flatMap(LoopbackConnection.make) {
@@ -32,10 +32,10 @@ final class TargetDialer {
         }
         let channel = self.bootstrap { options in
             if target.host == "localhost" || (try? SocketAddress(ipAddress: target.host, port: 0))?.isLoopback == true {
-                // Before the connection is made, so that the window it announces fits.
+                // Set before connecting, so that the advertised window matches.
                 try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
             }
-            // Nobody on this very machine can lose his power alone.
+            // Skip TCP keepalive on loopback: the peer cannot vanish while this host is up.
             for entry in StreamOptions.keepalive where target.loopback == nil {
                 try options.setOption(entry.option, value: entry.value)
             }
@@ -49,7 +49,7 @@ final class TargetDialer {
     private func bootstrap(_ configure: @escaping @Sendable (any NIOSynchronousChannelOptions) throws -> Void) -> ClientBootstrap
     {
         ClientBootstrap(group: self.eventLoop).channelInitializer { [allocator] channel in
-            // A name may lead to several addresses, and several connections are tried then: each has a handler of its own.
+            // Runs once per connection attempt when a name has several addresses, so each needs its own handler.
             channel.eventLoop.makeCompletedFuture {
                 try StreamOptions.apply(to: channel, allocator)
                 if let options = channel.syncOptions { try configure(options) }

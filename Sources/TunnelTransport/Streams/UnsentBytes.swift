@@ -1,15 +1,15 @@
 import NIOCore
 import TunnelSession
 
-/// Buffers for a local program, in their order, until the kernel has taken them. Holds references, no copies.
+/// The buffers for a local program that the kernel has not accepted yet, in order. Holds references, not copies.
 struct UnsentBytes {
     private var buffers: [ByteBuffer] = []
-    /// Buffers at the front that are done with.
+    /// The index of the first buffer that is not fully written.
     private var first = 0
 
     mutating func append(_ bytes: ByteBuffer) { self.buffers.append(bytes) }
 
-    /// The kernel has taken `count` bytes, the oldest.
+    /// Removes the oldest `count` bytes.
     mutating func drop(_ count: Int) {
         defer { self.compact() }
         var count = count
@@ -25,22 +25,22 @@ struct UnsentBytes {
         }
         guard self.first == self.buffers.count else { return }
         self.first = 0
-        // A backlog may have made it long; a stream that is idle afterwards should not keep that.
+        // A backlog may have grown the array; an idle stream should not keep that capacity.
         self.buffers.removeAll(keepingCapacity: self.buffers.capacity <= 8)
     }
 
-    /// A backlog that never empties must not keep what it is done with.
+    /// Removes written entries, so that a backlog that never empties does not grow the array for ever.
     private mutating func compact() {
         guard self.first >= 64, self.first * 2 >= self.buffers.count else { return }
         self.buffers.removeFirst(self.first)
         self.first = 0
     }
 
-    /// The buffers with what the kernel lacks, the oldest first.
+    /// The unwritten buffers, oldest first.
     var pieces: ArraySlice<ByteBuffer> { self.buffers[self.first...] }
 
-    /// Copies small pieces out of very large buffers, before they are left to wait. TLS reads into half a megabyte at times: a line of a
-    /// log that nobody takes must not pin that.
+    /// Copies small pieces out of very large buffers before they are queued. TLS sometimes reads into 512 KiB, which one unread
+    /// log line must not pin.
     mutating func unpin() {
         for index in self.first..<self.buffers.count {
             let piece = self.buffers[index]
@@ -49,10 +49,10 @@ struct UnsentBytes {
         }
     }
 
-    /// How many entries there are, those that are done with included.
+    /// The number of entries, including written ones.
     var entries: Int { self.buffers.count }
 
-    /// Memory that they pin, in bytes.
+    /// The storage that the buffers pin, in bytes.
     var footprint: Int { self.buffers[self.first...].reduce(0) { $0 + $1.storageCapacity } }
 
     /// The last `count` bytes.

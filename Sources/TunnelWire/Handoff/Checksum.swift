@@ -1,5 +1,5 @@
-/// CRC-32C (Castagnoli; RFC 3720, appendix B.4): finds damage, every burst of up to 32 bits among it. It is no protection
-/// against somebody who wants a handoff to look right.
+/// CRC-32C (Castagnoli; RFC 3720, appendix B.4). It detects corruption, including every burst of up to 32 bits, but not
+/// deliberate tampering.
 package struct Checksum: Sendable {
     private var state: UInt32 = ~0
 
@@ -13,7 +13,8 @@ package struct Checksum: Sendable {
         withUnsafeBytes(of: integer.bigEndian) { self.add($0) }
     }
 
-    /// Adds bytes, eight at a time (Kounavis and Berry, 2008): a handoff may be hundreds of MiB, and its streams wait.
+    /// Adds bytes, eight at a time (Kounavis and Berry, 2008): a handoff may be hundreds of MiB, and streams are paused
+    /// meanwhile.
     package mutating func add(_ bytes: UnsafeRawBufferPointer) {
         var state = self.state
         Self.tables.withUnsafeBufferPointer { tables in
@@ -38,7 +39,7 @@ package struct Checksum: Sendable {
         self.state = state
     }
 
-    /// Eight tables of 256: table k holds what a byte becomes with k zero bytes behind it.
+    /// Eight tables of 256: table k holds the remainder of each byte followed by k zero bytes.
     private static let tables: [UInt32] = {
         var tables: [UInt32] = []
         for byte in UInt32(0)..<256 {

@@ -1,39 +1,39 @@
 import NIOCore
 
-/// What a process leaves to the one that takes its place: a header, records, and a last record that counts them.
+/// The state that a process passes to its successor: a header, records, and a last record that counts them.
 ///
 /// ```
-/// header   magic (8) · format u16 · length of the software version u8 · that version, zeros behind it (49) · checksum u32
+/// header   magic (8) · format u16 · length of the software version u8 · that version, zero-padded (49) · checksum u32
 /// record   kind u16 · length u64 · checksum u32 · payload (length) · checksum u32
 /// last     a record of kind 0 whose payload is the number of records before it, u64; nothing follows
 /// ```
-/// All integers are big-endian, lengths are in bytes, checksums are CRC-32C. The header has the same shape in every format
-/// for ever, so that a file of a newer format can be told from a damaged one and its writer can be named. A record's first
-/// checksum covers its number (u64, from 0), kind and length, the second one all that and the payload: a record that was
-/// changed, moved, doubled or left out is noticed before it is believed.
+/// All integers are big-endian, lengths are in bytes, checksums are CRC-32C. The header is the same in every format, so that a
+/// newer format can be told from corruption and its writer can be named. A record's first checksum covers its number (u64, from
+/// 0), kind and length; the second also covers the payload. A record that was changed, moved, duplicated or dropped is therefore
+/// detected before it is used.
 package enum HandoffFormat {
     /// The format that is written, and the newest that is read.
     package static let newest: UInt16 = 1
     /// The oldest format that is still read.
     package static let oldest: UInt16 = 1
-    /// The formats that are read, as programs tell each other: `1-1`.
+    /// The readable formats, as programs report them to each other: `1-1`.
     package static var range: String { "\(Self.oldest)-\(Self.newest)" }
-    /// The largest payload of one record, in bytes. What is larger is cut into several.
+    /// The largest payload of one record, in bytes. Larger data is split over several.
     package static let recordPayload = 1 << 20
 
     static let magic: UInt64 = 0x6774_5F68_616E_646F  // "gt_hando"
     static let headerBytes = 64
     static let softwareBytes = 49
-    /// Kind, length and checksum in front of a payload.
+    /// Kind, length and checksum before a payload.
     static let recordHeader = 14
-    /// The checksum behind a payload.
+    /// The checksum after a payload.
     static let recordTrailer = 4
 }
 
-/// What a record holds. The upper byte says whose it is.
+/// The type of a record. The upper byte identifies the owning module.
 ///
-/// The bit `0x8000` makes a kind *optional*: a program that does not know it skips the record; without the bit, it refuses
-/// the whole file.
+/// The bit `0x8000` makes a kind *optional*: a program that does not know it skips the record; without the bit, it rejects the
+/// whole file.
 package struct HandoffKind: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
     package var rawValue: UInt16
 
@@ -53,18 +53,16 @@ package struct HandoffKind: RawRepresentable, Hashable, Sendable, CustomStringCo
     package static let replay = HandoffKind(rawValue: 0x0102)
     /// Control frames that were not sent.
     package static let control = HandoffKind(rawValue: 0x0103)
-    /// Streams.
     package static let streams = HandoffKind(rawValue: 0x0104)
-    /// Bytes of streams that were not sent.
+    /// Unsent bytes of streams.
     package static let queued = HandoffKind(rawValue: 0x0105)
-    /// Ends a session: how much of everything there was.
+    /// Ends a session, with the totals of its other records.
     package static let sessionEnd = HandoffKind(rawValue: 0x0106)
 
     /// All kinds that a session is made of.
     package static let ofSession: Set<HandoffKind> = [.session, .replay, .control, .streams, .queued, .sessionEnd]
 }
 
-/// One record of a handoff.
 package struct HandoffRecord: Equatable, Sendable {
     package var kind: HandoffKind
     /// At most 1 MiB.
@@ -76,21 +74,21 @@ package struct HandoffRecord: Equatable, Sendable {
     }
 }
 
-/// Why a handoff cannot be taken over. Offsets are in bytes from its beginning.
+/// Why a handoff cannot be read. Offsets are in bytes from its start.
 package enum HandoffError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// It begins like something else.
+    /// The magic number is wrong.
     case notAHandoff
-    /// It is whole, but of a format that this program does not read.
+    /// It is intact, but in a format that this program does not read.
     case otherFormat(UInt16, software: String)
-    /// Bytes were changed: a checksum is wrong.
+    /// A checksum is wrong.
     case damaged(at: UInt64)
     /// It ends before its last record does.
     case truncated(at: UInt64)
-    /// A record that this program may not skip and does not know.
+    /// A record of an unknown kind that is not optional.
     case unknownRecord(HandoffKind, at: UInt64, software: String)
     /// A record above 1 MiB.
     case tooLong(HandoffKind, bytes: UInt64, at: UInt64)
-    /// The last record counts other records than there were.
+    /// The count in the last record does not match.
     case wrongCount(UInt64, records: UInt64)
     /// Something follows the last record.
     case bytesBehindTheEnd(at: UInt64)

@@ -1,11 +1,11 @@
 import NIOCore
 
-/// Reads a handoff from pieces of any size. It makes no system calls: `feed` it what was read, ask `next` until that returns
-/// nil, and say `finish` when the file is at its end. It never holds more than one piece and one record.
+/// Reads a handoff from chunks of any size, sans-IO: `feed` it, call `next` until that returns nil, and call `finish` at EOF. It
+/// never holds more than one chunk and one record.
 package struct HandoffReader: Sendable {
-    /// Who wrote it, nil until the header has been read. Printable ASCII of at most 49 bytes.
+    /// The version of the program that wrote it; nil until the header is read. Printable ASCII of at most 49 bytes.
     package private(set) var software: String?
-    /// Whether the last record has been read: everything is there.
+    /// Whether the last record has been read.
     package private(set) var isComplete = false
     /// Records read so far, skipped ones too.
     package private(set) var records: UInt64 = 0
@@ -24,7 +24,7 @@ package struct HandoffReader: Sendable {
         var checksum: Checksum
         var payload = ByteBuffer()
 
-        /// A payload that came in one piece stays where it is; what it is made into copies what lasts.
+        /// A payload that arrived in one chunk is not copied; its decoder copies what it keeps.
         mutating func keep(_ bytes: ByteBuffer) {
             if self.payload.readableBytes == 0, self.missing == 0 {
                 self.payload = bytes
@@ -38,10 +38,10 @@ package struct HandoffReader: Sendable {
     /// - Parameter known: the kinds of records that the caller understands.
     package init(known: Set<HandoffKind>) { self.known = known }
 
-    /// Bytes that are held: of a record that is not whole, and not read yet.
+    /// Buffered bytes: an incomplete record and unread input.
     package var heldBytes: Int { self.input.readableBytes + (self.current?.payload.readableBytes ?? 0) }
 
-    /// Hands over the next bytes of the file. `next` must have returned nil before.
+    /// Passes in the next bytes of the file. `next` must have returned nil before.
     package mutating func feed(_ bytes: ByteBuffer) {
         if self.input.readableBytes == 0 {
             self.input = bytes
@@ -70,7 +70,7 @@ package struct HandoffReader: Sendable {
         return nil
     }
 
-    /// The file is at its end. It must be called: a file that was cut off between two records looks right up to there.
+    /// Must be called at EOF, to detect a file that is truncated between two records.
     package func finish() throws(HandoffError) {
         guard self.isComplete else { throw .truncated(at: self.offset + UInt64(self.input.readableBytes)) }
         guard self.input.readableBytes == 0 else { throw .bytesBehindTheEnd(at: self.offset) }
@@ -111,7 +111,7 @@ package struct HandoffReader: Sendable {
         self.current = Current(kind: kind, start: start, missing: Int(length), checksum: checksum)
     }
 
-    /// The record, once its payload and checksum are there. The payload of one that nobody knows is not kept.
+    /// The record, once its payload and checksum have arrived. The payload of an unknown kind is not kept.
     private mutating func readPayload() throws(HandoffError) -> HandoffRecord? {
         guard var current = self.current else { return nil }
         self.current = nil

@@ -1,17 +1,15 @@
 import NIOCore
 
-/// Writes a handoff, record by record. It makes no system calls: take what it has with `takeOutput` after each record, so
-/// that never more than a few records are in memory.
+/// Writes a handoff record by record, sans-IO. Call `takeOutput` after each record, so that only a few are ever in memory.
 package struct HandoffWriter: Sendable {
     /// Records written so far.
     package private(set) var records: UInt64 = 0
-    /// Bytes that wait to be taken.
+    /// Bytes waiting for `takeOutput`.
     package private(set) var pendingBytes = 0
     private var output: [ByteBuffer] = []
     private var isFinished = false
 
-    /// - Parameter software: the version of this program, for the messages of another one; printable ASCII, of which the first
-    ///   49 bytes are kept.
+    /// - Parameter software: this program's version, for the reader's error messages. Printable ASCII, truncated to 49 bytes.
     package init(software: String) {
         let text = Array(WireText.clean(software, limit: HandoffFormat.softwareBytes).utf8)
         var header = ByteBufferAllocator().buffer(capacity: HandoffFormat.headerBytes)
@@ -26,7 +24,7 @@ package struct HandoffWriter: Sendable {
         self.emit(header)
     }
 
-    /// Appends a record. One above 1 MiB would be refused by every reader; nobody may make one.
+    /// Appends a record. It must not exceed 1 MiB, or every reader rejects it.
     package mutating func append(_ record: HandoffRecord) {
         assert(!self.isFinished && record.kind != .end, "the last record was written already, or is `finish`'s to write")
         assert(record.payload.readableBytes <= HandoffFormat.recordPayload, "a record above its bound")
@@ -45,7 +43,7 @@ package struct HandoffWriter: Sendable {
         self.isFinished = true
     }
 
-    /// What has been written since it was asked last, in order: write it to the file.
+    /// The output since the last call, in the order to write it to the file.
     package mutating func takeOutput() -> [ByteBuffer] {
         defer {
             self.output = []
@@ -74,7 +72,7 @@ package struct HandoffWriter: Sendable {
 }
 
 extension Checksum {
-    /// The checksum of what stands in front of a payload, the record's number included.
+    /// The checksum of a record's number and header.
     init(record: UInt64, kind: HandoffKind, length: UInt64) {
         self.init()
         self.add(record)

@@ -1,11 +1,11 @@
 import NIOCore
 
-/// The beginning of a sequenced frame whose rest had not arrived when a link broke: the next link goes on with it.
+/// A sequenced frame that was only partly received when its link broke. The next link continues it.
 package struct IncompleteFrame: Equatable, Sendable {
     package var header: FrameHeader
     /// Bytes of the payload that are still to come, 1 or more.
     package var missing: Int
-    /// The beginning of the payload; empty for DATA, which is passed on as it comes, and for a frame that is skipped.
+    /// The start of the payload; empty for DATA, which is forwarded as it arrives, and for a skipped frame.
     package var gathered: ByteBuffer
 
     package init(header: FrameHeader, missing: Int, gathered: ByteBuffer) {
@@ -17,7 +17,7 @@ package struct IncompleteFrame: Equatable, Sendable {
     /// Bytes of the frame that have been counted as received, its header included.
     package var taken: Int { Limits.frameHeader + self.header.length - self.missing }
 
-    /// Says what cannot be, nil when a decoder can go on with it.
+    /// Why a decoder cannot continue this frame; nil if it can.
     package var fault: String? {
         guard self.header.type.isSequenced else { return "an incomplete frame that is not sequenced" }
         do throws(WireError) { try self.header.check() } catch { return "an incomplete frame: \(error)" }
@@ -34,7 +34,7 @@ package struct IncompleteFrame: Equatable, Sendable {
 }
 
 extension FrameType {
-    /// Optional, sequenced, and never to be given a meaning. A frame of a type that is not known is frozen under this one:
-    /// its beginning was skipped, so a newer program that knows the type must skip the rest as well.
+    /// Optional, sequenced, and permanently reserved. A frame of unknown type is frozen as this type: its start was skipped, so a
+    /// newer program that knows the type must skip the rest too.
     package static let skipped = FrameType(rawValue: 0xBF)
 }

@@ -1,4 +1,4 @@
-/// 32 hexadecimal digits, in documents.
+/// Encoded as 32 hexadecimal digits.
 extension WireID: Codable {
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
