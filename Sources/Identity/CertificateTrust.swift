@@ -1,7 +1,6 @@
 import Crypto
 import FoundationEssentials
 import Support
-import SwiftASN1
 @_spi(FixedExpiryValidationTime) import X509
 
 /// The CAs that a process trusts, and the verification of the chains that peers present.
@@ -130,42 +129,17 @@ package struct CertificateTrust: Sendable {
     }
 }
 
-/// Checks what RFC 5280 leaves to the application: the leaf is not a CA and was issued for this end of a TLS link. It also checks
-/// the CAs' expiry, ahead of ``RFC5280Policy``, whose messages print whole certificates.
-private struct LinkCertificatePolicy: VerifierPolicy {
+/// A chain that the other end of a link presented and that passed verification. A session keeps it, to verify it again after a
+/// reload.
+package struct VerifiedCertificate: Sendable, Equatable {
+    package let identity: CertificateIdentity
+    /// The leaf's serial number, in the format of `deny_serials`.
+    package let serial: String
+    /// The trust that accepted it.
+    package let trust: CertificateTrust.Version
+    let chain: [[UInt8]]
     let side: HandshakeSide
-    let now: Date
-
-    /// ``CertificateIdentity`` checks the subject alternative names, after the chain is verified.
-    let verifyingCriticalExtensions: [ASN1ObjectIdentifier] = [
-        .X509ExtensionID.extendedKeyUsage, .X509ExtensionID.subjectAlternativeName,
-    ]
-
-    func chainMeetsPolicyRequirements(chain: UnverifiedCertificateChain) async -> PolicyEvaluationResult {
-        do {
-            guard let objection = try objection(to: chain.leaf.extensions) ?? expiredAuthority(in: chain) else {
-                return .meetsPolicy
-            }
-            return .failsToMeetPolicy(reason: objection)
-        } catch {
-            return .failsToMeetPolicy(reason: "an extension cannot be read")
-        }
-    }
-
-    private func objection(to leaf: Certificate.Extensions) throws -> String? {
-        if case .isCertificateAuthority = try leaf.basicConstraints { return "it is a certificate authority's own" }
-        if let usage = try leaf.keyUsage, !usage.digitalSignature { return "its key usage lacks digitalSignature" }
-        let needed: ExtendedKeyUsage.Usage = side == .dialer ? .clientAuth : .serverAuth
-        if try leaf.extendedKeyUsage?.contains(needed) == true { return nil }
-        return "its extended key usage lacks \(side == .dialer ? "clientAuth" : "serverAuth")"
-    }
-
-    private func expiredAuthority(in chain: UnverifiedCertificateChain) -> String? {
-        for index in chain.startIndex..<chain.endIndex where now > chain[index].notValidAfter {
-            return "its authority expired on \(chain[index].notValidAfter.formatted(.iso8601)) (\(chain[index].subject))"
-        }
-        return nil
-    }
+    let verifiedAt: Date
 }
 
 /// Why a chain is rejected. Every description is one printable line.

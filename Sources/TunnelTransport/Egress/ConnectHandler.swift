@@ -29,13 +29,13 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
     /// The caller's address or PID, for logs.
     package let source: String
     private let host: any ConnectHost
-    private let access: ConnectListener.Access
+    private let access: EgressAccess
     private var state = State.reading(ConnectRequestParser())
     private var context: ChannelHandlerContext?
     private var deadline: Scheduled<Void>?
     private var sawEnd = false
 
-    init(source: String, access: ConnectListener.Access, host: any ConnectHost) {
+    init(source: String, access: EgressAccess, host: any ConnectHost) {
         self.source = source
         self.access = access
         self.host = host

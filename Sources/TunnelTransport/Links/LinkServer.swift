@@ -29,7 +29,7 @@ package final class LinkServer: Sendable {
     private let hosts: [NIOLoopBound<any LinkHost>]
     private let peers: PeerAcceptor?
     private let observer: any HandshakeObserver
-    private let metrics: TransportMetrics
+    let metrics: TransportMetrics
     private let credentials: NIOLockedValueBox<LinkCredentials>
 
     /// - Parameters:
@@ -70,23 +70,6 @@ package final class LinkServer: Sendable {
 
     /// Sets the maximum number of concurrent handshakes.
     package func setHandshakeLimit(_ limit: Int) { self.gate.setLimit(limit) }
-
-    /// Listens on `host:port`. Accepted connections are spread over the loops until their ClientHello selects one.
-    ///
-    /// - Parameter inherited: an already listening socket to use instead.
-    package func bind(
-        host: String, port: Int, inherited: CInt? = nil, group: MultiThreadedEventLoopGroup
-    ) -> EventLoopFuture<any Channel> {
-        let bootstrap = ServerBootstrap(group: group)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelOption(.backlog, value: 4_096)
-            .linkChildOptions()
-            .childChannelOption(.autoRead, value: false)
-            .pausingWhenLowOnDescriptors(counting: self.metrics.acceptPauses) { channel in
-                try channel.pipeline.syncOperations.addHandler(EntryHandler(server: self))
-            }
-        return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
-    }
 
     /// The event loop that serves a link.
     enum Home: Sendable {
