@@ -102,20 +102,18 @@ import Testing
 
     @Test func textAndBytesAgree() throws {
         let text = "000102030405060708090a0b0c0d0eff"
-        let id = try #require(InstanceID(hex: text))
+        let id = try #require(InstallationID(hex: text))
         #expect(id.description == text)
-        #expect(InstanceID(id.bytes) == id)
-        #expect(InstanceID(hex: text.uppercased()) == id)
+        #expect(id.bytes == Array(0...14) + [0xFF])
+        #expect(InstallationID(hex: text.uppercased()) == id)
         for wrong in ["", String(text.dropLast()), text + "0", text + "00", text.replacing("ff", with: "fg")] {
-            #expect(InstanceID(hex: wrong) == nil, "\(wrong)")
+            #expect(InstallationID(hex: wrong) == nil, "\(wrong)")
         }
-        #expect(InstanceID([UInt8](repeating: 0, count: 15)) == nil)
-        #expect(InstanceID([UInt8](repeating: 0, count: 17)) == nil)
     }
 
     @Test func generatedOnesDiffer() {
         var generator = SeededGenerator(seed: 11)
-        #expect(Set((0..<100).map { _ in InstanceID.generate(using: &generator) }).count == 100)
+        #expect(Set((0..<100).map { _ in InstallationID.generate(using: &generator) }).count == 100)
     }
 
     @Test func anInstallationKeepsItsID() throws {

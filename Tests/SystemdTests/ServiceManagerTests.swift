@@ -24,12 +24,11 @@ extension SystemdTests {
                 #expect(try manager.extendTimeout(by: .seconds(30)))
                 #expect(try manager.watchdog())
                 #expect(try manager.watchdogTrigger())
-                #expect(try manager.mainPID(42))
                 #expect(try manager.stopping())
                 #expect(try manager.barrier(timeout: .seconds(60)))
                 let expected = [
                     "READY=1\nSTATUS=listening", "STATUS=leader of 3 READY=0", "EXTEND_TIMEOUT_USEC=30000000", "WATCHDOG=1",
-                    "WATCHDOG=trigger", "MAINPID=42", "STOPPING=1", "BARRIER=1",
+                    "WATCHDOG=trigger", "STOPPING=1", "BARRIER=1",
                 ]
                 #expect(fake.texts == expected)
             }
@@ -45,7 +44,6 @@ extension SystemdTests {
                 #expect(try manager.extendTimeout(by: .seconds(1)) == false)
                 #expect(try manager.watchdog() == false)
                 #expect(try manager.watchdogTrigger() == false)
-                #expect(try manager.mainPID(1) == false)
                 #expect(try manager.barrier(timeout: .seconds(1)) == false)
                 #expect(try manager.store([0], name: "s", timeout: .seconds(1)) == false)
                 #expect(try manager.remove(name: "s", timeout: .seconds(1)) == false)

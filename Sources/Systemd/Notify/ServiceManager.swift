@@ -48,10 +48,6 @@ package struct ServiceManager: Sendable {
     @discardableResult
     package func watchdogTrigger() throws(SystemdError) -> Bool { try self.send(.watchdogTrigger) }
 
-    /// Another process is the main one from now on. Allowed for processes of the unit only.
-    @discardableResult
-    package func mainPID(_ id: Int32) throws(SystemdError) -> Bool { try self.send(.mainProcess(id)) }
-
     /// Waits until systemd has processed all earlier notifications (sd_notify_barrier(3)).
     ///
     /// - Throws: `ETIMEDOUT` after `timeout`.

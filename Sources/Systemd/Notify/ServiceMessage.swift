@@ -16,8 +16,6 @@ struct ServiceMessage: Equatable {
         ServiceMessage(lines: ["EXTEND_TIMEOUT_USEC=\(span.wholeMicroseconds)"])
     }
 
-    static func mainProcess(_ id: Int32) -> ServiceMessage { ServiceMessage(lines: ["MAINPID=\(id)"]) }
-
     static let watchdogPing = ServiceMessage(lines: ["WATCHDOG=1"])
     static let watchdogTrigger = ServiceMessage(lines: ["WATCHDOG=trigger"])
 
