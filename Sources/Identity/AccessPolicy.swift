@@ -89,7 +89,8 @@ package struct AccessPolicy: Sendable, Equatable {
         guard let user = protectedPorts[port], !((entry?.ports ?? []) + (ports ?? [])).contains(port...port) else {
             return .allowed
         }
-        return .refuse("mapped port \(port) is a port of \(user): choose another, or list it singly in \(Self.portsKey(entry))")
+        return .refuse(
+            "mapped port \(port) is a port of \(user): choose another, or list it individually in \(Self.portsKey(entry))")
     }
 
     /// Whether `client` may open streams to `service`.
@@ -97,7 +98,7 @@ package struct AccessPolicy: Sendable, Equatable {
         decide(for: client) { entry in
             guard let allowed = entry.services, !allowed.contains(where: { $0.matches(service) }) else { return .allowed }
             return .refuse(
-                "service \(HostName.quoted(service)) is not allowed to client \(HostName.quoted(client)): "
+                "service \(HostName.quoted(service)) is not allowed for client \(HostName.quoted(client)): "
                     + "add it to \(Self.key(entry)).services")
         }
     }
@@ -107,7 +108,7 @@ package struct AccessPolicy: Sendable, Equatable {
         decide(for: client) { entry in
             if let allowed = entry.exposures, !allowed.contains(where: { $0.matches(name) }) {
                 return .refuse(
-                    "exposure \(HostName.quoted(name)) is not allowed to client \(HostName.quoted(client)): "
+                    "exposure \(HostName.quoted(name)) is not allowed for client \(HostName.quoted(client)): "
                         + "add it to \(Self.key(entry)).exposures")
             }
             return mayMap(port, entry: entry)
@@ -151,7 +152,7 @@ package struct AccessPolicy: Sendable, Equatable {
             return .allowed
         case .picked:
             return pickedPorts(entry: entry).isEmpty
-                ? .refuse("no mapped port may be picked for this client: add a range to \(key)") : .allowed
+                ? .refuse("no dynamic port is allowed for this client: add a range to \(key)") : .allowed
         case .fixed(let number):
             if case .refused(let reason) = mayListen(on: number, entry: entry) { return .refused(reason) }
             if let ranges {

@@ -33,7 +33,7 @@ package struct CertificateAuthority: Sendable {
         let template = CertificateTemplate(
             commonName: "gotunnel CA \(cluster)", use: .authority,
             alternativeNames: [.uniformResourceIdentifier(authorityURI(cluster))], validDays: validDays)
-        return try encoded(place: "the new authority") {
+        return try encoded(place: "the new CA") {
             let certificate = try template.sign(
                 publicKey: key.publicKey, issuer: nil, issuerKey: Certificate.PrivateKey(key), at: now)
             return CertificateAuthority(
@@ -52,11 +52,11 @@ package struct CertificateAuthority: Sendable {
         let key = try PEMText.privateKey(keyPEM, place: place)
         guard certificate.publicKey == key.publicKey else {
             throw IdentityProblem(
-                .mismatch, at: place, "has a key that does not belong to its certificate", hint: "restore both files")
+                .mismatch, at: place, "has a key that does not match its certificate", hint: "restore both files")
         }
         guard let cluster = cluster(of: certificate) else {
             throw IdentityProblem(
-                .damaged, at: place, "is not an authority of gotunnel's", hint: "make one with `gotunnelctl pki init`")
+                .damaged, at: place, "is not a gotunnel CA", hint: "create one with `gotunnelctl pki init`")
         }
         return CertificateAuthority(
             certificatePEM: certificatePEM, keyPEM: keyPEM, cluster: cluster, certificate: certificate, key: key)
@@ -77,8 +77,8 @@ package struct CertificateAuthority: Sendable {
         let identity = try CertificateIdentity(cluster: cluster, role: role, name: name)
         guard now < certificate.notValidAfter else {
             throw IdentityProblem(
-                .expired, at: "the authority of \(cluster)", "ended on \(certificate.notValidAfter.formatted(.iso8601))",
-                hint: "make another with `gotunnelctl pki init`")
+                .expired, at: "the CA of \(cluster)", "expired on \(certificate.notValidAfter.formatted(.iso8601))",
+                hint: "create a new one with `gotunnelctl pki init`")
         }
         var names: [GeneralName] = [.uniformResourceIdentifier(identity.description)]
         for hostName in hostNames { names.append(try CertificateTemplate.hostName(hostName)) }
@@ -111,7 +111,7 @@ package struct CertificateAuthority: Sendable {
         do {
             return try make()
         } catch {
-            throw IdentityProblem(.damaged, at: place, "cannot be signed (\(error))", hint: "check the authority's files")
+            throw IdentityProblem(.damaged, at: place, "cannot be signed (\(error))", hint: "check the CA's files")
         }
     }
 }

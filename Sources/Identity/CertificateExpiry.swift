@@ -36,10 +36,10 @@ package struct CertificateExpiry: Sendable, Equatable {
     package var hint: String {
         switch holder {
         case .own:
-            "issue another with gotunnelctl pki issue, which overwrites none, put it in the place of this one and run gotunnelctl reload "
-                + "(a key that systemd hands over needs systemctl restart)"
+            "issue another with gotunnelctl pki issue (it never overwrites), replace this file and run gotunnelctl reload "
+                + "(a key loaded as a systemd credential needs systemctl restart)"
         case .authority:
-            "make another with gotunnelctl pki init, add its ca.crt to this file on all servers and clients and reload them, "
+            "create a new CA with gotunnelctl pki init, add its ca.crt to this file on all servers and clients and reload them, "
                 + "issue new certificates, then remove the old ca.crt"
         }
     }

@@ -37,7 +37,7 @@ package struct CertificateFingerprint: Sendable, Hashable, CustomStringConvertib
         init(_ text: String) { self.text = PrintableText.clean(text, limit: 100) }
 
         package var description: String {
-            "\"\(text)\" is not the SHA-256 of a certificate: 64 hex digits are needed, as gotunnel-server logs them at its start"
+            "\"\(text)\" is not the SHA-256 of a certificate: expected 64 hex digits, as gotunnel-server logs them at startup"
         }
     }
 }

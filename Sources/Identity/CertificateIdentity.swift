@@ -71,7 +71,7 @@ package enum CertificateIdentityError: Error, Equatable, CustomStringConvertible
         switch self {
         case .notACertificate: "the certificate cannot be read"
         case .none: "the certificate names no gotunnel://CLUSTER/client/NAME or gotunnel://CLUSTER/server/NAME"
-        case .several(let count): "the certificate has \(count) gotunnel:// names, and one is needed"
+        case .several(let count): "the certificate has \(count) gotunnel:// names, but must have exactly one"
         case .malformed(let uri):
             "the certificate's name \"\(uri)\" is neither gotunnel://CLUSTER/client/NAME nor gotunnel://CLUSTER/server/NAME"
         }

@@ -49,7 +49,7 @@ package struct CertificateTrust: Sendable {
         for certificate in certificates {
             guard case .isCertificateAuthority = try? certificate.extensions.basicConstraints else {
                 throw IdentityProblem(
-                    .damaged, at: place, "contains a certificate that is not a certificate authority's",
+                    .damaged, at: place, "contains a certificate that is not a CA certificate",
                     hint: "use the ca.crt that `gotunnelctl pki init` made")
             }
         }
@@ -91,7 +91,7 @@ package struct CertificateTrust: Sendable {
         let result = await verifier.validate(leaf: leaf, intermediates: CertificateStore(certificates.dropFirst()))
         if case .couldNotValidate(let failures) = result {
             let reason = failures.first.map { String(describing: $0.policyFailureReason) }
-            throw .untrusted(PrintableText.clean(reason ?? "no certificate authority known here signed it", limit: 120))
+            throw .untrusted(PrintableText.clean(reason ?? "it is not signed by a trusted CA", limit: 120))
         }
         let identity: CertificateIdentity
         do { identity = try CertificateIdentity(leaf) } catch { throw .identity(error) }
@@ -160,16 +160,16 @@ package enum CertificateRefusal: Error, Equatable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .noCertificate: "no certificate was shown"
+        case .noCertificate: "no certificate was presented"
         case .chainTooLong(let count):
-            "\(count) certificates were shown, at most \(CertificateTrust.maximumChainLength) are read"
+            "\(count) certificates were presented, at most \(CertificateTrust.maximumChainLength) are allowed"
         case .unreadable(let index): "certificate \(index) of the chain cannot be read"
         case .expired(let date):
             "the certificate expired on \(date.formatted(.iso8601)): issue another with `gotunnelctl pki issue`"
         case .notYetValid(let date): "the certificate is not valid before \(date.formatted(.iso8601)): compare the clocks"
         case .untrusted(let reason): "the certificate is not trusted: \(reason)"
         case .identity(let error): error.description
-        case .wrongRole(let found, let needed): "the certificate is a \(found.rawValue)'s, a \(needed.rawValue)'s is needed"
+        case .wrongRole(let found, let needed): "expected a \(needed.rawValue) certificate, got a \(found.rawValue) certificate"
         case .wrongCluster(let found):
             "the certificate is for another cluster, \(HostName.quoted(found)): to accept it, list it in tls.cluster"
         case .denied(let name, let key): "the certificate of \(name) is denied by tls.\(key)"

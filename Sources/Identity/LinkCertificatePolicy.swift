@@ -25,7 +25,7 @@ struct LinkCertificatePolicy: VerifierPolicy {
     }
 
     private func objection(to leaf: Certificate.Extensions) throws -> String? {
-        if case .isCertificateAuthority = try leaf.basicConstraints { return "it is a certificate authority's own" }
+        if case .isCertificateAuthority = try leaf.basicConstraints { return "it is a CA certificate" }
         if let usage = try leaf.keyUsage, !usage.digitalSignature { return "its key usage lacks digitalSignature" }
         let needed: ExtendedKeyUsage.Usage = side == .dialer ? .clientAuth : .serverAuth
         if try leaf.extendedKeyUsage?.contains(needed) == true { return nil }
@@ -34,7 +34,7 @@ struct LinkCertificatePolicy: VerifierPolicy {
 
     private func expiredAuthority(in chain: UnverifiedCertificateChain) -> String? {
         for index in chain.startIndex..<chain.endIndex where now > chain[index].notValidAfter {
-            return "its authority expired on \(chain[index].notValidAfter.formatted(.iso8601)) (\(chain[index].subject))"
+            return "its CA expired on \(chain[index].notValidAfter.formatted(.iso8601)) (\(chain[index].subject))"
         }
         return nil
     }

@@ -23,7 +23,7 @@ package struct PKIDirectory: Sendable {
 
     /// Loads the CA that ``initialise(cluster:at:)`` created here.
     package func authority() throws(IdentityProblem) -> CertificateAuthority {
-        let hint = "make an authority with `gotunnelctl pki init`"
+        let hint = "create a CA with `gotunnelctl pki init`"
         guard let certificate = try StateFile.read(authorityCertificate, as: .open) else {
             throw IdentityProblem(.missing, at: authorityCertificate, "does not exist", hint: hint)
         }

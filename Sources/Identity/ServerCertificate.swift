@@ -60,7 +60,7 @@ package struct ServerCertificate: Sendable {
         }
         guard let key else {
             throw IdentityProblem(
-                .missing, at: keyPath, "is missing while \(certificateFile) is there",
+                .missing, at: keyPath, "is missing although \(certificateFile) exists",
                 hint: "restore it, or remove \(certificateFile) for a new pair (clients that pin the old one need the new pin)")
         }
         return try ServerCertificate(certificate: certificate, key: key)
@@ -86,11 +86,11 @@ package struct ServerCertificate: Sendable {
         let chain = try PEMText.certificates(certificate.text, place: certificate.path)
         let privateKey = try PEMText.privateKey(key.text, place: key.path)
         guard let leaf = chain.first, let der = try? PEMText.der(leaf) else {
-            throw IdentityProblem(.damaged, at: certificate.path, "cannot be encoded again", hint: "restore it")
+            throw IdentityProblem(.damaged, at: certificate.path, "cannot be re-encoded", hint: "restore it")
         }
         guard leaf.publicKey == privateKey.publicKey else {
             throw IdentityProblem(
-                .mismatch, at: key.path, "does not belong to the certificate in \(certificate.path)",
+                .mismatch, at: key.path, "does not match the certificate in \(certificate.path)",
                 hint: "restore the file that was changed, or remove both for a new pair")
         }
         certificatePEM = certificate.text
@@ -123,7 +123,7 @@ package struct ServerCertificate: Sendable {
             pem = try PEMText.text(
                 template.sign(publicKey: key.publicKey, issuer: nil, issuerKey: Certificate.PrivateKey(key), at: now))
         } catch {
-            throw IdentityProblem(.damaged, at: path, "cannot be made (\(error))", hint: "report this")
+            throw IdentityProblem(.damaged, at: path, "cannot be created (\(error))", hint: "report this as a bug")
         }
         try StateFile.write(Array(pem.utf8), to: path, mode: 0o644)
         let keyPath = path.dropLast(certificateFile.count) + keyFile

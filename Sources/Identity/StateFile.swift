@@ -29,11 +29,11 @@ package struct StateFile: Sendable {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
-            throw .system(path, "cannot be opened", hint: "let this user read it")
+            throw .system(path, "cannot be opened", hint: "give this user read access")
         }
         defer { close(descriptor) }
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw .system(path, "cannot be examined", hint: "check the file system") }
+        guard fstat(descriptor, &status) == 0 else { throw .system(path, "cannot be inspected", hint: "check the file system") }
         guard status.st_mode & S_IFMT == S_IFREG else {
             throw IdentityProblem(.damaged, at: path, "is not a regular file", hint: "put a file there, or remove it")
         }
@@ -63,7 +63,7 @@ package struct StateFile: Sendable {
         let temporary = "\(path).new-\(String(UInt64.random(in: .min ... .max), radix: 16))"
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
-            throw .system(path, "cannot be made", hint: "let this user write to \(directory)")
+            throw .system(path, "cannot be created", hint: "give this user write access to \(directory)")
         }
         let isComplete = writeAll(bytes, to: descriptor) && fchmod(descriptor, mode) == 0 && fsync(descriptor) == 0
         let isInPlace = isComplete && rename(temporary, path) == 0
@@ -71,7 +71,8 @@ package struct StateFile: Sendable {
         close(descriptor)
         guard isInPlace else {
             unlink(temporary)
-            throw .system(path, "cannot be written", code: code, hint: "make room, and let this user write to \(directory)")
+            throw .system(
+                path, "cannot be written", code: code, hint: "free disk space, and give this user write access to \(directory)")
         }
         try syncDirectory(directory)
     }
@@ -100,7 +101,7 @@ package struct StateFile: Sendable {
             try makeDirectory(above)
             if mkdir(path, 0o700) == 0 || errno == EEXIST { return }
         }
-        throw .system(path, "cannot be made", hint: "make this directory with mode 0700 for this user")
+        throw .system(path, "cannot be created", hint: "create this directory with mode 0700 for this user")
     }
 
     /// Whether anything is at `path`, even a dangling link.
@@ -120,7 +121,7 @@ package struct StateFile: Sendable {
             bytes.append(contentsOf: chunk[..<count])
             guard bytes.count <= maximumSize else {
                 throw IdentityProblem(
-                    .damaged, at: path, "is larger than \(maximumSize) bytes", hint: "is this the right file?")
+                    .damaged, at: path, "is larger than \(maximumSize) bytes", hint: "check that the path names the right file")
             }
         }
     }
@@ -138,11 +139,11 @@ package struct StateFile: Sendable {
 
     private static func syncDirectory(_ path: String) throws(IdentityProblem) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .system(path, "cannot be opened", hint: "let this user read it") }
+        guard descriptor >= 0 else { throw .system(path, "cannot be opened", hint: "give this user read access") }
         defer { close(descriptor) }
         // Some file systems cannot fsync a directory and say EINVAL; there the rename is as durable as it gets.
         guard fsync(descriptor) == 0 || errno == EINVAL else {
-            throw .system(path, "cannot be synchronised", hint: "check the disk")
+            throw .system(path, "cannot be flushed to disk", hint: "check the disk")
         }
     }
 

@@ -24,9 +24,9 @@ package enum SystemdError: Error, Equatable, CustomStringConvertible {
 
     private static func advice(_ code: CInt) -> String? {
         switch code {
-        case ENOENT, ECONNREFUSED: "The socket that $NOTIFY_SOCKET names is not there: is it visible in this mount namespace?"
+        case ENOENT, ECONNREFUSED: "The socket that $NOTIFY_SOCKET names does not exist: is it visible in this mount namespace?"
         case ETIMEDOUT: "systemd did not answer in time"
-        case ETOOMANYREFS: "More descriptors are on their way than LimitNOFILE= allows: raise it in the unit"
+        case ETOOMANYREFS: "More file descriptors are in flight than LimitNOFILE= allows: raise it in the unit"
         default: nil
         }
     }

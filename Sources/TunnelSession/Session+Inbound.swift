@@ -99,9 +99,9 @@ extension Session {
 
     private func refusalForNewStream() -> Refusal? {
         if self.isDraining { return Refusal(.draining, "this process is draining") }
-        if self.pressure != .none { return Refusal(.busy, "the memory budget is nearly used up") }
+        if self.pressure != .none { return Refusal(.busy, "the memory budget is nearly exhausted") }
         if self.streams.count >= self.configuration.streams {
-            return Refusal(.busy, "the session has its \(self.configuration.streams) streams already")
+            return Refusal(.busy, "the session has reached its limit of \(self.configuration.streams) streams")
         }
         return nil
     }

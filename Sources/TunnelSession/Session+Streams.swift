@@ -6,13 +6,13 @@ extension Session {
     /// Requests a stream from the peer. The outcome arrives as events: accepted, then opened or refused.
     package mutating func open(_ open: Open) throws(Refusal) -> StreamID {
         guard !self.isPeerDraining else { throw Refusal(.draining, "the other end is draining") }
-        guard self.pressure == .none else { throw Refusal(.busy, "the memory budget is nearly used up") }
+        guard self.pressure == .none else { throw Refusal(.busy, "the memory budget is nearly exhausted") }
         guard self.streams.count < self.configuration.streams else {
-            throw Refusal(.busy, "the session has its \(self.configuration.streams) streams already")
+            throw Refusal(.busy, "the session has reached its limit of \(self.configuration.streams) streams")
         }
         guard self.controlBytes <= self.configuration.controlBytes / 2 else {
             // Programs may keep retrying during a link outage; their OPENs must not trip the control flood limit.
-            throw Refusal(.busy, "too many requests wait for the other end")
+            throw Refusal(.busy, "too many requests are waiting for the other end")
         }
         while self.nextStream == 0 || self.streams[self.nextStream] != nil { self.nextStream &+= 2 }
         let id = self.nextStream

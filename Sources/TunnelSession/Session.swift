@@ -277,7 +277,7 @@ package struct Session: Sendable {
     package mutating func undrain() {
         guard self.isDraining else { return }
         self.isDraining = false
-        self.send(.goAway(GoAway(deadlineMilliseconds: 0, reason: "the drain was called off")))
+        self.send(.goAway(GoAway(deadlineMilliseconds: 0, reason: "the drain was cancelled")))
     }
 
     mutating func enqueueControl(_ frame: ByteBuffer) {

@@ -35,7 +35,7 @@ extension ByteBuffer {
     }
 
     package mutating func readWireBytes(_ count: Int, _ what: StaticString) throws(WireError) -> [UInt8] {
-        guard let bytes = self.readBytes(length: count) else { throw WireError(.malformed, "\(what) is cut short") }
+        guard let bytes = self.readBytes(length: count) else { throw WireError(.malformed, "\(what) is truncated") }
         return bytes
     }
 
@@ -48,7 +48,7 @@ extension ByteBuffer {
     private mutating func readShort(_ what: StaticString, _ make: (UnsafeRawBufferPointer) -> String) throws(WireError) -> String
     {
         let length = Int(try self.readWire(UInt8.self, what))
-        guard let bytes = self.readSlice(length: length) else { throw WireError(.malformed, "\(what) is cut short") }
+        guard let bytes = self.readSlice(length: length) else { throw WireError(.malformed, "\(what) is truncated") }
         return bytes.withUnsafeReadableBytes(make)
     }
 

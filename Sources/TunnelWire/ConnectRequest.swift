@@ -33,7 +33,7 @@ package struct ConnectRequestParser: Sendable {
         self.bytes.writeImmutableBuffer(more)
         let view = self.bytes.readableBytesView.prefix(Self.longestHead)
         guard view.starts(with: "CONNECT ".utf8.prefix(view.count)) else {
-            throw ConnectError(405, "only HTTP CONNECT is served: write proxyProtocol: HTTPConnect in the egress selector file")
+            throw ConnectError(405, "only HTTP CONNECT is supported: set proxyProtocol: HTTPConnect in the egress selector file")
         }
         guard let end = view.dropFirst(max(0, self.searched - 3)).firstRange(of: "\r\n\r\n".utf8)?.upperBound else {
             guard view.count < Self.longestHead else {

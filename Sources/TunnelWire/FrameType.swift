@@ -116,7 +116,7 @@ package struct FrameHeader: Equatable, Sendable {
     /// Validates the header, before any memory is allocated for its payload.
     package func check() throws(WireError) {
         guard self.type.isKnown || self.type.isOptional else {
-            throw WireError(.unknownFrame, "frame type \(self.type.rawValue) is critical and not known here")
+            throw WireError(.unknownFrame, "frame type \(self.type.rawValue) is unknown and not optional")
         }
         guard self.length <= self.type.payloadLimit else {
             throw WireError(.tooLong, "frame type \(self.type.rawValue) with \(self.length) bytes of payload")

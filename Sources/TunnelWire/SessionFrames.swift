@@ -72,7 +72,7 @@ package enum ControlMessage: Equatable, Sendable {
         case .dead: self = .dead(try DeadServers(reading: &payload))
         case .elsewhere: self = .elsewhere(try HealthyElsewhere(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
-        case .cluster: throw WireError(.unexpected, "a frame of control links inside a session")
+        case .cluster: throw WireError(.unexpected, "a control link frame inside a session")
         default: return nil
         }
     }

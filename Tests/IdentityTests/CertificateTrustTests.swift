@@ -104,7 +104,7 @@ import X509
         let error = await #expect(throws: CertificateRefusal.self) {
             try await oldTrust.verify(chain: [leaf], roles: [.client], side: .dialer, at: testTime + 11 * day)
         }
-        #expect(error?.description.contains("its authority expired on 2026-03-11T12:00:00Z (CN=gotunnel CA lab)") == true)
+        #expect(error?.description.contains("its CA expired on 2026-03-11T12:00:00Z (CN=gotunnel CA lab)") == true)
     }
 
     @Test func noCertificateOutlivesItsAuthority() throws {
@@ -116,7 +116,8 @@ import X509
         }
         let late = problem { _ = try authority.issue(role: .client, name: "a", at: testTime + 100 * day) }
         #expect(late?.kind == .expired)
-        #expect(late?.description.contains("ended on 2026-06-09T12:00:00Z: make another with `gotunnelctl pki init`") == true)
+        #expect(
+            late?.description.contains("expired on 2026-06-09T12:00:00Z: create a new one with `gotunnelctl pki init`") == true)
     }
 
     @Test func ofSeveralAuthoritiesTheFirstToEndIsTold() throws {

@@ -22,7 +22,7 @@ import Testing
         #expect(self.allows(policy, 6443) && policy.mayListen(on: 6443, client: "w1").isAllowed)
         #expect(!self.allows(policy, 6443, "w2") && self.allows(policy, 6444, "w2"))
         let reason =
-            "mapped port 6443 is a port of kube-apiserver: choose another, or list it singly in server.clients.\"*\".ports"
+            "mapped port 6443 is a port of kube-apiserver: choose another, or list it individually in server.clients.\"*\".ports"
         #expect(policy.mayListen(on: 6443, client: "w2") == .refused(reason))
     }
 

@@ -44,7 +44,7 @@ extension SystemdTests {
             for _ in 0..<12 { sent.mayEnd.signal() }
             #expect(writer.flush(timeout: .seconds(60)))
             let expected =
-                ["first"] + (0..<10).map { "\($0)" } + ["log entries dropped because the journal did not take them: 990"]
+                ["first"] + (0..<10).map { "\($0)" } + ["log entries dropped because the journal did not accept them: 990"]
             #expect(sent.all == expected)
         }
 
@@ -61,7 +61,7 @@ extension SystemdTests {
             writer.write(entry("taken"))
             #expect(writer.flush(timeout: .seconds(60)))
             // The count may go out before the entry or after it.
-            #expect(sent.all.sorted() == ["log entries dropped because the journal did not take them: 3", "taken"])
+            #expect(sent.all.sorted() == ["log entries dropped because the journal did not accept them: 3", "taken"])
         }
 
         /// With journald itself, where one runs: under systemd, and so in a systemd in namespaces.

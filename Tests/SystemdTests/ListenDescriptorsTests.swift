@@ -36,9 +36,9 @@ extension SystemdTests {
             #expect(sorted.unsuitable == [admin])
             #expect(sorted.unknown == [stray])
             let expected = [
-                "systemd handed over 'lnik' (descriptor 6, a TCP listener), a name that is not known here: "
+                "systemd handed over 'lnik' (descriptor 6, a TCP listener), an unknown name: "
                     + "see FileDescriptorName= of the socket unit",
-                "systemd handed over 'admin' (descriptor 5, a TCP listener), which is not what that name is for: see the socket unit",
+                "systemd handed over 'admin' (descriptor 5, a TCP listener), which is the wrong type for that name: see the socket unit",
             ]
             #expect(sorted.complaints == expected)
         }

@@ -58,8 +58,8 @@ extension SystemdTests {
                 #expect(error == .failed(call: "sd_notify READY=1", code: ENOENT))
                 #expect(
                     error?.description
-                        == "sd_notify READY=1 failed: No such file or directory (errno 2). The socket that $NOTIFY_SOCKET names is "
-                        + "not there: is it visible in this mount namespace?")
+                        == "sd_notify READY=1 failed: No such file or directory (errno 2). The socket that $NOTIFY_SOCKET names "
+                        + "does not exist: is it visible in this mount namespace?")
             }
         }
 

@@ -70,7 +70,7 @@ extension Transport {
                 let tls = try TLSContext.dialer(certificate: pairing.issue(.server, "worker-1"), trust: pairing.trust)
                 _ = try await bed.refusal(try bed.dialer(credential: .certificate, tls: tls))
                 #expect(try await bed.soleFailure() == .authentication)
-                #expect(bed.observer.failures.entries[0].detail == "the certificate is a server's, a client's is needed")
+                #expect(bed.observer.failures.entries[0].detail == "expected a client certificate, got a server certificate")
             }
         }
 
@@ -123,7 +123,7 @@ extension Transport {
                 let tls = try TLSContext.dialer(certificate: pairing.issue(.client, "worker-1"))
                 let error = try await bed.refusal(try bed.dialer(credential: .certificate, tls: tls))
                 #expect(error.failure == .authentication)
-                #expect(error.detail.hasPrefix("nothing vouches for the server"))
+                #expect(error.detail.hasPrefix("cannot verify the server"))
                 #expect(bed.hostEvents.entries.isEmpty)
                 // The pin is enough.
                 let pinned = try bed.dialer(credential: .certificate, tls: tls, pins: [bed.certificate.fingerprint])

@@ -120,7 +120,7 @@ import TunnelWire
         for made in [Proof(link: []), Proof(link: [UInt8](repeating: 0, count: 32))] {
             var other = dialer
             let error = self.failure { _ = try other.receive(try self.frames(made.frame())[0]) }
-            #expect(error?.detail == "the server does not know the token: it may not be the one you mean")
+            #expect(error?.detail == "the server's proof of the token is invalid: it may be the wrong server or an impostor")
         }
     }
 
@@ -141,7 +141,7 @@ import TunnelWire
         let welcome = Welcome(session: ticket.session, secret: [], resumed: true, received: 3)
         let lie = try self.frames(try #require(acceptor.welcome(welcome, secret: wrong)))
         let error = self.failure { _ = try dialer.receive(lie[0]) }
-        #expect(error?.detail == "the server does not know the secret of the session")
+        #expect(error?.detail == "the server's proof of the session secret is invalid")
 
         ticket.server = WireID(high: 0, low: 1)
         var (lost, other) = (self.dialer(ticket: ticket), try self.acceptor())

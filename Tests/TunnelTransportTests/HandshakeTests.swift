@@ -152,7 +152,7 @@ extension Transport {
                 (hello.minimumVersion, hello.maximumVersion) = (2, 3)
                 peer.send(hello.frame())
                 try await peer.waitClosed()
-                let reason = "protocol 2...3 offered, 1 needed: use one version on both ends"
+                let reason = "protocol 2...3 offered, 1 required: run the same version on both ends"
                 #expect(try peer.closeFrame() == Close(.versionMismatch, reason))
                 #expect(bed.observer.kinds == [.version])
             }
@@ -206,7 +206,7 @@ extension Transport {
             }
         }
 
-        // MARK: The dialer's own patience
+        // MARK: The dialer's own timeout
 
         @Test func aServerThatSaysNothingIsGivenUp() async throws {
             var options = TunnelBed.Options()

@@ -26,12 +26,14 @@ extension Transport {
         @Test(arguments: [
             "GET / HTTP/1.1\r\nHost: server-1\r\n\r\n", "SSH-2.0-OpenSSH_9.2\r\n", "\u{16}\u{3}\u{1}\u{0}\u{4}abcd",
         ])
-        func anotherProtocol(greeting: String) async throws {
+        func anotherProtocol(firstBytes: String) async throws {
             try await TunnelBed.with { bed in
                 let peer = try await RawPeer.connect(port: bed.serverPort, offer: nil, group: bed.clientGroup)
-                peer.send(Array(greeting.utf8))
+                peer.send(Array(firstBytes.utf8))
                 try await peer.waitClosed()
                 #expect(try await bed.soleFailure() == .tls)
+                let detail = try #require(bed.observer.failures.entries.first).detail
+                #expect(detail.wholeMatch(of: /TLS handshake failed: [a-z ]+ \([A-Z_]+\)/) != nil, "\(detail)")
                 try await self.serverIsWell(bed)
             }
         }
@@ -42,7 +44,7 @@ extension Transport {
                 for round in 1...40 {
                     let peer = try await RawPeer.connect(port: bed.serverPort, offer: nil, group: bed.clientGroup)
                     var bytes = rng.bytes(Int.random(in: 1...3_000, using: &rng))
-                    // Some begin like a TLS handshake record, so that the greeting's own fields are met.
+                    // Some begin like a TLS handshake record, so that the ClientHello parser is reached.
                     if round % 2 == 0 { bytes = [22, 3, UInt8(round % 5), UInt8(round % 8), 0] + bytes }
                     peer.send(bytes)
                     try await peer.waitClosed()
@@ -134,7 +136,7 @@ extension Transport {
             }
         }
 
-        /// A greeting in driblets meets the same bound, also when the connection then belongs on another loop.
+        /// A ClientHello sent byte by byte has the same timeout, also when the connection then belongs on another loop.
         @Test func aClientHelloSentByteByByteTimesOut() async throws {
             try await TunnelBed.with(self.shortTimeout()) { bed in
                 let socket = try await onThread { try RawSocket.connect(port: bed.serverPort) }

@@ -129,7 +129,7 @@ extension Transport {
                 // The budget is more than used up: nobody else gets in.
                 #expect(try await onThread { try RawSocket.connect(port: port).drain().end } == .reset)
                 try await eventually("the refusal is reported") {
-                    client.outcomes.entries.last == .refused(Refusal(.busy, "the memory budget is nearly used up"))
+                    client.outcomes.entries.last == .refused(Refusal(.busy, "the memory budget is nearly exhausted"))
                 }
                 bed.proxy.setDown(false)
                 try await eventually("all that was sent arrived") {

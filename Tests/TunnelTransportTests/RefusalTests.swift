@@ -43,7 +43,7 @@ extension Transport {
                 bed.targets.add("nowhere", Targets.Target(host: "255.255.255.255", port: 9))
                 let (end, outcome, _) = try await self.attempt(bed, "nowhere")
                 #expect(end == .reset)
-                #expect(self.refusal(outcome) == Refusal(.unreachable, "255.255.255.255:9: no route to the host"))
+                #expect(self.refusal(outcome) == Refusal(.unreachable, "255.255.255.255:9: no route to host"))
             }
         }
 
@@ -62,7 +62,7 @@ extension Transport {
                 let (end, outcome, _) = try await self.attempt(bed, "slow")
                 #expect(end == .reset)
                 #expect(self.refusal(outcome)?.code == .timedOut)
-                #expect(self.refusal(outcome)?.reason == "127.0.0.1:\(target.port): no answer to the connection attempt")
+                #expect(self.refusal(outcome)?.reason == "127.0.0.1:\(target.port): connection timed out")
             }
         }
 
@@ -131,7 +131,7 @@ extension Transport {
                 try await eventually("two streams are open") { client.outcomes.count == 2 }
                 #expect(try await onThread { try RawSocket.connect(port: port).drain().end } == .reset)
                 try await eventually("the refusal is reported") {
-                    client.outcomes.entries.last == .refused(Refusal(.busy, "the session has its 2 streams already"))
+                    client.outcomes.entries.last == .refused(Refusal(.busy, "the session has reached its limit of 2 streams"))
                 }
                 for socket in kept { socket.close() }
             }

@@ -58,7 +58,7 @@ package enum HandoffCheck {
                 guard reader.heldBytes <= HandoffFormat.recordPayload + 64 else { return "\(reader.heldBytes) bytes are held" }
             }
             try reader.finish()
-            return reader.software == nil ? "it is whole, and nobody wrote it" : nil
+            return reader.software == nil ? "a complete handoff names no writer" : nil
         } catch {
             return Self.isOneLine(error.description) ? nil : "a message that is not one printable line"
         }

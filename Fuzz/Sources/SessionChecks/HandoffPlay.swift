@@ -70,7 +70,7 @@ struct HandoffPlay {
         var decoder = FrozenSessionDecoder()
         do throws(ThawError) {
             for record in FrozenSessionEncoder(frozen) {
-                if record.payload.readableBytes > HandoffFormat.recordPayload { self.broken = "a record above its bound" }
+                if record.payload.readableBytes > HandoffFormat.recordPayload { self.broken = "a record exceeds the size limit" }
                 guard let read = try decoder.take(record) else { continue }
                 guard read.isSame(as: frozen) else {
                     self.broken = "another session came out than went in"

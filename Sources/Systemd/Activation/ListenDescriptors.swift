@@ -86,8 +86,8 @@ package struct SortedDescriptors: Equatable, Sendable {
 
     /// A warning for each unusable descriptor.
     package var complaints: [String] {
-        let unknown = "a name that is not known here: see FileDescriptorName= of the socket unit"
-        let unsuitable = "which is not what that name is for: see the socket unit"
+        let unknown = "an unknown name: see FileDescriptorName= of the socket unit"
+        let unsuitable = "which is the wrong type for that name: see the socket unit"
         return self.unknown.map { "systemd handed over \($0), \(unknown)" }
             + self.unsuitable.map { "systemd handed over \($0), \(unsuitable)" }
     }

@@ -97,7 +97,7 @@ package final class JournalWriter: JournalSink {
 
     /// If this fails too, the count carries over to the next attempt.
     private func reportLoss(_ count: Int) {
-        let text = "log entries dropped because the journal did not take them: \(count)"
+        let text = "log entries dropped because the journal did not accept them: \(count)"
         if self.isSent(JournalEntry(message: text, priority: .warning, fields: ["dropped": "\(count)"])) { return }
         self.state.withLock { $0.dropped += count }
     }

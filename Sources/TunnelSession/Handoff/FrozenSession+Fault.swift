@@ -20,7 +20,7 @@ extension FrozenSession {
 
     private var countFault: String? {
         let counts = [self.received, self.sent, self.acknowledged, self.replayedBytes, UInt64(clamping: self.resumes)]
-        if let count = counts.first(where: { $0 > Self.largestCount }) { return "a count of \(count) cannot be" }
+        if let count = counts.first(where: { $0 > Self.largestCount }) { return "impossible count \(count)" }
         if self.resumes < 0 { return "it was resumed \(self.resumes) times" }
         let taken = UInt64(clamping: self.incomplete?.taken ?? 0)
         return taken <= self.received ? nil : "\(taken) bytes of an incomplete frame, but only \(self.received) bytes received"
@@ -49,7 +49,7 @@ extension FrozenSession {
         let wanted = self.sent - self.acknowledged
         // The first frame may be acknowledged in part, but not in full.
         let fits = self.replay.isEmpty ? wanted == 0 : bytes - first < wanted && wanted <= bytes
-        return fits && bytes <= self.sent ? nil : "\(bytes) bytes of frames are kept, but \(wanted) are not acknowledged"
+        return fits && bytes <= self.sent ? nil : "\(bytes) bytes of frames are stored, but \(wanted) are unacknowledged"
     }
 
     private var controlFault: String? {
@@ -84,7 +84,7 @@ extension FrozenSession {
         var seen: Set<StreamID> = []
         seen.reserveCapacity(self.streams.count)
         for stream in self.streams {
-            if !seen.insert(stream.id).inserted { return "stream \(stream.id) is there twice" }
+            if !seen.insert(stream.id).inserted { return "stream \(stream.id) appears twice" }
             if stream.id == 0 { return "a stream has the id 0" }
             let isOpener = stream.phase == .opening || stream.phase == .accepted
             guard stream.phase == .open || self.isOwn(stream.id) == isOpener else {
@@ -114,7 +114,7 @@ extension FrozenSession.Stream {
         if self.phase != .open, self.isRemoteFinished || self.remaining != self.window || self.outstanding != 0 {
             return "has received something before it was open"
         }
-        return self.isFinSent && self.isRemoteFinished && self.outstanding == 0 ? "is over" : nil
+        return self.isFinSent && self.isRemoteFinished && self.outstanding == 0 ? "is already closed" : nil
     }
 }
 
@@ -123,10 +123,10 @@ extension ByteBuffer {
     fileprivate var frameFault: String? {
         guard let header = self.frameHeader else { return "is shorter than a header" }
         guard header.length == self.readableBytes - Limits.frameHeader else {
-            return "is \(self.readableBytes) bytes long, but says \(header.length) and a header"
+            return "is \(self.readableBytes) bytes long, but its header declares a payload of \(header.length)"
         }
         guard header.type.isSequenced else { return "is not sequenced" }
-        do throws(WireError) { try header.check() } catch { return "is wrong: \(error)" }
+        do throws(WireError) { try header.check() } catch { return "is invalid: \(error)" }
         return nil
     }
 }

@@ -85,6 +85,6 @@ package struct ThawError: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
     init(_ fault: String) {
-        self.description = PrintableText.clean("a frozen session cannot go on, its streams are reset: \(fault)", limit: 300)
+        self.description = PrintableText.clean("cannot restore a session, its streams are reset: \(fault)", limit: 300)
     }
 }

@@ -24,7 +24,7 @@ package struct FrozenSessionDecoder: Sendable {
             return try self.read(record)
         } catch {
             self = FrozenSessionDecoder(maximumStreams: self.maximumStreams)
-            throw ThawError("its record of kind 0x\(record.kind) is wrong: \(error.detail)")
+            throw ThawError("its record of kind 0x\(record.kind) is invalid: \(error.detail)")
         }
     }
 
@@ -56,7 +56,7 @@ package struct FrozenSessionDecoder: Sendable {
     private mutating func readStreams(_ payload: inout ByteBuffer, into frozen: inout FrozenSession) throws(WireError) {
         while payload.readableBytes > 0 {
             let length = Int(try payload.readWire(UInt16.self, "length of a stream"))
-            guard var entry = payload.readSlice(length: length) else { throw WireError(.malformed, "a stream is cut short") }
+            guard var entry = payload.readSlice(length: length) else { throw WireError(.malformed, "a stream is truncated") }
             // Check the limit first: a few bytes of input take many more in memory.
             guard frozen.streams.count < self.maximumStreams else {
                 throw WireError(.tooLong, "more than \(self.maximumStreams) streams")
@@ -72,9 +72,9 @@ package struct FrozenSessionDecoder: Sendable {
         while payload.readableBytes > 0 {
             let id = try payload.readWire(StreamID.self, "stream of queued bytes")
             let length = Int(try payload.readWire(UInt32.self, "length of queued bytes"))
-            guard let index = self.indices[id] else { throw WireError(.unexpected, "bytes for stream \(id), which is not there") }
+            guard let index = self.indices[id] else { throw WireError(.unexpected, "bytes for unknown stream \(id)") }
             guard length > 0, let bytes = payload.readSlice(length: length) else {
-                throw WireError(.malformed, "bytes of stream \(id) are cut short")
+                throw WireError(.malformed, "bytes of stream \(id) are truncated")
             }
             // Copied so that a few bytes do not pin the whole record, with headroom for a frame header.
             frozen.streams[index].queued.append(bytes.copied(headroom: Limits.frameHeader))
@@ -87,7 +87,7 @@ package struct FrozenSessionDecoder: Sendable {
         let names = ["unacknowledged frames", "control frames", "streams", "queued bytes"]
         for (count, name) in zip(found, names) {
             let wanted = try payload.readWire(UInt64.self, "a number")
-            guard count == wanted else { throw WireError(.malformed, "\(count) \(name) came, not \(wanted)") }
+            guard count == wanted else { throw WireError(.malformed, "expected \(wanted) \(name), found \(count)") }
         }
     }
 }
@@ -96,9 +96,9 @@ extension Array where Element == ByteBuffer {
     /// Appends complete frames, each copied so that it does not pin the record.
     fileprivate mutating func readFrames(_ payload: inout ByteBuffer) throws(WireError) {
         while payload.readableBytes > 0 {
-            guard let header = payload.frameHeader else { throw WireError(.malformed, "a frame's header is cut short") }
+            guard let header = payload.frameHeader else { throw WireError(.malformed, "a frame's header is truncated") }
             guard let frame = payload.readSlice(length: Limits.frameHeader + header.length) else {
-                throw WireError(.malformed, "a frame is cut short")
+                throw WireError(.malformed, "a frame is truncated")
             }
             self.append(frame.copied())
         }
@@ -130,11 +130,11 @@ extension FrozenSession {
         self.control = []
         self.streams = []
         let header = FrameHeader(packed: try payload.readWire(UInt64.self, "incomplete frame"))
-        let missing = Int(try payload.readWire(UInt32.self, "bytes it lacks"))
-        let length = Int(try payload.readWire(UInt32.self, "its length"))
+        let missing = Int(try payload.readWire(UInt32.self, "missing length of the incomplete frame"))
+        let length = Int(try payload.readWire(UInt32.self, "length of the incomplete frame"))
         guard flags.contains(.hasIncomplete) else { return }
         guard let gathered = payload.readSlice(length: length) else {
-            throw WireError(.malformed, "an incomplete frame is cut short")
+            throw WireError(.malformed, "an incomplete frame is truncated")
         }
         self.incomplete = IncompleteFrame(header: header, missing: missing, gathered: gathered.copied())
     }
@@ -155,6 +155,6 @@ extension FrozenSession.Stream {
         self.sendCredit = Int(try entry.readWire(UInt32.self, "credit"))
         self.window = Int(try entry.readWire(UInt32.self, "window"))
         self.remaining = Int(try entry.readWire(UInt32.self, "rest of the window"))
-        self.outstanding = Int(try entry.readWire(UInt32.self, "bytes not taken"))
+        self.outstanding = Int(try entry.readWire(UInt32.self, "outstanding bytes"))
     }
 }

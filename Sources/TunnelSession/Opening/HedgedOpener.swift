@@ -239,7 +239,7 @@ package struct HedgedOpener: Sendable {
     private mutating func hold(_ id: OpeningID, _ now: Instant) {
         guard self.openings[id]?.heldSince == nil else { return }
         guard self.heldCount < Self.holdCount else {
-            return self.fail(id, Refusal(.busy, "\(Self.holdCount) connections wait for a session already"))
+            return self.fail(id, Refusal(.busy, "\(Self.holdCount) connections are already waiting for a session"))
         }
         self.heldCount += 1
         self.openings[id]?.heldSince = now

@@ -119,10 +119,8 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        if case NIOSSLError.handshakeFailed(let cause) = error {
-            // The library's text ends in the path of its own source file.
-            let reason = "\(cause)".split(separator: "OPENSSL_internal:").last?.prefix { $0 != " " && $0 != "]" } ?? ""
-            self.host.rejected(ConnectError(403, "TLS handshake failed: \(reason)"), source: self.source)
+        if case NIOSSLError.handshakeFailed = error {
+            self.host.rejected(ConnectError(403, "TLS handshake failed: \(LinkError.text(error))"), source: self.source)
         }
         self.state = .done
         context.close(promise: nil)

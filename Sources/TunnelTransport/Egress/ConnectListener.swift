@@ -27,7 +27,7 @@ package struct ConnectListener: Sendable {
             }
             let source = channel.peerCredentials.map { "pid \($0.pid)" } ?? channel.remoteAddress?.shortText ?? "unknown"
             guard connections.admit(channel, limit: Self.connectionLimit) else {
-                let error = ConnectError(503, "the egress listener has its \(Self.connectionLimit) connections already")
+                let error = ConnectError(503, "the egress listener has reached its limit of \(Self.connectionLimit) connections")
                 host.rejected(error, source: source)
                 throw error
             }

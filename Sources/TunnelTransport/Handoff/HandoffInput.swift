@@ -43,8 +43,8 @@ package struct HandoffInput {
     }
 
     private mutating func next(_ kind: HandoffKind) throws -> ByteBuffer {
-        guard let record = try self.next() else { throw WireError(.malformed, "a handoff ends too early") }
-        guard record.kind == kind else { throw WireError(.unexpected, "a record 0x\(record.kind) where 0x\(kind) belongs") }
+        guard let record = try self.next() else { throw WireError(.malformed, "the handoff ends unexpectedly") }
+        guard record.kind == kind else { throw WireError(.unexpected, "expected record 0x\(kind), found 0x\(record.kind)") }
         return record.payload
     }
 
@@ -55,7 +55,7 @@ package struct HandoffInput {
             if self.bytes.readableBytes == 0 { self.bytes = try self.next(.bytes) }
             let length = min(count - result.readableBytes, self.bytes.readableBytes)
             guard length > 0, let piece = self.bytes.readSlice(length: length) else {
-                throw WireError(.malformed, "a record without bytes")
+                throw WireError(.malformed, "empty bytes record")
             }
             result.writeImmutableBuffer(piece)
         }
@@ -74,7 +74,7 @@ extension HandoffInput {
                 return FrozenDriver(session: session, connections: try self.readConnections())
             }
         }
-        throw WireError(.malformed, "a session is not whole")
+        throw WireError(.malformed, "incomplete session")
     }
 
     package mutating func readConnections() throws -> [FrozenConnection] {
@@ -85,7 +85,7 @@ extension HandoffInput {
         while connections.count < count {
             if payload.readableBytes == 0 { payload = try self.next(.connections) }
             let length = Int(try payload.readWire(UInt16.self, "length of a connection"))
-            guard var entry = payload.readSlice(length: length) else { throw WireError(.malformed, "a connection is cut short") }
+            guard var entry = payload.readSlice(length: length) else { throw WireError(.malformed, "a connection is truncated") }
             let (connection, unsent, unread) = try FrozenConnection.read(&entry)
             connections.append(connection)
             lengths.append((unsent, unread))
@@ -100,12 +100,12 @@ extension HandoffInput {
     package mutating func readGossipChannel() throws -> GossipChannel.Frozen {
         var head = try self.read(5 * 8)
         var numbers: [Int] = []
-        for _ in 0..<5 { numbers.append(Int(clamping: try head.readWire(UInt64.self, "a number of a lane"))) }
+        for _ in 0..<5 { numbers.append(Int(clamping: try head.readWire(UInt64.self, "gossip channel header"))) }
         var gossipChannel = GossipChannel.Frozen()
         (gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.owedCredit) = (numbers[1], numbers[2], numbers[3])
         guard numbers[0] <= 1 << 20, numbers[4] <= ClusterLimits.dataMessage,
             max(gossipChannel.credit, gossipChannel.peerCredit, gossipChannel.owedCredit) <= ClusterLimits.gossipWindow
-        else { throw WireError(.malformed, "a lane beyond its bounds") }
+        else { throw WireError(.malformed, "gossip channel exceeds its limits") }
         var table = try self.read(numbers[0] * 5)
         var pieces: [(length: Int, isLast: Bool)] = []
         for _ in 0..<numbers[0] {
@@ -130,7 +130,7 @@ extension FrozenConnection {
             isOpen: flags.contains(.isOpen), age: age)
         guard flags.contains(.hasSocket) else { return (connection, 0, 0) }
         var numbers: [UInt64] = []
-        for _ in 0..<4 { numbers.append(try entry.readWire(UInt64.self, "a number of a connection")) }
+        for _ in 0..<4 { numbers.append(try entry.readWire(UInt64.self, "connection entry")) }
         let unsent = Int(try entry.readWire(UInt32.self, "unsent bytes"))
         let unread = Int(try entry.readWire(UInt32.self, "unread bytes"))
         connection.socket = FrozenSocket(

@@ -56,7 +56,8 @@ final class AcceptorHandler: ChannelInboundHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let event = event as? TLSUserEvent, case .handshakeCompleted(let agreed) = event {
             guard agreed == TLSContext.applicationProtocol else {
-                return self.fail(context, HandshakeError(.tls, "the dialer does not speak \(TLSContext.applicationProtocol)"))
+                return self.fail(
+                    context, HandshakeError(.tls, "the dialer did not negotiate ALPN \(TLSContext.applicationProtocol)"))
             }
             self.begin(context)
         } else if event is HandshakeDeadline.Expired {
@@ -113,11 +114,11 @@ final class AcceptorHandler: ChannelInboundHandler {
             try self.carry(peers.session(for: peer), of: peer, context)
         case .loop(let index, let count, let clients, _) where peer.hello.role == .client:
             guard Placement.loop(key: Placement.key(client: peer.hello.name), count: count) == index else {
-                throw Self.misplaced("the TLS host name does not belong to the client name")
+                throw Self.misplaced("the TLS server name (SNI) does not match the client name")
             }
             try self.carry(clients.session(for: peer), of: peer, context)
         default:
-            throw Self.misplaced("the TLS host name does not belong to this kind of link")
+            throw Self.misplaced("the TLS server name (SNI) does not match this kind of link")
         }
     }
 
@@ -206,15 +207,15 @@ final class AcceptorHandler: ChannelInboundHandler {
         if let refusal = self.seen.value.refusal {
             self.fail(context, HandshakeError(.authentication, refusal.description))
         } else if self.handshake == nil {
-            self.fail(context, HandshakeError(.tls, "no TLS 1.3 handshake: \(LinkError.text(error))"))
+            self.fail(context, HandshakeError(.tls, "TLS handshake failed: \(LinkError.text(error))"))
         } else {
             self.fail(
-                context, HandshakeError(.disconnected, "the connection broke during the handshake: \(LinkError.text(error))"))
+                context, HandshakeError(.disconnected, "connection lost during the handshake: \(LinkError.text(error))"))
         }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.fail(context, HandshakeError(.disconnected, "the dialer went away during the handshake"))
+        self.fail(context, HandshakeError(.disconnected, "the dialer disconnected during the handshake"))
         self.deadline.finish()
         context.fireChannelInactive()
     }

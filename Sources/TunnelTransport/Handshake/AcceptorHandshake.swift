@@ -121,7 +121,7 @@ struct AcceptorHandshake {
     private func admit(_ dialer: Hello) throws(HandshakeError) {
         guard dialer.role == .server else { return }
         guard self.authenticator.peers != nil else {
-            throw .forbidden("this server has no cluster section and takes no peers: configure a cluster secret on both")
+            throw .forbidden("this server has no cluster section and accepts no peers: configure a cluster secret on both")
         }
         guard !(dialer.isControlLink && dialer.resume != nil) else {
             throw .malformed(WireError(.unexpected, "a control link has no session to resume"))
@@ -163,17 +163,17 @@ struct AcceptorHandshake {
     /// TLS has verified the chain; this checks that the certificate matches the dialer's role and name.
     private func verifyCertificate(_ dialer: Hello) throws(HandshakeError) -> VerifiedToken? {
         guard let identity = self.dialerCertificate else {
-            throw .authentication("no certificate from \(self.who(dialer)), although it chose that method")
+            throw .authentication("no certificate from \(self.who(dialer)), although it chose certificate authentication")
         }
         let needed: CertificateRole = dialer.role == .server ? .server : .client
         guard identity.role == needed else {
-            throw .forbidden("the certificate is a \(identity.role.rawValue)'s, a \(needed.rawValue)'s is needed")
+            throw .forbidden("expected a \(needed.rawValue) certificate, got a \(identity.role.rawValue) certificate")
         }
         guard identity.name == dialer.name else {
             throw .forbidden("the certificate is for \(identity.name), not for \(dialer.name)")
         }
         guard dialer.role == .client || self.authenticator.peers?.acceptsCertificates == true else {
-            throw .forbidden("this server knows its peers by a cluster secret: use one instead of the certificate")
+            throw .forbidden("this server authenticates peers with a cluster secret: configure it instead of the certificate")
         }
         return nil
     }

@@ -71,14 +71,14 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             return context.fireUserInboundEventTriggered(event)
         }
         guard agreed == TLSContext.applicationProtocol, let fingerprint = self.seen.value.fingerprint else {
-            return self.fail(context, HandshakeError(.tls, "no gotunnel server answers there"))
+            return self.fail(context, HandshakeError(.tls, "not a gotunnel server (ALPN mismatch): check the address and port"))
         }
         guard self.setup.pins.accept(fingerprint) else {
             let reason = "the server's certificate (sha256:\(fingerprint)) is not among server_pins"
             return self.fail(context, HandshakeError(.authentication, reason))
         }
         guard self.isServerVouchedFor else {
-            let reason = "nothing vouches for the server: with certificates, set the authorities to trust or server_pins"
+            let reason = "cannot verify the server: certificate authentication needs a CA to trust or server_pins"
             return self.fail(context, HandshakeError(.authentication, reason))
         }
         var rng = SystemRandomNumberGenerator()
@@ -159,14 +159,16 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         if let refusal = self.seen.value.refusal {
             self.fail(context, HandshakeError(.authentication, refusal.description))
         } else if LinkError.refusesCertificate(error) {
-            var refusal = HandshakeError(.authentication, "the server does not accept this end's certificate")
+            var refusal = HandshakeError(.authentication, "the server rejected our certificate: see its log for the reason")
             refusal.isAlert = true
             self.fail(context, refusal)
         } else if self.handshake == nil {
-            self.fail(context, HandshakeError(.tls, "no TLS 1.3 handshake with a gotunnel server: \(LinkError.text(error))"))
+            self.fail(
+                context,
+                HandshakeError(.tls, "TLS handshake failed: \(LinkError.text(error)); check the server's address and port"))
         } else {
             self.fail(
-                context, HandshakeError(.disconnected, "the connection broke during the handshake: \(LinkError.text(error))"))
+                context, HandshakeError(.disconnected, "connection lost during the handshake: \(LinkError.text(error))"))
         }
     }
 

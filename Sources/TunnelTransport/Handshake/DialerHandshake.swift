@@ -77,14 +77,14 @@ struct DialerHandshake {
         case .awaitingWelcome(let peer):
             let (welcome, _) = try frame.handshake(Welcome.self)
             guard self.isAnswer(welcome) else {
-                throw .malformed(WireError(.malformed, "a WELCOME that does not answer the HELLO"))
+                throw .malformed(WireError(.malformed, "WELCOME does not match the HELLO"))
             }
             self.state = .finished
             return .done(Result(peer: peer, welcome: welcome))
         case .met:
-            throw .malformed(WireError(.unexpected, "a frame before this end has proved itself"))
+            throw .malformed(WireError(.unexpected, "frame received before our PROOF was sent"))
         case .finished:
-            throw .malformed(WireError(.unexpected, "a frame behind the handshake"))
+            throw .malformed(WireError(.unexpected, "frame received after the handshake"))
         }
     }
 
@@ -98,7 +98,7 @@ struct DialerHandshake {
         guard peer.role == .server else { throw .forbidden("the other end is not a server") }
         guard self.hello.commonVersion(with: peer) != nil else { throw .version(peer) }
         if let named = self.serverCertificate?.name, named != peer.name {
-            throw .forbidden("the server calls itself \(peer.name), but its certificate is for \(named)")
+            throw .forbidden("the server's name is \(peer.name), but its certificate is for \(named)")
         }
         if let ticket = self.ticket, ticket.server != peer.instance {
             let reason = "another server instance answers at this address"
@@ -114,7 +114,7 @@ struct DialerHandshake {
     /// This end's PROOF. Call once the other end's HELLO has been accepted.
     mutating func prove() throws(HandshakeError) -> ByteBuffer {
         guard case .met(let peer, let transcript) = self.state else {
-            throw .malformed(WireError(.unexpected, "a proof out of turn"))
+            throw .malformed(WireError(.unexpected, "PROOF requested in the wrong state"))
         }
         self.state = .awaitingProof(peer: peer, transcript)
         let link: [UInt8] =
@@ -129,13 +129,13 @@ struct DialerHandshake {
     private func verify(_ proof: Proof, _ transcript: HandshakeTranscript) throws(HandshakeError) {
         if case .token(let key) = self.credential {
             guard let link = HandshakeProof(proof.link), transcript.verify(link, for: .acceptor, key: key) else {
-                throw .authentication("the server does not know the token: it may not be the one you mean")
+                throw .authentication("the server's proof of the token is invalid: it may be the wrong server or an impostor")
             }
         }
         if let ticket = self.ticket {
             guard let session = HandshakeProof(proof.session),
                 transcript.verifyResume(session, for: .acceptor, secret: ticket.secret)
-            else { throw .authentication("the server does not know the secret of the session") }
+            else { throw .authentication("the server's proof of the session secret is invalid") }
         }
     }
 }

@@ -117,7 +117,7 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
 
     static func version(_ hello: Hello) -> HandshakeError {
         let offered = "\(hello.minimumVersion)...\(hello.maximumVersion)"
-        let reason = "protocol \(offered) offered, \(Limits.protocolVersion) needed: use one version on both ends"
+        let reason = "protocol \(offered) offered, \(Limits.protocolVersion) required: run the same version on both ends"
         return HandshakeError(.version, reason, closeFrame: Close(.versionMismatch, reason))
     }
 

@@ -34,5 +34,5 @@ enum DescriptorReserve {
     }
 
     /// The error for a connection that would need a reserved descriptor.
-    static var refusal: IOError { IOError(errnoCode: EMFILE, reason: "the last files are not for connections") }
+    static var refusal: IOError { IOError(errnoCode: EMFILE, reason: "the remaining file descriptors are reserved") }
 }

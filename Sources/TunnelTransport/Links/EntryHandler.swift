@@ -33,7 +33,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
             channel.eventLoop.execute { channel.pipeline.fireUserInboundEventTriggered(Evicted()) }
         }
         guard self.pass != nil else {
-            return self.fail(context, HandshakeError(.overload, "too many connections wait to be authenticated"))
+            return self.fail(context, HandshakeError(.overload, "too many connections are waiting for a handshake"))
         }
     }
 
@@ -70,7 +70,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         } catch {
             deadline.finish()
             let address = channel.remoteAddress?.shortText ?? "unknown"
-            self.server.failed(HandshakeError(.disconnected, "the connection ended at its TLS greeting"), address: address)
+            self.server.failed(HandshakeError(.disconnected, "connection closed after the TLS ClientHello"), address: address)
             channel.close(promise: nil)
             return channel.eventLoop.makeFailedFuture(error)
         }
@@ -79,19 +79,21 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event {
         case is HandshakeDeadline.Expired:
-            self.fail(context, HandshakeError(.timeout, "no TLS greeting within \(self.server.handshakeLimit.text)"))
+            self.fail(context, HandshakeError(.timeout, "no TLS ClientHello within \(self.server.handshakeLimit.text)"))
         case is Evicted:
-            self.fail(context, HandshakeError(.timeout, "no TLS greeting, and others wanted its place"))
+            self.fail(
+                context,
+                HandshakeError(.timeout, "no TLS ClientHello yet, and the handshake slot was needed for another connection"))
         default: context.fireUserInboundEventTriggered(event)
         }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        self.fail(context, HandshakeError(.disconnected, "the connection broke before its TLS greeting"))
+        self.fail(context, HandshakeError(.disconnected, "connection lost before the TLS ClientHello"))
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        self.fail(context, HandshakeError(.disconnected, "the connection ended before its TLS greeting"))
+        self.fail(context, HandshakeError(.disconnected, "connection closed before the TLS ClientHello"))
         context.fireChannelInactive()
     }
 
@@ -128,12 +130,12 @@ private final class MovingHandler: ChannelInboundHandler {
         let duplicate = context.channel.descriptor.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }
         guard let duplicate else {
             // The channel is already closed.
-            self.fail(context, HandshakeError(.disconnected, "the connection ended at its TLS greeting"))
+            self.fail(context, HandshakeError(.disconnected, "connection closed after the TLS ClientHello"))
             return context.close(promise: nil)
         }
         guard duplicate >= 0, DescriptorReserve.lends(duplicate) else {
             if duplicate >= 0 { close(duplicate) }
-            self.fail(context, HandshakeError(.overload, "no file descriptors left to accept with"))
+            self.fail(context, HandshakeError(.overload, "no file descriptors left to accept the connection"))
             return context.close(promise: nil)
         }
         self.server.adopt(duplicate, clientHello: clientHello, rest: self.rest, home: self.home, address: context.addressText)
@@ -141,7 +143,7 @@ private final class MovingHandler: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        if !self.isMoved { self.fail(context, HandshakeError(.disconnected, "the connection ended at its TLS greeting")) }
+        if !self.isMoved { self.fail(context, HandshakeError(.disconnected, "connection closed after the TLS ClientHello")) }
         context.fireChannelInactive()
     }
 

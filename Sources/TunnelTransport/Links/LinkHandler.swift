@@ -27,9 +27,9 @@ package enum LinkLoss: Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .closedByPeer(let close): "closed by the other end: \(close.reason)"
-        case .broken(let reason): "broken: \(reason)"
-        case .silent: "nothing was heard for the heartbeat timeout"
-        case .closedHere: "closed here"
+        case .broken(let reason): "connection lost: \(reason)"
+        case .silent: "heartbeat timeout"
+        case .closedHere: "closed locally"
         }
     }
 }

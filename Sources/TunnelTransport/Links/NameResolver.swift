@@ -54,7 +54,7 @@ package struct NameResolver: Sendable {
 
         private func answer(_ host: String, isActive: Bool) {
             let began = Instant.now
-            let result = isActive ? self.lookUp(host) : .failure(Failure(host, "the process ends"))
+            let result = isActive ? self.lookUp(host) : .failure(Failure(host, "the process is shutting down"))
             self.cache.withLockedValue { cache in
                 switch result {
                 case .success(let addresses): cache.resolved(host, to: addresses, began: began, now: .now)
@@ -126,7 +126,7 @@ package struct NameResolver: Sendable {
     }
 
     private static func lookUp(_ host: String, flags: CInt) throws(Failure) -> [SocketAddress] {
-        guard !host.utf8.contains(0) else { throw Failure(host, "a name holds no NUL") }
+        guard !host.utf8.contains(0) else { throw Failure(host, "the name contains a NUL byte") }
         var hints = addrinfo()
         hints.ai_family = AF_UNSPEC
         hints.ai_socktype = CInt(SOCK_STREAM.rawValue)

@@ -57,7 +57,7 @@ package final class StreamOpener {
     ) {
         guard self.environment.budget.pressure == .none else {
             socket.abandon()
-            return onRefusal(Refusal(.busy, "the memory budget is nearly used up"))
+            return onRefusal(Refusal(.busy, "the memory budget is nearly exhausted"))
         }
         let id = self.opener.open(open.destination, now: self.environment.now)
         self.pending[id] = Pending(socket: socket, open: open, onOpened: onOpened, onRefusal: onRefusal)

@@ -95,7 +95,7 @@ package struct GossipChannel: Sendable {
         case .credit(let bytes):
             self.credit += Int(bytes)
             guard self.credit <= ClusterLimits.gossipWindow else {
-                throw WireError(.creditExceeded, "credit for gossip of \(self.credit) bytes")
+                throw WireError(.creditExceeded, "gossip credit of \(self.credit) bytes")
             }
             return nil
         case .fragment(let bytes, let hasMore):

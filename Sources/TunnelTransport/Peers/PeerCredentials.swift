@@ -45,9 +45,9 @@ package enum PeerCheck {
             guard peer.name == own.name else {
                 return Close(
                     .forbidden,
-                    "\(short(peer.name)) has a copy of the state directory of \(short(own.name)): begin with an empty one there")
+                    "\(short(peer.name)) has a copy of the state directory of \(short(own.name)): start it with an empty one")
             }
-            return Close(.superseded, "this server dialled itself: take its own address out of its peers")
+            return Close(.superseded, "this server dialled itself: remove its own address from its peers")
         }
         if !own.cluster.isEmpty, !peer.cluster.isEmpty, own.cluster != peer.cluster {
             return Close(
@@ -56,7 +56,7 @@ package enum PeerCheck {
                     + "correct peers, or join with an empty state_dir")
         }
         if peer.name == own.name {
-            return Close(.forbidden, "two servers are called \(short(own.name)): give each a name of its own")
+            return Close(.forbidden, "two servers are called \(short(own.name)): give each a unique name")
         }
         return nil
     }

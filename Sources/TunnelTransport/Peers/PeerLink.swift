@@ -15,8 +15,8 @@ package enum PeerLinkEnd: Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .announced(let close): "closed by the peer: \(close.reason)"
-        case .broken(let reason): "broken: \(reason)"
-        case .silent: "nothing was heard from the peer for too long"
+        case .broken(let reason): "connection lost: \(reason)"
+        case .silent: "heartbeat timeout"
         case .violation(let error): "the peer broke the protocol (\(error))"
         }
     }
@@ -111,7 +111,7 @@ package final class PeerLink {
     }
 
     func closeUnlessStarted() {
-        if !self.isStarted { self.close(Close(.busy, "this server does not take the link now")) }
+        if !self.isStarted { self.close(Close(.busy, "this server is not accepting the link now")) }
     }
 
     /// - Parameter closing: closes the connection if it is still open. It may call `linkClosed` synchronously.
@@ -164,7 +164,7 @@ extension PeerLink: LinkOwner {
 
     private func handle(_ frame: DecodedFrame) throws(WireError) {
         guard case .frame(let header, var payload) = frame else {
-            throw WireError(.unexpected, "data of a stream on a control link")
+            throw WireError(.unexpected, "stream data on a control link")
         }
         switch header.type {
         case .cluster: self.owner?.link(self, received: try ClusterFrame(reading: &payload).message)
@@ -193,7 +193,7 @@ extension PeerLink: LinkOwner {
         case .closedByPeer(let close): self.end(.announced(close))
         case .broken(let reason): self.end(.broken(reason))
         case .silent: self.end(.silent)
-        case .closedHere: self.end(.broken("closed here"))
+        case .closedHere: self.end(.broken("closed locally"))
         }
     }
 }

@@ -136,7 +136,7 @@ package final class PeerSession {
         self.gossipChannel = GossipChannel(thawing: gossipChannel)
         driver.delegate = self
         self.owner?.peerSession(self, began: driver)
-        self.owner?.peerSession(self, lostLink: .broken("another process had it"))
+        self.owner?.peerSession(self, lostLink: .broken("inherited from the previous process"))
         driver.resumeAfterThaw()
     }
 
@@ -194,7 +194,7 @@ package final class PeerSession {
     }
 
     private func meet(_ peer: Hello) -> Close? {
-        guard !self.isStopped, let owner = self.owner else { return Close(.superseded, "the dial is of no use any more") }
+        guard !self.isStopped, let owner = self.owner else { return Close(.superseded, "the link is no longer needed") }
         return owner.peerSession(self, meets: peer)
     }
 
@@ -272,7 +272,7 @@ package final class PeerSession {
 
 extension PeerSession: GossipReceiver {
     package func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
-        guard let owner = self.owner else { return session.refuse(id, Refusal(.draining, "this server ends")) }
+        guard let owner = self.owner else { return session.refuse(id, Refusal(.draining, "this server is shutting down")) }
         owner.peerSession(self, asks: id, for: open, on: session)
     }
 
@@ -318,7 +318,7 @@ extension Result where Success == DialedLink, Failure == HandshakeError {
     /// Closes a link that is no longer wanted. `session` is the one it was to resume, or nil for a new one.
     fileprivate func discard(for session: SessionDriver?) {
         guard case .success(let dialed) = self else { return }
-        let closeFrame = Close(.superseded, "the dial is of no use any more")
+        let closeFrame = Close(.superseded, "the link is no longer needed")
         if let session { session.decline(dialed, closeFrame) } else { dialed.discard(closeFrame) }
     }
 }

@@ -64,7 +64,7 @@ extension SessionDriver: LinkOwner {
         case .finished(let id): self.streamFinished(id)
         case .reset(let id, let code): self.streamReset(id, code)
         case .control(.gossip) where !(self.delegate is any GossipReceiver):
-            throw WireError(.unexpected, "GOSSIP from an end that is no peer")
+            throw WireError(.unexpected, "GOSSIP on a session that is not between servers")
         case .control(let message): self.delegate?.session(self, received: message)
         case .closed(let close): self.linkClosedByPeer(close)
         }

@@ -56,7 +56,7 @@ extension SessionDriver {
             if let delegate = self.delegate {
                 delegate.session(self, asks: id, for: open)
             } else {
-                self.refuse(id, Refusal(.unreachable, "nobody serves this session"))
+                self.refuse(id, Refusal(.unreachable, "the session has no handler for streams"))
             }
         }
         self.isAnswering = false

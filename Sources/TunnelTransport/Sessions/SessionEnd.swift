@@ -18,7 +18,7 @@ package enum SessionEnd: Equatable, Sendable, CustomStringConvertible {
         case .violation(let error): "the other end broke the protocol (\(error))"
         case .resumeExpired: "no new link within the resume window"
         case .closedHere(_, let reason): reason
-        case .peerGone: "the server that held it is gone"
+        case .peerGone: "its server is gone"
         }
     }
 

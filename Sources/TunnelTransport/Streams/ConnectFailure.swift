@@ -16,7 +16,7 @@ package struct ConnectFailure: Sendable {
     package init(_ error: any Error) {
         switch error {
         case let error as IOError: (self.code, self.reason) = Self.describe(error.errnoCode)
-        case ChannelError.connectTimeout: (self.code, self.reason) = (.timedOut, "no answer to the connection attempt")
+        case ChannelError.connectTimeout: (self.code, self.reason) = (.timedOut, "connection timed out")
         case let error as NIOConnectionError: self = Self.combined(error)
         case let error as NameResolver.Failure: (self.code, self.reason) = (.unreachable, error.description)
         case is SocketAddressError.UnknownHost, is SocketAddressError:
@@ -28,8 +28,8 @@ package struct ConnectFailure: Sendable {
     private static func describe(_ code: CInt) -> (RefusalCode, String) {
         switch code {
         case ECONNREFUSED: (.connectionRefused, "connection refused")
-        case ETIMEDOUT: (.timedOut, "no answer to the connection attempt")
-        case EHOSTUNREACH, ENETUNREACH: (.unreachable, "no route to the host")
+        case ETIMEDOUT: (.timedOut, "connection timed out")
+        case EHOSTUNREACH, ENETUNREACH: (.unreachable, "no route to host")
         case EMFILE, ENFILE: (.busy, "no file descriptors left")
         case EADDRNOTAVAIL: (.busy, "no local ports left")
         default: (.other, PrintableText.clean(IOError(errnoCode: code, reason: "connect").localizedText, limit: 120))
@@ -60,7 +60,9 @@ package struct ListenFailure: Sendable {
             (self.reason, self.hint) = (ConnectFailure(error).reason, "free the port or choose another")
             return
         }
-        (self.reason, self.hint) = ("this machine has no such address", "correct it, or start this when its network is up")
+        (self.reason, self.hint) = (
+            "this machine has no such address", "correct the address, or start after its network interface is up"
+        )
     }
 }
 

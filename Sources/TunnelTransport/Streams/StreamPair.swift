@@ -22,7 +22,7 @@ package enum StreamPair {
         guard !DescriptorReserve.isReached(),
             socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0
         else {
-            let refusal = Refusal(.busy, "this server has no descriptors left to relay with")
+            let refusal = Refusal(.busy, "this server has no file descriptors left for the relay")
             far.eventLoop.execute { onFar(.failure(refusal)) }
             return onNear(.failure(refusal))
         }

@@ -95,20 +95,20 @@ package enum HandoffError: Error, Equatable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .notAHandoff: "this is not a handoff of gotunnel: it does not begin like one"
+        case .notAHandoff: "not a gotunnel handoff: wrong magic number"
         case .otherFormat(let format, let software):
             "the handoff has format \(format), written by version \(software); this program reads formats "
                 + "\(HandoffFormat.oldest) to \(HandoffFormat.newest): start that version or a newer one"
-        case .damaged(let offset): "the handoff is damaged: the checksum of what lies before byte \(offset) is wrong"
-        case .truncated(let offset): "the handoff is cut off after \(offset) bytes: its writer was stopped, or its file was full"
+        case .damaged(let offset): "the handoff is damaged: checksum mismatch before byte \(offset)"
+        case .truncated(let offset): "the handoff is truncated after \(offset) bytes: its writer was stopped or ran out of space"
         case .unknownRecord(let kind, let offset, let software):
             "the handoff, written by version \(software), has a record of kind 0x\(kind) at byte \(offset), which this program "
                 + "does not know and may not skip: start that version or a newer one"
         case .tooLong(let kind, let bytes, let offset):
             "the handoff has a record of kind 0x\(kind) with \(bytes) bytes at byte \(offset), "
                 + "more than \(HandoffFormat.recordPayload)"
-        case .wrongCount(let count, let records): "the handoff says that it has \(count) records, but it has \(records)"
-        case .bytesBehindTheEnd(let offset): "the handoff goes on behind its end at byte \(offset)"
+        case .wrongCount(let count, let records): "the handoff declares \(count) records, but has \(records)"
+        case .bytesBehindTheEnd(let offset): "the handoff has trailing data at byte \(offset)"
         }
     }
 }

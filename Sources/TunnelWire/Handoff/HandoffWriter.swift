@@ -27,7 +27,7 @@ package struct HandoffWriter: Sendable {
     /// Appends a record. It must not exceed 1 MiB, or every reader rejects it.
     package mutating func append(_ record: HandoffRecord) {
         assert(!self.isFinished && record.kind != .end, "the last record was written already, or is `finish`'s to write")
-        assert(record.payload.readableBytes <= HandoffFormat.recordPayload, "a record above its bound")
+        assert(record.payload.readableBytes <= HandoffFormat.recordPayload, "a record exceeds the size limit")
         self.write(record)
         self.records += 1
     }

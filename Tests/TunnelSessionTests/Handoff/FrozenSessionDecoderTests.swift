@@ -6,7 +6,7 @@ import TunnelWire
 
 /// Records that are whole and wrong. The checksums are right: a bug or an enemy wrote them.
 @Suite struct FrozenSessionDecoderTests {
-    private static let wrong = "a frozen session cannot go on, its streams are reset: its record of kind "
+    private static let wrong = "cannot restore a session, its streams are reset: its record of kind "
 
     private static func records(_ frozen: FrozenSession = .rich()) -> [HandoffRecord] { Array(FrozenSessionEncoder(frozen)) }
 
@@ -30,11 +30,11 @@ import TunnelWire
     @Test func order() {
         let records = Self.records()
         #expect(self.refusal(records) == nil)
-        #expect(self.refusal(Array(records.dropFirst())) == Self.wrong + "0x102 is wrong: it belongs to no session")
-        #expect(self.refusal(records + [records[1]]) == Self.wrong + "0x102 is wrong: it belongs to no session")
-        #expect(self.refusal([records[0], records[0]]) == Self.wrong + "0x101 is wrong: it begins inside another session")
+        #expect(self.refusal(Array(records.dropFirst())) == Self.wrong + "0x102 is invalid: it belongs to no session")
+        #expect(self.refusal(records + [records[1]]) == Self.wrong + "0x102 is invalid: it belongs to no session")
+        #expect(self.refusal([records[0], records[0]]) == Self.wrong + "0x101 is invalid: it begins inside another session")
         let foreign = HandoffRecord(HandoffKind(rawValue: 0x0201), ByteBuffer())
-        #expect(self.refusal([records[0], foreign]) == Self.wrong + "0x201 is wrong: it is not part of a session")
+        #expect(self.refusal([records[0], foreign]) == Self.wrong + "0x201 is invalid: it is not part of a session")
     }
 
     /// After an error the decoder is as good as new.
@@ -58,7 +58,8 @@ import TunnelWire
             let whole = records[place].payload
             for length in 0..<whole.readableBytes {
                 records[place].payload = try #require(whole.getSlice(at: whole.readerIndex, length: length))
-                #expect(self.refusal(records)?.hasPrefix(Self.wrong + "0x\(kind) is wrong: ") == true, "\(kind), \(length) bytes")
+                #expect(
+                    self.refusal(records)?.hasPrefix(Self.wrong + "0x\(kind) is invalid: ") == true, "\(kind), \(length) bytes")
             }
             records[place].payload = whole
             records[place].payload.writeString("a later version knows what this means")
@@ -68,12 +69,12 @@ import TunnelWire
 
     @Test func listsCutShort() throws {
         for (kind, says) in [
-            (HandoffKind.replay, ["a frame's header is cut short", "a frame is cut short"]),
-            (.control, ["a frame's header is cut short", "a frame is cut short"]),
-            (.streams, ["length of a stream is missing", "a stream is cut short"]),
+            (HandoffKind.replay, ["a frame's header is truncated", "a frame is truncated"]),
+            (.control, ["a frame's header is truncated", "a frame is truncated"]),
+            (.streams, ["length of a stream is missing", "a stream is truncated"]),
             (
                 .queued,
-                ["stream of queued bytes is missing", "length of queued bytes is missing", "bytes of stream 2 are cut short"]
+                ["stream of queued bytes is missing", "length of queued bytes is missing", "bytes of stream 2 are truncated"]
             ),
         ] {
             var records = Self.records()
@@ -83,8 +84,8 @@ import TunnelWire
                 records[place].payload = try #require(whole.getSlice(at: whole.readerIndex, length: length))
                 let refusal = try #require(self.refusal(records), "\(kind), \(length) bytes")
                 // Cut between two entries, it is the numbers at the end that do not fit.
-                let known = says.map { Self.wrong + "0x\(kind) is wrong: " + $0 }
-                let later = ["0x106 is wrong: ", "0x105 is wrong: bytes for stream "].map { Self.wrong + $0 }
+                let known = says.map { Self.wrong + "0x\(kind) is invalid: " + $0 }
+                let later = ["0x106 is invalid: ", "0x105 is invalid: bytes for stream "].map { Self.wrong + $0 }
                 #expect(known.contains(refusal) || later.contains(where: refusal.hasPrefix), "\(kind), \(length) bytes")
             }
         }
@@ -102,7 +103,7 @@ import TunnelWire
         for phase in [0, 5, 255] as [UInt8] {
             var changed = entry
             changed[4] = phase
-            #expect(refusal(changed) == Self.wrong + "0x104 is wrong: phase \(phase) of stream 1")
+            #expect(refusal(changed) == Self.wrong + "0x104 is invalid: phase \(phase) of stream 1")
         }
     }
 
@@ -110,7 +111,7 @@ import TunnelWire
         for side in [0, 3, 255] as [UInt8] {
             var record = Self.records()[0]
             record.payload.setInteger(side, at: record.payload.readerIndex)
-            #expect(self.refusal([record]) == Self.wrong + "0x101 is wrong: side \(side)")
+            #expect(self.refusal([record]) == Self.wrong + "0x101 is invalid: side \(side)")
         }
     }
 
@@ -124,29 +125,29 @@ import TunnelWire
                 Self.records().filter { [.session, .streams].contains($0.kind) } + [HandoffRecord(.queued, payload)])
         }
         #expect(refusal(2, length: 3, bytes: 3) == nil)
-        #expect(refusal(77, length: 3, bytes: 3) == Self.wrong + "0x105 is wrong: bytes for stream 77, which is not there")
+        #expect(refusal(77, length: 3, bytes: 3) == Self.wrong + "0x105 is invalid: bytes for unknown stream 77")
         for length in [0, 4, .max] as [UInt32] {
-            #expect(refusal(2, length: length, bytes: 3) == Self.wrong + "0x105 is wrong: bytes of stream 2 are cut short")
+            #expect(refusal(2, length: length, bytes: 3) == Self.wrong + "0x105 is invalid: bytes of stream 2 are truncated")
         }
     }
 
     /// A session of which a record is missing is not a session.
     @Test func recordsLeftOut() throws {
         let says: [(HandoffKind, String)] = [
-            (.replay, "0 unacknowledged frames came, not 4"), (.control, "0 control frames came, not 4"),
-            (.queued, "0 queued bytes came, not 70022"),
+            (.replay, "expected 4 unacknowledged frames, found 0"), (.control, "expected 4 control frames, found 0"),
+            (.queued, "expected 70022 queued bytes, found 0"),
         ]
         for (kind, text) in says {
-            #expect(self.refusal(Self.records().filter { $0.kind != kind }) == Self.wrong + "0x106 is wrong: " + text)
+            #expect(self.refusal(Self.records().filter { $0.kind != kind }) == Self.wrong + "0x106 is invalid: " + text)
         }
         let rest = Self.records().filter { $0.kind != .streams && $0.kind != .queued }
-        #expect(self.refusal(rest) == Self.wrong + "0x106 is wrong: 0 streams came, not 6")
+        #expect(self.refusal(rest) == Self.wrong + "0x106 is invalid: expected 6 streams, found 0")
     }
 
     @Test func incompleteFramesThatPromiseMuch() {
         var record = Self.records()[0]
         record.payload.setInteger(UInt32.max, at: record.payload.writerIndex - 4)
-        #expect(self.refusal([record]) == Self.wrong + "0x101 is wrong: an incomplete frame is cut short")
+        #expect(self.refusal([record]) == Self.wrong + "0x101 is invalid: an incomplete frame is truncated")
     }
 
     /// The bound on streams holds while they are read, before a thaw could judge it.
@@ -154,7 +155,7 @@ import TunnelWire
         var decoder = FrozenSessionDecoder(maximumStreams: 6)
         #expect(self.refusal(Self.records(), &decoder) == nil)
         decoder = FrozenSessionDecoder(maximumStreams: 5)
-        #expect(self.refusal(Self.records(), &decoder) == Self.wrong + "0x104 is wrong: more than 5 streams")
+        #expect(self.refusal(Self.records(), &decoder) == Self.wrong + "0x104 is invalid: more than 5 streams")
         #expect(FrozenSession.maximumStreams == 1_048_576, "more than any configuration allows")
         #expect(!decoder.isPending)
     }

@@ -29,11 +29,11 @@ import TunnelWire
     @Test func counts() {
         let most: UInt64 = 1 << 62
         #expect(self.fault { $0.received = most } == nil)
-        #expect(self.fault { $0.received = most + 1 } == "a count of 4611686018427387905 cannot be")
-        #expect(self.fault { $0.sent = .max } == "a count of 18446744073709551615 cannot be")
-        #expect(self.fault { $0.acknowledged = .max } == "a count of 18446744073709551615 cannot be")
-        #expect(self.fault { $0.replayedBytes = most + 1 } == "a count of 4611686018427387905 cannot be")
-        #expect(self.fault { $0.resumes = .max } == "a count of 9223372036854775807 cannot be")
+        #expect(self.fault { $0.received = most + 1 } == "impossible count 4611686018427387905")
+        #expect(self.fault { $0.sent = .max } == "impossible count 18446744073709551615")
+        #expect(self.fault { $0.acknowledged = .max } == "impossible count 18446744073709551615")
+        #expect(self.fault { $0.replayedBytes = most + 1 } == "impossible count 4611686018427387905")
+        #expect(self.fault { $0.resumes = .max } == "impossible count 9223372036854775807")
         #expect(self.fault { $0.resumes = -1 } == "it was resumed -1 times")
         #expect(self.fault { $0.received = 2_508 } == nil)
         #expect(
@@ -60,24 +60,24 @@ import TunnelWire
         #expect(self.fault { $0.replay[1] = .zeros(7) } == "unacknowledged frame 1 is shorter than a header")
         #expect(
             self.fault { $0.replay[0].writeInteger(UInt8(0)) }
-                == "unacknowledged frame 0 is 309 bytes long, but says 300 and a header")
+                == "unacknowledged frame 0 is 309 bytes long, but its header declares a payload of 300")
         #expect(self.fault { $0.replay[2] = LinkFrames.ping(1) } == "unacknowledged frame 2 is not sequenced")
         #expect(
             self.fault { $0.replay[3] = Peer.data(0, 1) }
-                == "unacknowledged frame 3 is wrong: unexpected: frame type 5 on stream 0")
+                == "unacknowledged frame 3 is invalid: unexpected: frame type 5 on stream 0")
         #expect(self.fault { $0.acknowledged = 50_001 } == "50001 bytes are acknowledged of 50000")
         // The first frame is acknowledged in part: its first byte may be, its last one not.
         #expect(self.fault { $0.acknowledged = 50_000 - 337 } == nil)
-        #expect(self.fault { $0.acknowledged = 50_000 - 338 } == "337 bytes of frames are kept, but 338 are not acknowledged")
+        #expect(self.fault { $0.acknowledged = 50_000 - 338 } == "337 bytes of frames are stored, but 338 are unacknowledged")
         #expect(self.fault { $0.acknowledged = 50_000 - 30 } == nil)
-        #expect(self.fault { $0.acknowledged = 50_000 - 29 } == "337 bytes of frames are kept, but 29 are not acknowledged")
-        #expect(self.fault { $0.replay = [] } == "0 bytes of frames are kept, but 237 are not acknowledged")
+        #expect(self.fault { $0.acknowledged = 50_000 - 29 } == "337 bytes of frames are stored, but 29 are unacknowledged")
+        #expect(self.fault { $0.replay = [] } == "0 bytes of frames are stored, but 237 are unacknowledged")
         #expect(
             self.fault {
                 $0.sent = 100
                 $0.acknowledged = 0
                 $0.replay = [Peer.data(5, 192)]
-            } == "200 bytes of frames are kept, but 100 are not acknowledged")
+            } == "200 bytes of frames are stored, but 100 are unacknowledged")
     }
 
     @Test func control() {
@@ -96,7 +96,7 @@ import TunnelWire
         #expect(self.fault { $0.nextStream = 12 } == "the next stream to open would be 12")
         #expect(self.fault { $0.highestPeerStream = 7 } == "the other end opened stream 7")
         #expect(self.fault { $0.highestPeerStream = 0 } == "stream 2 of the other end, which has opened none")
-        #expect(self.fault { $0.streams.append($0.streams[0]) } == "stream 1 is there twice")
+        #expect(self.fault { $0.streams.append($0.streams[0]) } == "stream 1 appears twice")
         #expect(self.fault { $0.streams.append(FrozenSession.Stream(id: 0, phase: .open)) } == "a stream has the id 0")
         #expect(self.fault { $0.side = .acceptor } == "the next stream to open would be 11")
         var acceptor = FrozenSession.empty(.acceptor)
@@ -163,7 +163,7 @@ import TunnelWire
                 $0.isRemoteFinished = true
                 $0.queued = []
                 $0.outstanding = 0
-            } == "is over")
+            } == "is already closed")
     }
 
     /// What a thaw says is one printable line that tells what becomes of the streams.
@@ -175,6 +175,6 @@ import TunnelWire
         }
         #expect(
             ThawError("it was resumed -1 times\n").description
-                == "a frozen session cannot go on, its streams are reset: it was resumed -1 times?")
+                == "cannot restore a session, its streams are reset: it was resumed -1 times?")
     }
 }

@@ -154,7 +154,7 @@ import TunnelWire
             _ = bench.pass(.milliseconds(10))
         }
         _ = bench.pass(.milliseconds(10)) + bench.pass(.milliseconds(10))
-        // The third makes it suspect; the fourth need not wait for its own patience to end.
+        // The third makes it suspect; the fourth need not wait for its own hedge delay.
         #expect(bench.pass(.milliseconds(10)) == ["open 3 by 2 (acceptHedge)", "probe 1", "open 4 by 2 (acceptHedge)"])
         #expect(bench.open() == ["open 5 by 2 (first)"])
         #expect(bench.opener.isSuspect(PathID(1)))

@@ -88,7 +88,7 @@ extension Session {
         try self.take(frames, now: now)
     }
 
-    /// Hungry streams, all of them.
+    /// All streams that want a read.
     mutating func allWantingRead() -> [StreamID] {
         var ids: [StreamID] = []
         while let id = self.nextWantingRead() { ids.append(id) }

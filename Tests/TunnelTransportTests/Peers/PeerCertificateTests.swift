@@ -53,7 +53,7 @@ extension Transport {
             try await PeerEnd.with(try self.options()) { ends in
                 let tls = try self.tls(self.issue(.client, "server-a"))
                 let error = try await ends[0].bluntDial(port: ends[1].port, credential: .certificate, tls: tls)
-                #expect(error.heard == Close(.forbidden, "the certificate is a client's, a server's is needed"))
+                #expect(error.heard == Close(.forbidden, "expected a server certificate, got a client certificate"))
                 let other = try self.tls(self.issue(.server, "server-c"))
                 let misnamed = try await ends[0].bluntDial(port: ends[1].port, credential: .certificate, tls: other)
                 #expect(misnamed.heard == Close(.forbidden, "the certificate is for server-c, not for server-a"))
@@ -68,7 +68,7 @@ extension Transport {
                 let tls = try self.tls(ends[0].certificate)
                 let error = try await ends[0].bluntDial(
                     port: ends[1].port, purpose: .client, credential: .certificate, tls: tls, party: party)
-                #expect(error.heard == Close(.forbidden, "the certificate is a server's, a client's is needed"))
+                #expect(error.heard == Close(.forbidden, "expected a client certificate, got a server certificate"))
                 #expect(ends[1].clientEvents.entries.isEmpty)
             }
         }

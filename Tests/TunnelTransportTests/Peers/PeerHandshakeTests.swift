@@ -94,7 +94,7 @@ extension Transport {
             try await PeerEnd.with(options) { ends in
                 let error = try self.failure(try await ends[0].dialControl(port: ends[1].port))
                 #expect(error.failure == .forbidden && error.isRefusal)
-                #expect(error.detail.hasPrefix("this server has no cluster section and takes no peers"))
+                #expect(error.detail.hasPrefix("this server has no cluster section and accepts no peers"))
             }
         }
 
@@ -142,9 +142,9 @@ extension Transport {
             let options = PeerEnd.pair { _, far in far.name = "server-a" }
             try await PeerEnd.with(options) { ends in
                 let here = try self.failure(try await ends[0].dialControl(port: ends[1].port))
-                #expect(here.detail == "two servers are called server-a: give each a name of its own")
+                #expect(here.detail == "two servers are called server-a: give each a unique name")
                 let there = try await ends[0].bluntDial(port: ends[1].port)
-                #expect(there.heard == Close(.forbidden, "two servers are called server-a: give each a name of its own"))
+                #expect(there.heard == Close(.forbidden, "two servers are called server-a: give each a unique name"))
             }
         }
 
@@ -173,7 +173,7 @@ extension Transport {
                 _ = try await ends[0].dialControl(port: ends[1].port).get()
                 let control = ends[0].controlLogs
                 try await eventually("it is closed") {
-                    control.ends.entries == [.announced(Close(.busy, "this server does not take the link now"))]
+                    control.ends.entries == [.announced(Close(.busy, "this server is not accepting the link now"))]
                 }
             }
         }
@@ -188,7 +188,7 @@ struct TestHello {
 }
 
 extension PeerEnd {
-    /// Authenticates as `other` by a greeting that does not fit; what this end says at last.
+    /// Authenticates as `other` with a HELLO that does not fit; what this end says at last.
     func raw(_ testHello: TestHello, from other: PeerEnd) async throws -> Close? {
         let peer = try await RawPeer.connect(
             port: self.port, offer: RawPeer.Offer(serverName: testHello.host), group: other.controlGroup)

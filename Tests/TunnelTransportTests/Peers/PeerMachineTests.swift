@@ -128,7 +128,7 @@ import TunnelWire
     }
 }
 
-/// The lane of gossip, without a session.
+/// The gossip channel, without a session.
 @Suite struct GossipChannelTests {
     /// Passes what `from` has to say on, until neither says anything; the messages that `to` completed.
     private func exchange(_ from: inout GossipChannel, _ to: inout GossipChannel) throws -> [ByteBuffer] {

@@ -205,7 +205,7 @@ extension Transport {
             }
         }
 
-        /// It ended the whole process: the session was over while its lane was still in use.
+        /// It ended the whole process: the session was over while its gossip channel was still in use.
         @Test func aPeerThatGivesTooMuchCreditEndsItsSessionOnly() async throws {
             try await PeerEnd.with(PeerEnd.pair()) { ends in
                 let peer = try await DialledPeer(ends[0], loop: 0, port: ends[1].port)

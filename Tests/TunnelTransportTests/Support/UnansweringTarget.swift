@@ -5,7 +5,7 @@ import Glibc
 #endif
 
 /// A listener whose queue is full, so that the kernel drops what else wants to connect: dialling it takes as long as the
-/// dialler's patience, or until the queue is emptied or the listener goes away.
+/// dialler's timeout, or until the queue is emptied or the listener goes away.
 final class UnansweringTarget: Sendable {
     let port: Int
     private let listener: RawSocket

@@ -20,7 +20,7 @@ import Testing
         }
         #expect(
             handoffRefusal(file.prefix(70))?.description
-                == "the handoff is cut off after 70 bytes: its writer was stopped, or its file was full")
+                == "the handoff is truncated after 70 bytes: its writer was stopped or ran out of space")
     }
 
     @Test func everyBitFlipped() {
@@ -39,7 +39,7 @@ import Testing
         }
         #expect(
             HandoffError.damaged(at: 90).description
-                == "the handoff is damaged: the checksum of what lies before byte 90 is wrong")
+                == "the handoff is damaged: checksum mismatch before byte 90")
     }
 
     @Test func randomBytesWritten() {
@@ -71,7 +71,7 @@ import Testing
         for text in ["#!/bin/sh\n", String(repeating: "gt_hando", count: 9).uppercased(), "gt_handp"] {
             #expect(handoffRefusal(Array(text.utf8)) == error)
         }
-        #expect(error.description == "this is not a handoff of gotunnel: it does not begin like one")
+        #expect(error.description == "not a gotunnel handoff: wrong magic number")
     }
 
     // MARK: Records that are whole, but not where they belong
@@ -98,7 +98,7 @@ import Testing
                 #expect(handoffRefusal(file + more, pieces: pieces) == .bytesBehindTheEnd(at: UInt64(file.count)))
             }
         }
-        #expect(HandoffError.bytesBehindTheEnd(at: 9).description == "the handoff goes on behind its end at byte 9")
+        #expect(HandoffError.bytesBehindTheEnd(at: 9).description == "the handoff has trailing data at byte 9")
     }
 
     // MARK: Forged, with checksums that are right
@@ -144,7 +144,7 @@ import Testing
             #expect(handoffRefusal(forger.file.bytes) == .wrongCount(0, records: 0))
         }
         #expect(
-            HandoffError.wrongCount(3, records: 2).description == "the handoff says that it has 3 records, but it has 2")
+            HandoffError.wrongCount(3, records: 2).description == "the handoff declares 3 records, but has 2")
     }
 
     @Test func headersThatLie() {

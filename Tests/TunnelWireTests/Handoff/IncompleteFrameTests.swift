@@ -84,7 +84,7 @@ import Testing
         #expect(fault(.ping, stream: 0, length: 8, missing: 4, gathered: 4) == "an incomplete frame that is not sequenced")
         #expect(
             fault(FrameType(rawValue: 0x30), stream: 0, length: 8, missing: 4, gathered: 0)
-                == "an incomplete frame: unknown_frame: frame type 48 is critical and not known here")
+                == "an incomplete frame: unknown_frame: frame type 48 is unknown and not optional")
         #expect(
             fault(.open, stream: 1, length: 2_049, missing: 4, gathered: 2_045)
                 == "an incomplete frame: too_long: frame type 1 with 2049 bytes of payload")
