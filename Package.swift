@@ -85,7 +85,14 @@ let package = Package(
                 "AdminModel", "Observability", "Support", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
                 "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
             ]),
-        library("ClusterCore", ["Support", "TunnelWire", "DequeModule", "NIOCore"]),
+        library("ClusterAPI", ["TunnelWire", "NIOCore"]),
+        library("ClusterCore", ["ClusterAPI", "Support", "TunnelWire", "DequeModule", "NIOCore"]),
+        library(
+            "ClusterEmbedded",
+            [
+                "ClusterAPI", "ClusterCore", "Identity", "Support", "Systemd", "TunnelTransport", "TunnelWire", "DequeModule",
+                "Logging", "NIOCore", "NIOPosix",
+            ]),
         library(
             "Daemon",
             [
@@ -109,9 +116,9 @@ let package = Package(
         library(
             "TunnelServer",
             [
-                "AdminModel", "AdminServer", "ClusterCore", "Daemon", "Identity", "Kubernetes", "Observability", "Settings",
-                "Support", "Systemd", "TunnelSession", "TunnelTransport", "TunnelWire", "AsyncHTTPClient", "DequeModule",
-                "Logging", "NIOCore", "NIOPosix", "NIOSSL", "ServiceLifecycle",
+                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Identity", "Kubernetes",
+                "Observability", "Settings", "Support", "Systemd", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL", "ServiceLifecycle",
             ]),
         library("TunnelSession", ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
@@ -134,10 +141,10 @@ let package = Package(
         library(
             "Scenarios", in: "chaos/Sources",
             [
-                "AdminClient", "AdminModel", "Identity", "Settings", "Support", "TestKit", "TunnelClient", "TunnelServer",
-                "TunnelWire", "Workloads", "Logging", "NIOCore", "NIOPosix",
+                "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit", "TunnelClient",
+                "TunnelServer", "TunnelWire", "Workloads", "Logging", "NIOCore", "NIOPosix",
             ]),
-        library("Simulation", in: "chaos/Sources", ["ClusterCore", "Support", "TunnelWire", "DequeModule"]),
+        library("Simulation", in: "chaos/Sources", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "DequeModule"]),
         library("TestKit", in: "chaos/Sources", ["AdminClient", "AdminModel", "Support", "DequeModule", "NIOCore", "NIOPosix"]),
         library(
             "Workloads", in: "chaos/Sources",
@@ -148,21 +155,21 @@ let package = Package(
         program(
             "gotunnel-chaos", in: "chaos/Sources",
             [
-                "ClusterCore", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser",
-                "NIOCore", "UnixSignals",
+                "ClusterAPI", "ClusterCore", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads",
+                "ArgumentParser", "NIOCore", "UnixSignals",
             ]),
 
         // Benchmarks.
         program(
             "Microbenchmarks", in: "bench/Sources",
             [
-                "AdminModel", "ClusterCore", "Daemon", "Support", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "AdminModel", "ClusterAPI", "ClusterCore", "Daemon", "Support", "TunnelSession", "TunnelTransport", "TunnelWire",
                 "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections",
             ]),
 
         // Tests.
         tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
-        tests("ClusterCoreTests", ["ClusterCore", "Support", "TunnelWire", "NIOCore"]),
+        tests("ClusterCoreTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
             "IntegrationTests",
@@ -175,7 +182,7 @@ let package = Package(
         tests(
             "ScenariosTests", ["AdminModel", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "NIOCore", "NIOPosix"]),
         tests("SettingsTests", ["Settings", "Support"]),
-        tests("SimulationTests", ["ClusterCore", "Simulation", "Support", "TunnelWire"]),
+        tests("SimulationTests", ["ClusterAPI", "ClusterCore", "Simulation", "Support", "TunnelWire"]),
         tests("SupportTests", ["Support"]),
         tests("SystemdTests", ["Support", "Systemd", "Logging"]),
         tests("TestKitTests", ["AdminModel", "Support", "TestKit"]),
@@ -188,8 +195,8 @@ let package = Package(
         tests(
             "TunnelServerTests",
             [
-                "ClusterCore", "Daemon", "Identity", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer",
-                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Identity", "Kubernetes", "Settings", "Support",
+                "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(
@@ -198,7 +205,7 @@ let package = Package(
                 "Identity", "Support", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto", "NIOConcurrencyHelpers",
                 "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
-        tests("TunnelWireTests", ["Support", "TunnelWire", "NIOCore"]),
+        tests("TunnelWireTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
     ]
 )

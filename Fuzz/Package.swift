@@ -37,8 +37,12 @@ let package = Package(
                 .product(name: "HeapModule", package: "swift-collections"),
             ]),
         library("Settings", ["Support", .product(name: "Yams", package: "Yams")]),
+        library("ClusterAPI", ["TunnelWire", nio]),
+        library(
+            "ClusterCore",
+            ["ClusterAPI", "Support", "TunnelWire", nio, .product(name: "DequeModule", package: "swift-collections")]),
         library("FuzzEntry", []),
-        library("WireChecks", ["TunnelWire", nio]),
+        library("WireChecks", ["ClusterAPI", "ClusterCore", "TunnelWire", nio]),
         library("SessionChecks", ["Support", "TunnelSession", "TunnelWire", nio]),
         library("SettingsChecks", ["Settings"]),
         fuzzTarget("FrameDecoderFuzz", checks: "WireChecks"),

@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// A port that a server picked while it ran alone: the leader gives it to the same exposure again.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// What a server keeps on disk of its part in the cluster, as one record: it is written whole.

@@ -1,291 +1,190 @@
 import Daemon
-import Identity
 import Logging
 import NIOCore
-import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// The clients that live on one event loop. Bound to it.
-final class ServerLoop: LinkHost {
-    let context: ServerContext
+/// Assembles the components of one event loop, and does what concerns several of them. Bound to the loop.
+final class ServerLoop {
     let environment: TransportEnvironment
-    /// Of the server's loops.
-    let index: Int
-    let ports: LoopPorts
-    let lanes: PeerPool
-    /// Another process takes over: what begins here now would be lost.
-    var isFrozen = false
+    let sessions: SessionTable
+    let relay: RelayService
     let routes: ClientRoutes
-    let dispatcher: StreamDispatcher
+    let ports: LoopPorts
     let egress: EgressService
-    var inbound: [WireID: PeerInbound] = [:]
-    /// The exposures of clients here that a port leads to, or would if it were theirs.
-    private var claimants: [UInt16: Set<PortHolder>] = [:]
-    private var byName: [String: ClientSession] = [:]
-    private var bySession: [WireID: ClientSession] = [:]
+    private let index: Int
+    private let shared: SharedState
 
-    /// - Parameters:
-    ///   - index: which of `count` loops this is.
-    ///   - lane: makes a data session to another server.
-    init(
-        context: ServerContext, eventLoop: any EventLoop, index: Int, of count: Int,
-        lane: @escaping (_ index: Int, ServerName, PeerLane, TransportEnvironment) -> PeerSession
-    ) {
-        self.context = context
-        self.index = index
+    /// One for each loop of the group.
+    static func make(on group: any EventLoopGroup, _ shared: SharedState) async throws -> PerLoop<ServerLoop> {
+        let (eventLoops, loops, tables) = (Array(group.makeIterator()), PerLoop<ServerLoop>(), PerLoop<SessionTable>())
+        var made: [NIOLoopBound<ServerLoop>] = []
+        for (index, eventLoop) in eventLoops.enumerated() {
+            let loop = eventLoop.submit {
+                NIOLoopBound(ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, tables), eventLoop: eventLoop)
+            }
+            made.append(try await loop.get())
+        }
+        loops.fill(with: made)
+        tables.fill(with: await loops.bound { $0.sessions })
+        return loops
+    }
+
+    private init(on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ tables: PerLoop<SessionTable>) {
+        let (rules, directory, logger) = (shared.rules, shared.directory, shared.logger)
         let environment = TransportEnvironment(
-            eventLoop: eventLoop, budget: context.budget, metrics: context.metrics, isHedging: !Faults.isOn(.hedgingOff))
-        self.environment = environment
-        let way = WeakLoop()
+            eventLoop: eventLoop, budget: shared.budget, metrics: shared.metrics, isHedging: !Faults.isOn(.hedgingOff))
+        let peers = PeerPool(logger: logger) { [proof = shared.proof] name, owner in
+            let setup = PeerSession.Setup(
+                address: { directory.address(of: name).map { ($0.host, Int($0.port)) } ?? ("", 0) },
+                dialer: { proof.dialer(on: eventLoop) }, configuration: rules.current.peerSession, environment: environment,
+                loop: index)
+            return PeerSession(setup, owner: owner, rng: SystemRandomNumberGenerator())
+        }
+        let dispatcher = StreamDispatcher(
+            rules: rules, services: shared.services, directory: directory, sessions: tables, peers: peers,
+            refusals: shared.refusals,
+            environment: environment, isAfterHandoff: shared.inherited?.handoff != nil)
+        self.routes = ClientRoutes(directory: directory, environment: environment, peers: peers)
         self.ports = LoopPorts(
-            context: context, environment: environment,
-            isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index },
-            accept: { holder, socket, source in
-                guard let loop = way.loop else { return socket.abandon() }
-                loop.open(holder, for: socket, source: source)
-            })
-        self.lanes = PeerPool(logger: context.logger) { lane(index, $0, $1, environment) }
-        self.routes = ClientRoutes(directory: context.directory, environment: environment, lanes: self.lanes)
-        self.dispatcher = StreamDispatcher(context: context, environment: environment, lanes: self.lanes)
-        self.egress = EgressService(context: context, environment: environment)
-        way.loop = self
-        self.ports.onVerdict = { [weak self] holder in self?.byName[holder.client]?.portSettled(of: holder.exposure) }
-        self.watchLanes()
-        LoopLag.watch(self.environment)
-    }
-
-    private final class WeakLoop {
-        weak var loop: ServerLoop?
-    }
-
-    /// The sessions here, by client name.
-    var sessions: [ClientSession] { self.byName.keys.sorted().compactMap { self.byName[$0] } }
-
-    func session(named name: String) -> ClientSession? { self.byName[name] }
-
-    // MARK: Links
-
-    func session(for peer: AuthenticatedPeer) -> SessionDecision {
-        if self.isFrozen { return .refuse(Self.closeFrame) }
-        if !peer.isBoundToName, self.context.routing.isTunnelled(peer.hello.name) {
-            let reason =
-                "\(peer.hello.name) is a Kubernetes node: use a certificate, or a token with clients: [\(peer.hello.name)]"
-            return .refuse(Close(.forbidden, reason))
-        }
-        if let resume = peer.hello.resume { return self.resume(resume, peer) }
-        let hello = peer.hello
-        if self.context.isDraining { return .refuse(Close(.busy, "this server is draining")) }
-        if case .refused(let reason) = self.context.currentRules.policy.mayConnect(client: hello.name) {
-            return .refuse(Close(.forbidden, reason))
-        }
-        if let other = self.context.directory.owners(of: hello.name).first(where: { $0.record.installation != hello.installation }
-        ) {
-            // It may be gone: a worker that was installed anew is another installation.
-            self.context.directory.doubt(other, of: hello.name)
-            return .refuse(Close(.busy, "the name \(hello.name) is in use by another installation at \(other.server)"))
-        }
-        if let old = self.byName[hello.name] {
-            guard peer.since >= old.linkedSince else { return .refuse(Self.overtaken) }
-            guard old.installation == hello.installation || !old.driver.isResponsive else {
-                return .refuse(Close(.busy, "the name \(hello.name) is in use by another installation at \(old.address)"))
-            }
-            let isSame = old.instance == hello.instance
-            old.driver.end(
-                .closedHere(.superseded, isSame ? "a newer session of the same client" : "a newer instance of the client"))
-        }
-        guard self.context.admitClient() else { return .refuse(Close(.busy, "this server has as many clients as it is allowed")) }
-        return self.begin(peer)
-    }
-
-    /// Of a handshake that took so long that another one, begun later, was over first.
-    static let overtaken = Close(.superseded, "a newer link of the same client stands")
-
-    private func begin(_ peer: AuthenticatedPeer) -> SessionDecision {
-        var rng = SystemRandomNumberGenerator()
-        let driver = SessionDriver(
-            side: .acceptor, configuration: self.context.currentRules.session, environment: self.environment)
-        let session = ClientSession(
-            id: WireID.random(using: &rng), peer: peer, secret: SessionSecret.generate(using: &rng), driver: driver, loop: self)
-        self.add(session)
-        session.announceServices()
-        session.announcePeers()
-        self.context.directory.reportGhosts(
-            of: session.name, installation: session.installation, instance: session.instance)
-        self.context.logger.info("client connected", metadata: session.logMetadata)
-        return .begin(driver, id: session.id, secret: session.secret)
-    }
-
-    /// A session lives here from now on.
-    func add(_ session: ClientSession) {
-        self.byName[session.name] = session
-        self.context.missing.found(session.name)
-        self.bySession[session.id] = session
-        guard let route = self.routes[session.name] else { return }
-        route.localBegan(session.driver)
-    }
-
-    private func resume(_ request: ResumeRequest, _ peer: AuthenticatedPeer) -> SessionDecision {
-        guard request.server == self.context.instance else {
-            return .refuse(Close(.notMe, "this is another instance of the server"))
-        }
-        guard let session = self.bySession[request.session], session.instance == peer.hello.instance,
-            session.name == peer.hello.name, peer.provesSession(session.secret)
-        else { return .refuse(Close(.unknownSession, "this server does not know the session")) }
-        guard peer.since >= session.linkedSince else { return .refuse(Self.overtaken) }
-        session.driver.detachLink()
-        session.resumed(by: peer)
-        self.routes[session.name]?.localLinked()
-        self.context.logger.info("client resumed its session", metadata: session.logMetadata)
-        return .resume(session.driver, id: session.id, secret: session.secret)
-    }
-
-    /// Called by a session that is over.
-    func forget(_ session: ClientSession) {
-        self.bySession[session.id] = nil
-        if self.byName[session.name] === session {
-            self.byName[session.name] = nil
-            self.routes[session.name]?.localEnded()
-        }
-        self.context.clientLeft()
-    }
-
-    /// Mapped ports may have to be listened on, or not, or for somebody else.
-    func portsChanged(_ ports: [UInt16]) {
-        var concerned: [String: Set<String>] = [:]
-        for port in ports {
-            self.ports.review(port)
-            let owner = self.context.directory.firmHolder(of: port)
-            for holder in self.claimants[port, default: []].union(owner.map { [$0] } ?? []) {
-                concerned[holder.client, default: []].insert(holder.exposure)
-            }
-        }
-        for (client, exposures) in concerned.sorted(by: { $0.key < $1.key }) {
-            self.byName[client]?.portsChanged(of: exposures)
-        }
-    }
-
-    /// A port leads to this exposure, or is wanted for it; or no longer.
-    func note(_ port: UInt16, claimedBy holder: PortHolder, _ isClaimed: Bool) {
-        if isClaimed { self.claimants[port, default: []].insert(holder) } else { self.claimants[port]?.remove(holder) }
-        if self.claimants[port]?.isEmpty == true { self.claimants[port] = nil }
+            rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
+            isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
+        self.sessions = SessionTable(
+            instance: shared.instance, admission: shared.admission, missing: shared.missing, refusals: shared.refusals,
+            environment: environment,
+            ClientSession.Dependencies(
+                rules: rules, services: shared.services, servers: shared.servers, routing: shared.routing, directory: directory,
+                ports: self.ports, routes: self.routes, logger: logger, serve: { dispatcher.serve($0, of: $1, $2, forClient: $3) }
+            ))
+        self.relay = RelayService(
+            loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, directory: directory, outbound: peers,
+            routes: self.routes, dispatcher: dispatcher, environment: environment)
+        self.egress = EgressService(
+            rules: rules, table: shared.routing, sessions: tables, metrics: shared.egressMetrics, environment: environment,
+            logger: logger)
+        self.environment = environment
+        self.index = index
+        self.shared = shared
+        LoopLag.watch(environment)
     }
 
     // MARK: Streams
 
-    /// Of every session, with clients and with servers.
-    var drivers: [SessionDriver] { self.sessions.map(\.driver) + self.inbound.values.map(\.driver) + self.lanes.drivers }
+    /// Of all sessions, with clients and with servers.
+    var drivers: [SessionDriver] { self.sessions.all.map(\.driver) + self.relay.drivers }
 
-    /// A connection to a mapped port of a client that lives on this loop.
-    func open(_ holder: PortHolder, for socket: StreamSocket, source: String) {
-        let destination = Destination.exposure(client: holder.client, name: holder.exposure)
-        let refused = { [context] in context.refusals.note($0, destination: destination, source: source, client: holder.client) }
-        if let reason = self.session(named: holder.client)?.prohibition(of: holder.exposure) {
-            socket.abandon()
-            return refused(Refusal(.forbidden, reason))
-        }
-        self.route(to: holder.client).open(destination, for: socket, source: source, onRefusal: refused)
-    }
-
-    func route(to client: String) -> ClientRoute { self.routes.route(to: client, session: self.session(named: client)?.driver) }
-
-    /// The streams of clients, and those of others that begin here or lead to a target here. One that is only passed on, from
-    /// session to session, counts once.
+    /// The streams of clients, and the relayed ones that begin or end here. One that passes from session to session counts once.
     func streamCount(includingEgress: Bool) -> Int {
-        let ofClients = self.sessions.reduce(0) { sum, session in
-            sum + session.driver.streamCount { destination, _ in includingEgress || !destination.isAddress }
+        let ofClients = self.sessions.all.map { session in
+            session.driver.streamCount { destination, _ in includingEgress || !destination.isAddress }
         }
-        return (self.inbound.values.map(\.driver) + self.lanes.drivers).reduce(ofClients) { sum, driver in
-            sum
-                + driver.streamCount { destination, isOpenedHere in
-                    switch destination {
-                    case .service: !isOpenedHere
-                    case .exposure: isOpenedHere
-                    case .address: isOpenedHere && includingEgress
-                    }
+        let ofPeers = self.relay.drivers.map { driver in
+            driver.streamCount { destination, isOpenedHere in
+                switch destination {
+                case .service: !isOpenedHere
+                case .exposure: isOpenedHere
+                case .address: isOpenedHere && includingEgress
                 }
+            }
         }
+        return (ofClients + ofPeers).reduce(0, +)
     }
 
-    /// Whether streams would be cut short if the sessions ended now.
+    /// Whether ending the sessions now would cut a stream short.
     func isBusy(includingEgress: Bool) -> Bool {
         self.streamCount(includingEgress: includingEgress) > 0 || includingEgress && self.egress.connectionCount > 0
             || self.drivers.contains(where: \.hasUnconfirmedData)
     }
 
-    /// Ends the session that keeps memory from all others, if it is one of this loop. To be called once a second.
-    func relieveMemory() {
-        let (budget, rules) = (self.environment.budget, self.context.currentRules.session)
+    // MARK: Periodic work
+
+    func startTimers() {
+        let (eventLoop, loop) = (self.environment.eventLoop, NIOLoopBound(self, eventLoop: self.environment.eventLoop))
+        eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
+            loop.value.relieveMemory()
+            loop.value.resetAbandonedConnections()
+        }
+        eventLoop.scheduleRepeatedTask(initialDelay: .seconds(10), delay: .seconds(10)) { _ in loop.value.routes.dropIdle() }
+    }
+
+    /// Ends the session that starves all others of memory, if it is on this loop.
+    private func relieveMemory() {
+        let (budget, rules) = (self.environment.budget, self.shared.rules.current.session)
         let pressure = budget.pressure
-        let holdings = pressure == .none ? [] : self.sessions.map { (session: $0, bytes: $0.driver.snapshot().heldBytes) }
+        let holdings = pressure == .none ? [] : self.sessions.all.map { (session: $0, bytes: $0.driver.snapshot().heldBytes) }
         let most = holdings.max { $0.bytes < $1.bytes }
-        let isDue = self.context.relief.withLock { $0.look(at: pressure, loop: self.index, largest: most?.bytes ?? 0) }
+        let isDue = self.shared.relief.withLock { $0.look(at: pressure, loop: self.index, largest: most?.bytes ?? 0) }
         guard let most, isDue, MemoryRelief.isHoarder(most.bytes, limit: budget.limit, rules) else { return }
-        self.context.logger.warning(
+        self.shared.logger.warning(
             "memory_budget is nearly used up, and one client holds much of it: its session is ended",
             metadata: most.session.logMetadata.merging(["held_bytes": "\(most.bytes)", "limit": "\(budget.limit)"]) { $1 })
         most.session.driver.end(.closedHere(.busy, "this session held \(most.bytes) bytes, which the server needs for others"))
     }
 
-    // MARK: What a reload or a drain does
+    /// Resets the connections that a failed target leaves unanswered while a healthy one exists: a kubelet would wait 45 s on
+    /// them. A target that is draining and still answers keeps its own.
+    private func resetAbandonedConnections() {
+        for service in self.shared.services.snapshot where service.targets.contains(where: \.hasFailed) {
+            let name = service.settings.name
+            let hasHealthyPeer = !self.shared.directory.servers(offering: name, healthy: true).isEmpty
+            // Servers that are not a cluster know of each other only through their clients.
+            let sessions = self.sessions.all.map { ($0.driver, $0.routing.healthyElsewhere.contains(name)) }
+            var count = 0
+            for (driver, hasAlternative) in sessions + self.relay.inbound.values.map({ ($0.driver, false) }) {
+                count += driver.resetUnanswered(to: .service(name), after: service.settings.health.resetAfter) { lease in
+                    service.isAbandoned(
+                        (lease as? TargetConnections.Lease)?.target, isHealthyElsewhere: hasHealthyPeer || hasAlternative)
+                }
+            }
+            guard count > 0 else { continue }
+            self.shared.logger.warning(
+                "connections that an unhealthy target does not answer are reset",
+                metadata: ["service": "\(name)", "streams": "\(count)"])
+        }
+    }
 
-    /// No new sessions' ports and streams; those there are may finish until the deadline.
+    // MARK: Lifecycle
+
+    /// Closes the mapped ports and tells the clients to open new streams elsewhere.
     func drain(deadline: Duration) {
         self.ports.closeAll()
-        for session in self.sessions { session.drain(deadline: deadline) }
+        for session in self.sessions.all { session.driver.drain(deadline: deadline, reason: "the server is draining") }
     }
 
     func undrain() {
         self.ports.openAll()
-        for session in self.sessions { session.undrain() }
+        for session in self.sessions.all { session.driver.undrain() }
     }
 
-    /// Ends the sessions that the new credentials no longer permit, and tells the others what they may use now.
     func applyRules(stillPermits: (_ tokenID: String, _ client: String) -> Bool) {
-        for session in self.sessions {
-            if let token = session.tokenID, !stillPermits(token, session.name) {
-                session.driver.end(.closedHere(.forbidden, "the token of this session was removed"))
-            } else if case .refused(let reason) = self.context.currentRules.policy.mayConnect(client: session.name) {
-                session.driver.end(.closedHere(.forbidden, reason))
-            } else {
-                session.rulesChanged()
-            }
-        }
-        let offered = Set(self.context.services.snapshot.map(\.settings.name))
-        for peer in self.inbound.values {
-            peer.driver.resetStreams(.withdrawn) { destination, _ in
-                if case .service(let service) = destination { !offered.contains(service) } else { false }
-            }
-        }
+        self.sessions.applyRules(stillPermits: stillPermits)
+        self.relay.resetStreams(toServicesOtherThan: Set(self.shared.services.snapshot.map(\.settings.name)))
     }
 
-    /// Tells every client which servers there are.
-    func announcePeers() {
-        for session in self.sessions { session.announcePeers() }
+    func freeze() -> FrozenLoop {
+        var frozen = FrozenLoop()
+        // These first: a connection that is not a stream yet withdraws its OPEN from the sessions.
+        frozen.openings = self.routes.freeze()
+        frozen.splices = self.egress.freeze()
+        self.sessions.freeze(into: &frozen)
+        self.relay.freeze(into: &frozen)
+        return frozen
     }
 
-    /// Tells the clients what is new of the Kubernetes cluster and of dead servers.
-    func announceClusterNews() {
-        let news = self.context.clusterNews
-        for session in self.byName.values { session.routing.announce(news) }
-    }
-
-    /// Tells every client which services it may use and which are healthy.
-    func announceServices() {
-        for session in self.sessions { session.announceServices() }
+    func stop() {
+        let end = SessionEnd.closedHere(.shutdown, "the server stops")
+        self.egress.stop()
+        for session in self.sessions.all { session.driver.end(end) }
+        self.relay.stop(end)
+        self.ports.closeAll()
+        // Resets the connections that wait for a client.
+        self.routes.each { $0.close() }
     }
 }
 
-extension AuthenticatedPeer {
-    /// Whether its credential vouches for its name: a certificate does, and a token that lists the names that may use it.
-    var isBoundToName: Bool { self.token?.isShared != true }
-}
-
-extension AccessPolicy {
-    /// Whether a client of this name may have a session at all.
-    func mayConnect(client name: String) -> AccessDecision {
-        guard let entries = self.entries, !entries.contains(where: { $0.clients.matches(name) }) else { return .allowed }
-        return .refused("no pattern under server.clients matches the client name \(name): add one for it")
+extension PerLoop<ServerLoop> {
+    func streamCount(includingEgress: Bool = true) async -> Int {
+        await self.map { $0.streamCount(includingEgress: includingEgress) }.reduce(0, +)
     }
 }

@@ -1,13 +1,13 @@
 /// The text fields of frames. Unlike `PrintableText` it works on bytes and truncates without a marker, as the wire format
 /// specifies.
-enum WireText {
+package enum WireText {
     /// Printable ASCII of at most `limit` bytes; every other byte becomes `?`.
-    static func clean(_ text: some StringProtocol, limit: Int = Limits.text) -> String {
+    package static func clean(_ text: some StringProtocol, limit: Int = Limits.text) -> String {
         self.clean(text.utf8, limit: limit)
     }
 
     /// Printable ASCII of at most `limit` bytes; every other byte becomes `?`.
-    static func clean(_ bytes: some Sequence<UInt8>, limit: Int = Limits.text) -> String {
+    package static func clean(_ bytes: some Sequence<UInt8>, limit: Int = Limits.text) -> String {
         String(decoding: bytes.prefix(limit).map { self.isPrintable($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
     }
 

@@ -39,7 +39,7 @@ struct GotunnelServerCommand: AsyncParsableCommand {
             path, configEnvironment throws(SettingsError) in
             try SettingsLoader.loadServer(path: path, in: configEnvironment)
         } validate: { loaded, configEnvironment, check in
-            let validate = check == .start ? GotunnelServer.examine : GotunnelServer.checkFiles
+            let validate = check == .start ? StartupCheck.start : StartupCheck.files
             try validate(loaded.settings, configEnvironment)
         } make: { loaded, configEnvironment, inheritedState, logger in
             try await GotunnelServer.make(

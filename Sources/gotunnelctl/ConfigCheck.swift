@@ -36,7 +36,7 @@ struct ConfigCheck: ParsableCommand {
             if let server = checked.server, !withoutFiles {
                 try ListenCheck.checkAddresses(server.listeners)
                 try checkFilesAndState(.server, state: server.stateDirectory, configEnvironment, shown) {
-                    try GotunnelServer.checkFiles(server, configEnvironment)
+                    try StartupCheck.files(server, configEnvironment)
                 }
             }
             if let client = checked.client, !withoutFiles {

@@ -1,4 +1,6 @@
+import ClusterAPI
 import ClusterCore
+import ClusterEmbedded
 import Foundation
 import Identity
 import Testing

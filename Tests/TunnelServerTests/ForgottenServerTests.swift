@@ -1,3 +1,4 @@
+import ClusterAPI
 import ClusterCore
 import Support
 import Testing
@@ -13,7 +14,7 @@ import TunnelWire
     private let address = PeerAddress(host: "10.0.0.2", port: 17_000)
 
     @Test func clientsAreToldOfItNoMore() {
-        let directory = ClusterDirectory(name: "a")
+        let directory = ClusterDirectory(name: "a") { _ in }
         let member = MemberView(
             name: "b", state: .dead, incarnation: Incarnation(generation: 1), addresses: [self.address], id: nil)
         directory.apply(.memberChanged(member))
@@ -23,7 +24,7 @@ import TunnelWire
     }
 
     @Test func itsAdvertisedAddressOutlivesItsRecordUntilThen() {
-        let directory = ClusterDirectory(name: "a")
+        let directory = ClusterDirectory(name: "a") { _ in }
         let record = ServerRecord(clientAddresses: [self.address], isDraining: false, software: "")
         directory.apply(.entryChanged(owner: "b", RegistryKey(.server, "b"), .server(record)))
         directory.apply(.entryChanged(owner: "b", RegistryKey(.server, "b"), nil))

@@ -1,4 +1,5 @@
 import ClusterCore
+import ClusterEmbedded
 import Daemon
 import Foundation
 import NIOCore

@@ -1,3 +1,5 @@
+import ClusterAPI
+import ClusterCore
 import NIOCore
 import Testing
 import TunnelWire

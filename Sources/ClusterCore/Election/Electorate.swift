@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// Whose votes count, as the server knows it at present.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// What a `Membership` wants done, in this order.

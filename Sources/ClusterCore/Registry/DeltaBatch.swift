@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// The answer to one digest while it is put together: at most so many messages of at most so many bytes.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// The times and bounds of a `Registry`. Sizes in bytes.

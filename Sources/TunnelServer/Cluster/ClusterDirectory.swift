@@ -1,4 +1,4 @@
-import ClusterCore
+import ClusterAPI
 import Support
 import Synchronization
 import TunnelWire
@@ -43,21 +43,19 @@ final class ClusterDirectory: Sendable {
         /// Does not begin anew with each process: an answer to the one before may still be under way.
         var lastRequest = UInt64.random(in: 0..<1 << 62)
         var listeners = Listeners()
-        var emit: @Sendable (ClusterEvent) -> Void = { _ in }
     }
 
     let name: ServerName
+    private let post: @Sendable (ClusterInput) -> Void
     private let state = Mutex(State())
 
-    init(name: ServerName) { self.name = name }
-
-    /// - Parameter emit: takes what this server has to tell the cluster; called on any thread.
-    func connect(_ listeners: Listeners, emit: @escaping @Sendable (ClusterEvent) -> Void) {
-        self.state.withLock { state in
-            state.listeners = listeners
-            state.emit = emit
-        }
+    /// - Parameter post: `ClusterEngine.post`.
+    init(name: ServerName, post: @escaping @Sendable (ClusterInput) -> Void) {
+        self.name = name
+        self.post = post
     }
+
+    func setListeners(_ listeners: Listeners) { self.state.withLock { $0.listeners = listeners } }
 
     // MARK: Reading
 
@@ -164,78 +162,66 @@ final class ClusterDirectory: Sendable {
 
     func sweepReservations() { self.changePorts { $0.sweepReservations(time: WallClock.milliseconds) } }
 
-    /// Asks the leader for a port; `completion` is called on any thread, unless the request is withdrawn.
+    /// Asks the leader for a port. `completion` is called on any thread, unless the request is withdrawn.
     func requestPort(_ request: PortRequest, completion: @escaping @Sendable (RequestOutcome) -> Void) -> UInt64 {
-        let (id, emit) = self.state.withLock { state in
+        let id = self.state.withLock { state in
             state.lastRequest += 1
             state.requests[state.lastRequest] = completion
-            return (state.lastRequest, state.emit)
+            return state.lastRequest
         }
-        emit(.request(id: id, request))
+        self.post(.requestPort(id: id, request))
         return id
     }
 
     func withdraw(_ id: UInt64) {
-        let emit = self.state.withLock { state in
-            state.requests[id] = nil
-            return state.emit
-        }
-        emit(.withdraw(id: id))
+        self.state.withLock { $0.requests[id] = nil }
+        self.post(.withdrawRequest(id: id))
     }
-
-    /// This server listens no longer on a port whose grant has ended.
-    func hasLeft(_ port: UInt16, token: Ballot) { self.state.withLock { $0.emit }(.unbound(port, token: token)) }
 
     // MARK: Publishing
 
-    /// A client of this server: what it has registered, nil when its session is over.
+    /// - Parameter record: what a client of this server has registered; nil when its session has ended.
     func publish(client: String, _ record: ClientRecord?) {
-        let emit = self.state.withLock { state in
-            state.own[client] = record
-            return state.emit
-        }
+        self.state.withLock { $0.own[client] = record }
         self.setPorts(of: client, at: self.name, record)
-        emit(.set(RegistryKey(.client, client), record.map { .client($0) }))
+        self.post(.publish(RegistryKey(.client, client), record.map { .client($0) }))
     }
 
     func publish(service: String, _ record: ServiceRecord?) {
-        self.state.withLock { $0.emit }(.set(RegistryKey(.service, service), record.map { .service($0) }))
+        self.post(.publish(RegistryKey(.service, service), record.map { .service($0) }))
     }
 
     func publish(routes claims: RouteClaims?, of client: String) {
-        self.state.withLock { $0.emit }(.set(RegistryKey(.routes, client), claims.map { .routes($0) }))
+        self.post(.publish(RegistryKey(.routes, client), claims.map { .routes($0) }))
     }
 
-    func publish(server record: ServerRecord) {
-        self.state.withLock { $0.emit }(.set(RegistryKey(.server, self.name), .server(record)))
+    func publish(server record: ServerRecord) { self.post(.publish(RegistryKey(.server, self.name), .server(record))) }
+
+    // MARK: Stale sessions
+
+    /// Asks a server to check whether its session with this client still answers.
+    func challenge(_ owner: Owner, of client: String) {
+        self.post(.staleSession(client: client, instance: owner.record.instance, owner: owner.server))
     }
 
-    /// A client is registered here with another instance than others list: theirs may be a ghost.
-    func reportGhosts(of client: String, installation: WireID, instance: WireID) {
-        let (owners, emit) = self.state.withLock { ($0.owners[client] ?? [:], $0.emit) }
-        for (server, record) in owners.sorted(by: { $0.key < $1.key })
+    /// A client has connected here: sessions of other instances of the same installation may be stale.
+    func challengeOtherInstances(of client: String, installation: WireID, instance: WireID) {
+        for (server, record) in self.state.withLock({ $0.owners[client] ?? [:] }).sorted(by: { $0.key < $1.key })
         where record.installation == installation && record.instance != instance {
-            emit(.ghost(client: client, instance: record.instance, owner: server))
+            self.challenge(Owner(server: server, record: record), of: client)
         }
     }
 
-    /// Somebody else wants this client's name: its server finds out whether it still answers.
-    func doubt(_ owner: Owner, of client: String) {
-        self.state.withLock { $0.emit }(.ghost(client: client, instance: owner.record.instance, owner: owner.server))
-    }
-
-    /// Asks again about every client that is here with a younger session than another server's: a question may have been lost
-    /// with its link. To be called now and then.
-    func challengeGhosts() {
-        let (ghosts, emit) = self.state.withLock { state in
-            let ghosts = state.own.flatMap { client, own in
-                (state.owners[client] ?? [:]).compactMap { server, record in
-                    record.isGhost(of: own) ? ClusterEvent.ghost(client: client, instance: record.instance, owner: server) : nil
+    /// Repeats the challenges that are still due, because one can be lost with its link. To be called periodically.
+    func repeatChallenges() {
+        let stale = self.state.withLock { state in
+            state.own.flatMap { client, own in
+                (state.owners[client] ?? [:]).filter { $0.value.isSuperseded(by: own) }.map {
+                    (client, Owner(server: $0, record: $1))
                 }
             }
-            return (ghosts, state.emit)
         }
-        for ghost in ghosts { emit(ghost) }
+        for (client, owner) in stale { self.challenge(owner, of: client) }
     }
 
     /// A relayed stream came back from `server`: it does not hold the client, whatever the registry says.
@@ -258,8 +244,8 @@ final class ClusterDirectory: Sendable {
     // MARK: What the cluster says
 
     /// Called on the control plane's event loop.
-    func apply(_ action: ClusterAction) {
-        switch action {
+    func apply(_ update: ClusterUpdate) {
+        switch update {
         case .entryChanged(let owner, let key, let record): self.entryChanged(owner, key, record)
         case .portsChanged(let ports):
             self.changePorts { table in
@@ -271,7 +257,7 @@ final class ClusterDirectory: Sendable {
         case .memberForgotten(let name): self.set(name, nil)
         case .leadershipChanged(let leadership): self.state.withLock { $0.leadership = leadership }
         case .answered(let id, let outcome): self.state.withLock { $0.requests.removeValue(forKey: id) }?(outcome)
-        case .send, .store, .dial, .challenge, .spread: break
+        case .send, .challenge, .spread: break
         }
     }
 
@@ -306,17 +292,17 @@ final class ClusterDirectory: Sendable {
     }
 
     private func set(_ owner: ServerName, _ client: String, _ record: ClientRecord?) {
-        let (listener, emit, own) = self.state.withLock { state in
+        let (listener, own) = self.state.withLock { state in
             state.owners[client, default: [:]][owner] = record
             if state.owners[client]?.isEmpty == true { state.owners[client] = nil }
             state.stale[client]?[owner] = nil
             if state.stale[client]?.isEmpty == true { state.stale[client] = nil }
-            return (state.listeners.client, state.emit, state.own[client])
+            return (state.listeners.client, state.own[client])
         }
         // Of two instances of a worker the one with the older session may be gone without a word: that server did not know of
         // this one when it came here.
-        if let own, let record, record.isGhost(of: own) {
-            emit(.ghost(client: client, instance: record.instance, owner: owner))
+        if let own, let record, record.isSuperseded(by: own) {
+            self.challenge(Owner(server: owner, record: record), of: client)
         }
         self.setPorts(of: client, at: owner, record)
         listener(client)
@@ -333,7 +319,7 @@ final class ClusterDirectory: Sendable {
             let reservations = state.ports.takeChangedReservations()
             // Under the lock, or one thread's older record could overtake another's. It is only queued.
             for (client, record) in reservations {
-                state.emit(.set(RegistryKey(.reservations, client), record.map { .reservations($0) }))
+                self.post(.publish(RegistryKey(.reservations, client), record.map { .reservations($0) }))
             }
             return (value, state.ports.takeChanged(), !reservations.isEmpty, state.listeners)
         }
@@ -345,7 +331,7 @@ final class ClusterDirectory: Sendable {
 
 extension ClientRecord {
     /// The same worker with another instance and an older session.
-    fileprivate func isGhost(of own: ClientRecord) -> Bool {
+    fileprivate func isSuperseded(by own: ClientRecord) -> Bool {
         self.installation == own.installation && self.instance != own.instance && self.since < own.since
     }
 }

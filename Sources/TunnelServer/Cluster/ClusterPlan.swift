@@ -1,4 +1,6 @@
+import ClusterAPI
 import ClusterCore
+import ClusterEmbedded
 import Daemon
 import Identity
 import Logging
@@ -111,6 +113,12 @@ extension ServerSettings {
         guard let cluster = self.cluster else { return [] }
         if let advertise = cluster.advertise { return [advertise.peerAddress] }
         return cluster.peers.filter { $0 == self.address }.map(\.peerAddress)
+    }
+
+    /// The peers to dial: those configured but this server.
+    var otherPeers: [PeerAddress] {
+        let own = Set(self.clusterAddresses)
+        return (self.cluster?.peers ?? []).map(\.peerAddress).filter { !own.contains($0) }
     }
 }
 

@@ -1,148 +1,116 @@
-import ClusterCore
-import Daemon
-import Identity
+import ClusterAPI
+import ClusterEmbedded
 import Logging
 import NIOCore
-import NIOPosix
 import Settings
 import Support
-import Synchronization
 import TunnelTransport
 import TunnelWire
 
-/// A server's control plane put together: its event loop, its node, its links with the peers.
+/// Connects the cluster engine with the rest of the server, and starts and stops it.
 final class ServerCluster: Sendable {
-    /// Where control links are taken.
-    let door: NIOLoopBound<any ControlHost>
-    let proof: PeerProof
-    private let runtime: NIOLoopBound<ClusterRuntime>
+    let engine: EmbeddedCluster
+    let hooks: LeaderHooks
     private let effects: ClusterEffects
-    private let group: MultiThreadedEventLoopGroup
-    private let context: ServerContext
     private let reservations: ReservationWriter
+    private let rules: Live<ServerRules>
+    private let directory: ClusterDirectory
+    private let loops: PerLoop<ServerLoop>
+    private let logger: Logger
 
-    private init(
-        door: NIOLoopBound<any ControlHost>, proof: PeerProof, runtime: NIOLoopBound<ClusterRuntime>, effects: ClusterEffects,
-        group: MultiThreadedEventLoopGroup, context: ServerContext, reservations: ReservationWriter
+    init(
+        _ engine: EmbeddedCluster, plan: ClusterPlan, shared: SharedState, loops: PerLoop<ServerLoop>, links: LinkServer,
+        announcer: Announcer
     ) {
-        self.door = door
-        self.proof = proof
-        self.runtime = runtime
-        self.effects = effects
-        self.group = group
-        self.context = context
-        self.reservations = reservations
-    }
-
-    /// Everything but running: `start` does that.
-    /// - Parameters:
-    ///   - plan: what the configuration and the disk say.
-    ///   - group: of one thread, for the control plane alone.
-    static func make(
-        _ plan: ClusterPlan, settings: ServerSettings, context: ServerContext, proof: PeerProof,
-        group: MultiThreadedEventLoopGroup, orders: ClusterEffects.Orders
-    ) async throws -> ServerCluster {
-        let control = group.next()
-        let cluster = settings.cluster
+        let (settings, directory, logger) = (shared.settings.current, shared.directory, shared.logger)
         let hooks = LeaderHooks(
-            onLeader: cluster?.onLeader ?? [], onFollower: cluster?.onFollower ?? [], server: settings.name,
-            logger: context.logger)
+            onLeader: settings.cluster?.onLeader ?? [], onFollower: settings.cluster?.onFollower ?? [], server: settings.name,
+            logger: logger)
         let effects = ClusterEffects(
-            context: context, hooks: hooks, quiet: plan.configuration.electionTimeout,
-            control: control, orders: orders)
-        let consumers = ClusterRuntime.Consumers(
-            apply: { effects.apply($0) }, sendData: { effects.sendData($0, to: $1) },
-            count: { [handle = context.cluster] in handle.set($0) },
-            leaderChanged: { [handle = context.cluster] in handle.leaderChanged() })
-        let made = try await control.submit {
-            let links = ControlLinks(eventLoop: control, logger: context.logger) { proof.dialer(on: control) }
-            let runtime = ClusterRuntime(
-                configuration: plan.configuration, stored: plan.stored, file: plan.file, links: links, eventLoop: control,
-                consumers: consumers, logger: context.logger)
-            return (NIOLoopBound(runtime, eventLoop: control), NIOLoopBound<any ControlHost>(links, eventLoop: control))
-        }.get()
-        context.cluster.connect(made.0)
-        let writer = ReservationWriter(file: ReservationFile(directory: settings.stateDirectory), logger: context.logger) {
-            [directory = context.directory] in directory.reservations
+            engine: engine, directory: directory, loops: loops, hooks: hooks, electionTimeout: plan.configuration.electionTimeout,
+            control: engine.eventLoop, logger: logger
+        ) { [proof = shared.proof] cluster in
+            guard settings.cluster != nil else { return }
+            // From now on, peers with another cluster id are refused.
+            proof.replace(cluster: cluster.description)
+            links.replace(proof.party)
+            logger.notice("cluster", metadata: ["id": "\(cluster)"])
         }
-        var listeners = effects.listeners
-        listeners.reservations = { writer.schedule() }
-        context.directory.connect(listeners) { [context] in context.cluster.post($0) }
-        for (client, record) in plan.reservations { context.directory.merge(record, of: client) }
-        return ServerCluster(
-            door: made.1, proof: proof, runtime: made.0, effects: effects, group: group, context: context, reservations: writer)
+        let writer = ReservationWriter(file: ReservationFile(directory: settings.stateDirectory), logger: logger) {
+            directory.reservations
+        }
+        engine.onUpdate { effects.apply($0) }
+        directory.setListeners(
+            ClusterDirectory.Listeners(
+                client: { client in loops.home(of: client).post { $0.routes.ownersChanged(client) } },
+                ports: { ports in loops.post { $0.sessions.portsChanged(ports) } },
+                servers: {
+                    effects.updatePeerSessions()
+                    announcer.announceServers()
+                },
+                routes: { [routing = shared.routing] in routing.set($0, of: $1, at: $2) },
+                reservations: { writer.schedule() }))
+        for (client, record) in plan.reservations { directory.merge(record, of: client) }
+        (self.engine, self.hooks, self.effects, self.reservations) = (engine, hooks, effects, writer)
+        (self.rules, self.directory, self.loops, self.logger) = (shared.rules, directory, loops, logger)
     }
 
-    /// Begins to take part. The mapped ports that are known from the disk are known before this returns.
+    /// The mapped ports that are on disk are known when this returns.
     func start(_ settings: ServerSettings) async throws {
-        let runtime = self.runtime
-        let effects = self.effects
-        try await runtime.eventLoop.submit {
-            effects.begin()
-            runtime.value.start()
-        }.get()
-        self.setPeers(settings)
+        self.engine.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { [directory] _ in
+            directory.expirePorts(now: BootClock.now)
+            directory.repeatChallenges()
+        }
+        self.engine.eventLoop.scheduleRepeatedTask(initialDelay: .minutes(1), delay: .minutes(1)) { [directory] _ in
+            directory.sweepReservations()
+        }
+        self.hooks.run(.follower, term: 0)
+        try await self.engine.start()
+        self.configure(settings)
     }
 
-    /// Dials the peers that the configuration names, this server itself left out. A cluster that is not founded yet is to be theirs.
-    /// Called at the start and after each reload, when the rules are in force, so the mapped ports are checked against them too.
-    func setPeers(_ settings: ServerSettings) {
-        let (runtime, logger) = (self.runtime, self.context.logger)
-        runtime.eventLoop.execute {
-            runtime.value.links.configure(settings.otherPeers)
-            runtime.value.handle(.configured(peers: settings.cluster?.peers.map(\.peerAddress) ?? []))
-            let voters = runtime.value.currentView.leadership?.voters.voters.map(\.name)
-            guard voters == [settings.name], !settings.otherPeers.isEmpty else { return }
-            logger.warning(
-                "this server is the only voter of its cluster: naming peers gives them no vote",
-                metadata: [
-                    "mend": """
-                    gotunnelctl cluster add NAME for each; to join another cluster instead, stop this server and move \
-                    \(settings.stateDirectory)/cluster.state away
-                    """
-                ])
-        }
-        for loop in self.context.loops { loop.eventLoop.execute { loop.value.ports.reviewAll() } }
-        if self.context.currentRules.policy.hasUnboundedPorts {
-            logger.warning(
+    /// Dials the configured peers and checks the mapped ports against the rules. Called at the start and after each reload.
+    func configure(_ settings: ServerSettings) {
+        self.engine.configure(peers: settings.cluster?.peers.map(\.peerAddress) ?? [], others: settings.otherPeers)
+        // Behind that, which may bootstrap the cluster.
+        self.engine.eventLoop.execute { self.warnIfOnlyVoter(settings) }
+        self.loops.post { $0.ports.reviewAll() }
+        if self.rules.current.policy.hasUnboundedPorts {
+            self.logger.warning(
                 "no range of mapped ports is set: a client may take any free port from 1024 on",
                 metadata: ["mend": "server.exposures.ports: [20000-20999]"])
         }
     }
 
-    func hooksToEnd() async { await self.effects.hooks.toEnd() }
-
-    /// Another process of this server goes on within `span`: the peers are told, and the disk is at rest when this returns.
-    func pause(within span: Duration) async {
-        let (runtime, effects) = (self.runtime, self.effects)
-        await withCheckedContinuation { continuation in
-            runtime.eventLoop.execute {
-                runtime.value.pause(within: span) { continuation.resume() }
-                effects.end()
-            }
+    private func warnIfOnlyVoter(_ settings: ServerSettings) {
+        guard self.directory.leadership?.voters.voters.map(\.name) == [settings.name], !settings.otherPeers.isEmpty else {
+            return
         }
-        await self.reservations.close()
-        // What was said is on its way; a moment lets it leave.
-        try? await Task.sleep(for: .milliseconds(20))
+        self.logger.warning(
+            "this server is the only voter of its cluster: naming peers gives them no vote",
+            metadata: [
+                "mend": """
+                gotunnelctl cluster add NAME for each; to join another cluster instead, stop this server and move \
+                \(settings.stateDirectory)/cluster.state away
+                """
+            ])
     }
 
-    /// Says good-bye to the peers.
+    /// Tells the peers to expect a new process within `span`. All state is on disk when this returns.
+    func pause(within span: Duration) async {
+        await self.engine.pause(within: span)
+        await self.finish()
+    }
+
     func stop() async {
-        await self.context.cluster.stop()
-        self.effects.end()
-        await self.reservations.close()
-        // The good-byes are on their way; a moment lets them leave.
-        try? await Task.sleep(for: .milliseconds(20))
+        await self.engine.stop()
+        await self.finish()
     }
 
-    /// Ends the control plane's loop. To be called when nothing is left that could tell it something: sessions that end do.
-    func end() async { try? await self.group.shutdownGracefully() }
-}
-
-extension ServerSettings {
-    /// The peers to dial: those configured but this server.
-    var otherPeers: [PeerAddress] {
-        let own = Set(self.clusterAddresses)
-        return (self.cluster?.peers ?? []).map(\.peerAddress).filter { !own.contains($0) }
+    private func finish() async {
+        self.effects.cancelPendingHook()
+        await self.reservations.close()
+        // Lets the last messages to the peers go out.
+        try? await Task.sleep(for: .milliseconds(20))
     }
 }

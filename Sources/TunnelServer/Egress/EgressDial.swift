@@ -24,36 +24,39 @@ final class EgressDial {
 
     private let target: HostPort
     private let source: String
-    private let context: ServerContext
+    private let rules: Live<ServerRules>
+    private let table: RoutingTable
+    private let sessions: PerLoop<SessionTable>
     private let environment: TransportEnvironment
     private let holdUntil: Instant
     private var completion: ((Result<Connected, ConnectError>) -> Void)?
     private var deadline: Scheduled<Void>?
     private var remaining: ArraySlice<AddressRouter.Route> = []
 
-    /// - Parameter completion: called once, possibly before this returns.
-    static func connect(
-        to target: HostPort, source: String, context: ServerContext, environment: TransportEnvironment,
-        completion: @escaping (Result<Connected, ConnectError>) -> Void
+    /// - Parameter completion: called once, possibly before `start` returns.
+    init(
+        to target: HostPort, source: String, rules: Live<ServerRules>, table: RoutingTable, sessions: PerLoop<SessionTable>,
+        environment: TransportEnvironment, completion: @escaping (Result<Connected, ConnectError>) -> Void
     ) {
-        let dial = EgressDial(target, source, context, environment, completion)
-        dial.deadline = environment.eventLoop.assumeIsolated().scheduleTask(in: Self.timeout) {
-            dial.finish(.failure(ConnectError(504, "\(target): no answer within 15 s")))
-        }
-        dial.route()
-    }
-
-    private init(
-        _ target: HostPort, _ source: String, _ context: ServerContext, _ environment: TransportEnvironment,
-        _ completion: @escaping (Result<Connected, ConnectError>) -> Void
-    ) {
-        (self.target, self.source, self.context, self.environment) = (target, source, context, environment)
-        self.holdUntil = environment.now + (context.routing.isLoading ? Self.loadTime : Self.holdTime)
+        self.target = target
+        self.source = source
+        self.rules = rules
+        self.table = table
+        self.sessions = sessions
+        self.environment = environment
+        self.holdUntil = environment.now + (table.isLoading ? Self.loadTime : Self.holdTime)
         self.completion = completion
     }
 
+    func start() {
+        self.deadline = self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.timeout) {
+            self.finish(.failure(ConnectError(504, "\(self.target): no answer within 15 s")))
+        }
+        self.route()
+    }
+
     private func route() {
-        switch self.context.routing.routes(to: self.target, direct: self.context.currentRules.direct) {
+        switch self.table.routes(to: self.target, direct: self.rules.current.direct) {
         case .success(let routes):
             self.remaining = routes[...]
             self.tryNext()
@@ -69,7 +72,7 @@ final class EgressDial {
         switch self.remaining.popFirst() {
         case .dial(let target)?:
             let address = DialTarget(host: target.host.description, port: target.port)
-            self.environment.dial(address, timeout: self.context.currentRules.dialTimeout) { result in
+            self.environment.dial(address, timeout: self.rules.current.dialTimeout) { result in
                 self.attempted(result.map { Connected(socket: $0, path: "\(target) directly") }, by: "the server")
             }
         case .client(let client, let target)?: self.openStream(to: target, of: client)
@@ -94,9 +97,6 @@ final class EgressDial {
     }
 
     private func openStream(to target: HostPort, of client: String) {
-        guard let home = self.context.home(of: client) else {
-            return self.attempted(.failure(Refusal(.notHere, "it is still starting")), by: "the server")
-        }
         let loop = self.environment.eventLoop
         let near = NearEnd { result in
             let connected = result.map { socket, relay in
@@ -106,7 +106,7 @@ final class EgressDial {
         }
         let (end, environment) = (NIOLoopBound(near, eventLoop: loop), NIOLoopBound(self.environment, eventLoop: loop))
         let (destination, source) = (Destination.address(host: "\(target.host)", port: UInt16(target.port)), self.source)
-        home.run { home in
+        self.sessions.home(of: client).run { home in
             StreamPair.make(near: home.environment, far: environment) { result in
                 guard case .success(let socket) = result else { return }
                 home.route(to: client).open(destination, for: socket, source: source) { refusal in

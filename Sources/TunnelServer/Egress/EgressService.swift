@@ -11,15 +11,26 @@ import TunnelWire
 /// this controller's apiserver depends on it. Bound to the loop.
 final class EgressService: ConnectHost {
     let environment: TransportEnvironment
-    private let context: ServerContext
+    private let rules: Live<ServerRules>
+    private let table: RoutingTable
+    private let sessions: PerLoop<SessionTable>
+    private let metrics: EgressMetrics
+    private let logger: Logger
     private var splices: [ObjectIdentifier: Splice] = [:]
     /// Requests that are not answered yet.
     private(set) var pendingCount = 0
     private let failureLog = OncePer(interval: .seconds(60))
 
-    init(context: ServerContext, environment: TransportEnvironment) {
-        self.context = context
+    init(
+        rules: Live<ServerRules>, table: RoutingTable, sessions: PerLoop<SessionTable>, metrics: EgressMetrics,
+        environment: TransportEnvironment, logger: Logger
+    ) {
+        self.rules = rules
+        self.table = table
+        self.sessions = sessions
+        self.metrics = metrics
         self.environment = environment
+        self.logger = logger
     }
 
     var connectionCount: Int { self.splices.count + self.pendingCount }
@@ -32,13 +43,13 @@ final class EgressService: ConnectHost {
             return self.reject(request, target: text, ConnectError(503, "the server's memory budget is nearly used up"))
         }
         self.pendingCount += 1
-        EgressDial.connect(to: target, source: request.source, context: self.context, environment: self.environment) { result in
+        self.dial(target, source: request.source) { result in
             self.pendingCount -= 1
             switch result {
             case .failure(let error): self.reject(request, target: text, error)
             case .success(let connected):
                 guard let caller = request.accept() else { return connected.socket.abandon() }
-                self.context.egressMetrics.countRequest(status: 200)
+                self.metrics.countRequest(status: 200)
                 let open = Open(destination: .address(host: "\(target.host)", port: UInt16(target.port)), source: request.source)
                 self.start(Splice(caller, connected.socket, for: open, environment: self.environment))
             }
@@ -47,18 +58,28 @@ final class EgressService: ConnectHost {
 
     /// Opens a connection as a request would and closes it again. `completion` is told the path that it took.
     func test(_ target: HostPort, completion: @escaping (Result<String, ConnectError>) -> Void) {
-        EgressDial.connect(to: target, source: "open-test", context: self.context, environment: self.environment) { result in
+        self.dial(target, source: "open-test") { result in
             (try? result.get())?.socket.abandon()
             completion(result.map(\.path))
         }
     }
 
+    private func dial(
+        _ target: HostPort, source: String, completion: @escaping (Result<EgressDial.Connected, ConnectError>) -> Void
+    ) {
+        EgressDial(
+            to: target, source: source, rules: self.rules, table: self.table, sessions: self.sessions,
+            environment: self.environment,
+            completion: completion
+        ).start()
+    }
+
     func start(_ splice: Splice) {
         self.splices[ObjectIdentifier(splice)] = splice
-        self.context.egressMetrics.connections.add(1, ordering: .relaxed)
+        self.metrics.connections.add(1, ordering: .relaxed)
         splice.start { splice in
             self.splices[ObjectIdentifier(splice)] = nil
-            self.context.egressMetrics.connections.subtract(1, ordering: .relaxed)
+            self.metrics.connections.subtract(1, ordering: .relaxed)
         }
     }
 
@@ -77,9 +98,9 @@ final class EgressService: ConnectHost {
     }
 
     private func note(_ error: ConnectError, target: String, source: String) {
-        self.context.egressMetrics.countRequest(status: error.status)
+        self.metrics.countRequest(status: error.status)
         guard let suppressed = self.failureLog.admit(kind: "\(error.status)", source: target) else { return }
-        self.context.logger.warning(
+        self.logger.warning(
             "egress request failed",
             metadata: [
                 "target": "\(target)", "source": "\(source)", "code": "\(error.status)", "reason": "\(error.reason)",

@@ -8,27 +8,28 @@ import TunnelWire
 extension HandoffKind {
     /// A client's session: a ``FrozenClient``, then its driver.
     static let client = HandoffKind(rawValue: 0x0302)
-    /// A data session that another server has dialled: a ``FrozenPeer``, then its driver and its lane.
+    /// A data session that another server has dialled: a ``FrozenPeer``, then its driver and its gossip channel.
     static let inbound = HandoffKind(rawValue: 0x0303)
     /// One that this server has dialled: the same.
-    static let lane = HandoffKind(rawValue: 0x0304)
+    static let outbound = HandoffKind(rawValue: 0x0304)
     /// Connections to mapped ports that are no streams yet.
     static let openings = HandoffKind(rawValue: 0x0305)
     /// Connections of the egress listener, each followed by the one it is joined to. Optional: a version without egress resets them.
     static let splices = HandoffKind(rawValue: 0x8306)
 }
 
+typealias FrozenPeerSession = (about: FrozenPeer, driver: FrozenDriver, gossip: GossipChannel.Frozen)
+
 /// What a server's event loop leaves to the next process. Holds descriptors and buffers of this one.
 struct FrozenLoop: Sendable {
     var clients: [(about: FrozenClient, driver: FrozenDriver)] = []
-    var inbound: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipChannel.Frozen)] = []
-    var lanes: [(about: FrozenPeer, driver: FrozenDriver, lane: GossipChannel.Frozen)] = []
+    var inbound: [FrozenPeerSession] = []
+    var outbound: [FrozenPeerSession] = []
     var openings: [FrozenConnection] = []
     var splices: [FrozenConnection] = []
-    var listeners: [HandoffListener] = []
 
     /// Every session of it.
-    var drivers: [FrozenDriver] { self.clients.map(\.driver) + self.inbound.map(\.driver) + self.lanes.map(\.driver) }
+    var drivers: [FrozenDriver] { self.clients.map(\.driver) + self.inbound.map(\.driver) + self.outbound.map(\.driver) }
 }
 
 /// A client's session besides its streams.
@@ -90,11 +91,11 @@ extension HandoffOutput {
             try self.append(.client, about)
             try self.append(driver)
         }
-        for (kind, sessions) in [(HandoffKind.inbound, loop.inbound), (.lane, loop.lanes)] {
-            for (about, driver, lane) in sessions {
+        for (kind, sessions) in [(HandoffKind.inbound, loop.inbound), (.outbound, loop.outbound)] {
+            for (about, driver, gossip) in sessions {
                 try self.append(kind, about)
                 try self.append(driver)
-                try self.append(lane)
+                try self.append(gossip)
             }
         }
         for (kind, connections) in [(HandoffKind.openings, loop.openings), (.splices, loop.splices)] where !connections.isEmpty {

@@ -7,38 +7,33 @@ import TunnelTransport
 import TunnelWire
 
 extension GotunnelServer {
-    /// What was accepted a moment ago becomes a stream, or something that can be handed over.
-    private static let settling = Duration.milliseconds(20)
-    /// How long the good-byes of links may take to leave.
-    private static let closeFrame = Duration.milliseconds(100)
+    /// For a connection that was just accepted to reach a state that can be handed over.
+    private static let settleTime = Duration.milliseconds(20)
+    /// For the CLOSE frames to go out.
+    private static let flushTime = Duration.milliseconds(100)
 
     /// The records of a handoff that a server understands.
     package static var handoffKinds: Set<HandoffKind> { ServerThaw.kinds }
 
-    package func drain() async {
-        self.leave()
-        _ = await self.drain(wait: true)
-    }
-
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {
-        // One of the next process would run beside it.
-        await self.hooksToEnd()
+        // A hook of the next process must not run beside one of this process.
+        await self.cluster.hooks.toEnd()
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.freezeEgress()
-        await self.pauseCluster(within: PeerSession.restartWindow)
-        if let link = await self.freezeListener() { listeners.append(link) }
-        listeners += await self.eachLoop { $0.freezePorts() }.flatMap { $0 }
-        // Those of clients that have not come back since the last time.
-        for (role, socket) in self.context.inherited?.sockets.takeRest() ?? [:] {
+        await self.cluster.pause(within: PeerSession.restartWindow)
+        if let link = await self.listener.freeze() { listeners.append(link) }
+        listeners += await self.loops.map { $0.ports.freeze() }.flatMap { $0 }
+        // Ports inherited for clients that have not come back since the last handoff.
+        for (role, socket) in self.shared.inherited?.sockets.takeRest() ?? [:] {
             listeners.append(HandoffListener(role, socket.descriptor, isActivated: socket.isActivated))
         }
-        try? await Task.sleep(for: Self.settling)
-        var frozen = FrozenLoops(loops: await self.eachLoop { $0.freeze() })
+        try? await Task.sleep(for: Self.settleTime)
+        var frozen = FrozenLoops(loops: await self.loops.map { $0.freeze() })
         let lost = ConnectionLimit.apply(store.room(besides: listeners.count { !$0.isActivated } + 1), to: &frozen)
         let connections = frozen.connections
         for descriptor in connections { ResetOnClose.set(true, descriptor) }
         let header = HandoffHeader(
-            program: "gotunnel-server", name: self.context.name, instance: self.context.instance, listeners: listeners,
+            program: "gotunnel-server", name: self.shared.name, instance: self.shared.instance, listeners: listeners,
             frozenAt: frozenAt, carried: connections.count, lost: lost)
         let file = try HandoffFile.make()
         var output = HandoffOutput(software: "gotunnel/\(Version.current)") { try file.write($0) }
@@ -47,11 +42,11 @@ extension GotunnelServer {
         for loop in frozen.loops { try output.append(FrozenLoop(clients: loop.clients)) }
         for loop in frozen.loops {
             try output.append(
-                FrozenLoop(inbound: loop.inbound, lanes: loop.lanes, openings: loop.openings, splices: loop.splices))
+                FrozenLoop(inbound: loop.inbound, outbound: loop.outbound, openings: loop.openings, splices: loop.splices))
         }
         try output.finish()
-        ConnectionLimit.complain(lost: lost, kept: connections.count, self.context.logger)
-        try? await Task.sleep(for: Self.closeFrame)
+        ConnectionLimit.complain(lost: lost, kept: connections.count, self.shared.logger)
+        try? await Task.sleep(for: Self.flushTime)
         return Handoff(
             file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)
     }
@@ -62,8 +57,8 @@ extension GotunnelServer {
         guard !listeners.isEmpty else { return [] }
         let end = ContinuousClock.now + .seconds(1)
         repeat {
-            try? await Task.sleep(for: Self.settling)
-        } while await self.eachLoop({ $0.egress.pendingCount > 0 }).contains(true) && ContinuousClock.now < end
+            try? await Task.sleep(for: Self.settleTime)
+        } while await self.loops.map({ $0.egress.pendingCount > 0 }).contains(true) && ContinuousClock.now < end
         return listeners
     }
 }
@@ -85,7 +80,7 @@ extension FrozenLoop {
     fileprivate mutating func drop(where isLost: (FrozenSocket) -> Bool) {
         for index in self.clients.indices { self.clients[index].driver.drop(where: isLost) }
         for index in self.inbound.indices { self.inbound[index].driver.drop(where: isLost) }
-        for index in self.lanes.indices { self.lanes[index].driver.drop(where: isLost) }
+        for index in self.outbound.indices { self.outbound[index].driver.drop(where: isLost) }
         // They come in pairs, so one that is lost keeps its place; the next process then resets the other.
         for index in self.splices.indices where self.splices[index].socket.map(isLost) == true {
             self.splices[index].socket = nil

@@ -2,26 +2,36 @@ import Daemon
 import Identity
 import Logging
 import NIOCore
+import Systemd
 import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// Puts what an earlier process left into a server that does not listen yet.
-struct ServerThaw {
-    /// The records of a handoff that it understands.
-    static let kinds: Set<HandoffKind> = [.client, .inbound, .lane, .openings, .splices]
+/// Restores the sessions and connections of a handoff in a server that does not listen yet.
+struct ServerThaw: Sendable {
+    /// The records that it understands.
+    static let kinds: Set<HandoffKind> = [.client, .inbound, .outbound, .openings, .splices]
+
+    /// Told how many connections were lost.
+    private typealias Completion = @Sendable (Int) -> Void
 
     let handoff: IncomingHandoff
-    let context: ServerContext
-    let loops: [HostedLoop]
+    let rules: ServerRules
+    let loops: PerLoop<ServerLoop>
+    let logger: Logger
+    private let pairs = SharedPairs()
 
-    /// Puts every session in its place. What is wrong with one costs that one only; what cannot be understood costs the rest.
-    /// The streams of what is lost are reset, and the server serves.
+    init(handoff: IncomingHandoff, rules: ServerRules, loops: PerLoop<ServerLoop>, logger: Logger) {
+        (self.handoff, self.rules, self.loops, self.logger) = (handoff, rules, loops, logger)
+    }
+
+    /// An invalid session loses only its own streams; an unreadable record loses the rest of the handoff. Lost streams are
+    /// reset, and the server starts either way.
     func run() async {
         do {
             try await self.readAll()
         } catch {
-            self.context.logger.error(
+            self.logger.error(
                 "the handoff cannot be understood; what is left of it is reset",
                 metadata: .event(.handoffFailed).with("reason", "\(error)"))
         }
@@ -29,71 +39,71 @@ struct ServerThaw {
 
     private func readAll() async throws {
         var input = try self.handoff.input(Self.kinds)
-        let pairs = SharedPairs()
         while let record = try input.next() {
             switch record.kind {
-            case .client:
-                let about = try record.document(FrozenClient.self)
-                await self.thaw(about, try input.readDriver(), pairs)
-            case .inbound, .lane:
-                let about = try record.document(FrozenPeer.self)
-                let (driver, lane) = (try input.readDriver(), try input.readGossipChannel())
-                await self.thaw(about, driver, lane, isInbound: record.kind == .inbound, pairs)
-            case .openings:
-                await self.thaw(try input.readConnections())
-            case .splices:
-                await self.thaw(splices: try input.readConnections(), pairs)
+            case .client: await self.thaw(try record.document(FrozenClient.self), try input.readDriver())
+            case .inbound, .outbound:
+                let session = (try record.document(FrozenPeer.self), try input.readDriver(), try input.readGossipChannel())
+                await self.thaw(session, isInbound: record.kind == .inbound)
+            case .openings: await self.thaw(openings: try input.readConnections())
+            case .splices: await self.thaw(splices: try input.readConnections())
             default: break
             }
             Faults.meet(.crashInThaw)
         }
     }
 
-    private func thaw(_ about: FrozenClient, _ driver: FrozenDriver, _ pairs: SharedPairs) async {
-        guard let home = self.context.home(of: about.name) else { return self.lose(driver, pairs) }
-        await self.onLoop(home, driver.connections.count) { loop, sockets, done in
-            try loop.thaw(about, driver, sockets, pairs, done: done)
+    private func thaw(_ client: FrozenClient, _ frozen: FrozenDriver) async {
+        await self.run(on: self.loops.home(of: client.name), frozen.connections.count) { loop, done in
+            guard let secret = SessionSecret(client.secret), loop.sessions.admit() else { return self.lose(frozen, done) }
+            loop.sessions.thaw(client, secret: secret, driver: try self.driver(frozen, self.rules.session, on: loop, done))
         }
     }
 
-    private func thaw(
-        _ about: FrozenPeer, _ driver: FrozenDriver, _ lane: GossipChannel.Frozen, isInbound: Bool, _ pairs: SharedPairs
-    ) async {
-        // A machine with fewer processors has fewer loops: nobody would look for the session elsewhere.
-        guard let home = self.loops.indices.contains(about.loop) ? self.loops[about.loop].loop : nil else {
-            return self.lose(driver, pairs)
-        }
-        await self.onLoop(home, driver.connections.count) { loop, sockets, done in
+    private func thaw(_ session: FrozenPeerSession, isInbound: Bool) async {
+        let (peer, frozen, gossip) = session
+        // With fewer CPUs there are fewer loops, and the peer would not find its session on another one.
+        guard self.loops.all.indices.contains(peer.loop) else { return self.lose(frozen) { self.handoff.outcome.lose($0) } }
+        await self.run(on: self.loops.all[peer.loop], frozen.connections.count) { loop, done in
+            guard let secret = SessionSecret(peer.secret) else { return self.lose(frozen, done) }
+            let driver = try self.driver(frozen, self.rules.peerSession, on: loop, done)
             if isInbound {
-                try loop.thawInbound(about, driver, lane, sockets, pairs, done: done)
+                loop.relay.add(
+                    PeerInbound(
+                        id: peer.session, server: peer.server, instance: peer.instance, secret: secret, driver: driver,
+                        gossip: GossipChannel(thawing: gossip)))
+                driver.resumeAfterThaw()
             } else {
-                try loop.thawGossipChannel(about, driver, lane, sockets, pairs, done: done)
+                let ticket = ResumeTicket(server: peer.instance, session: peer.session, secret: secret)
+                loop.relay.outbound.thaw(peer.server, driver, ticket: ticket, gossip: gossip)
             }
         }
     }
 
-    /// There is no place for it here: its connections are reset with all that nobody takes.
-    private func lose(_ driver: FrozenDriver, _ pairs: SharedPairs) {
-        pairs.lose(driver)
-        self.handoff.outcome.lose(driver.connections.count)
-    }
-
-    private func thaw(_ openings: [FrozenConnection]) async {
+    /// Connections to mapped ports that are not streams yet are opened like new ones.
+    private func thaw(openings: [FrozenConnection]) async {
         for opening in openings {
-            guard case .exposure(let client, _) = opening.open.destination, let home = self.context.home(of: client) else {
-                continue
+            guard case .exposure(let client, let name) = opening.open.destination, let cookie = opening.socket?.cookie,
+                let descriptor = self.handoff.sockets.takeStream(cookie)
+            else { continue }
+            await self.run(on: self.loops.home(of: client), 1) { loop, done in
+                opening.thaw(descriptor, loop.environment) { socket in
+                    if let socket {
+                        loop.sessions.open(PortHolder(client: client, exposure: name), for: socket, source: opening.open.source)
+                    }
+                }
+                done(0)
             }
-            let sockets = self.handoff.sockets
-            try? await home.eventLoop.submit { home.value.thaw(opening, sockets) }.get()
         }
     }
 
-    private func thaw(splices connections: [FrozenConnection], _ pairs: SharedPairs) async {
+    private func thaw(splices connections: [FrozenConnection]) async {
+        let loops = self.loops.all
         for index in 0..<connections.count / 2 {
-            await self.onLoop(self.loops[index % self.loops.count].loop, 2) { loop, sockets, done in
+            await self.run(on: loops[index % loops.count], 2) { loop, done in
                 Splice.thaw(
-                    connections[2 * index], connections[2 * index + 1], environment: loop.environment, pairs: pairs,
-                    descriptor: { sockets.takeStream($0.cookie) },
+                    connections[2 * index], connections[2 * index + 1], environment: loop.environment, pairs: self.pairs,
+                    descriptor: { self.handoff.sockets.takeStream($0.cookie) },
                     completion: { splice in
                         if let splice { loop.egress.start(splice) }
                         done(splice == nil ? 2 : 0)
@@ -102,97 +112,43 @@ struct ServerThaw {
         }
     }
 
-    private func onLoop(
-        _ home: NIOLoopBound<ServerLoop>, _ connections: Int,
-        _ body: @escaping @Sendable (ServerLoop, SocketPool, @escaping @Sendable (Int) -> Void) throws -> Void
+    private func driver(
+        _ frozen: FrozenDriver, _ configuration: SessionConfiguration, on loop: ServerLoop, _ done: @escaping Completion
+    ) throws -> SessionDriver {
+        do {
+            return try SessionDriver.thaw(
+                frozen, configuration: configuration, environment: loop.environment, pairs: self.pairs,
+                descriptor: { Faults.isOn(.loseSockets) ? nil : self.handoff.sockets.takeStream($0.cookie) }, completion: done)
+        } catch {
+            self.pairs.lose(frozen)
+            throw error
+        }
+    }
+
+    /// Its connections stay in the socket pool, and are reset with all others that are not claimed.
+    private func lose(_ frozen: FrozenDriver, _ done: Completion) {
+        self.pairs.lose(frozen)
+        done(frozen.connections.count)
+    }
+
+    /// Waits until `body` calls its completion. If it throws, all its `connections` are lost.
+    private func run(
+        on loop: NIOLoopBound<ServerLoop>, _ connections: Int,
+        _ body: @escaping @Sendable (ServerLoop, @escaping Completion) throws -> Void
     ) async {
-        let (sockets, logger) = (self.handoff.sockets, self.context.logger)
         let lost = await withCheckedContinuation { continuation in
-            home.eventLoop.execute {
+            loop.post { loop in
                 do {
-                    try body(home.value, sockets) { continuation.resume(returning: $0) }
+                    try body(loop) { continuation.resume(returning: $0) }
                 } catch {
-                    logger.error("\(error)", metadata: .event(.handoffFailed))
+                    self.logger.error("\(error)", metadata: .event(.handoffFailed))
                     continuation.resume(returning: connections)
                 }
             }
         }
         guard lost > 0 else { return }
         self.handoff.outcome.lose(lost)
-        logger.error(
+        self.logger.error(
             "connections are missing; their streams were reset", metadata: .event(.handoffFailed).with("streams", "\(lost)"))
-    }
-}
-
-extension ServerLoop {
-    private func driver(
-        _ frozen: FrozenDriver, _ configuration: SessionConfiguration, _ sockets: SocketPool, _ pairs: SharedPairs,
-        done: @escaping @Sendable (Int) -> Void
-    ) throws -> SessionDriver {
-        do {
-            return try SessionDriver.thaw(
-                frozen, configuration: configuration, environment: self.environment, pairs: pairs,
-                descriptor: { socket in
-                    Faults.isOn(.loseSockets) ? nil : sockets.takeStream(socket.cookie)
-                }, completion: done)
-        } catch {
-            pairs.lose(frozen)
-            throw error
-        }
-    }
-
-    func thaw(
-        _ about: FrozenClient, _ frozen: FrozenDriver, _ sockets: SocketPool, _ pairs: SharedPairs,
-        done: @escaping @Sendable (Int) -> Void
-    ) throws {
-        guard let secret = SessionSecret(about.secret), self.context.admitClient() else {
-            pairs.lose(frozen)
-            return done(frozen.connections.count)
-        }
-        let driver = try self.driver(frozen, self.context.currentRules.session, sockets, pairs, done: done)
-        let session = ClientSession(thawing: about, secret: secret, driver: driver, loop: self)
-        self.add(session)
-        // A drain was the other process's: this one takes new streams, and says so.
-        driver.undrain()
-        driver.resumeAfterThaw()
-    }
-
-    func thawInbound(
-        _ about: FrozenPeer, _ frozen: FrozenDriver, _ lane: GossipChannel.Frozen, _ sockets: SocketPool, _ pairs: SharedPairs,
-        done: @escaping @Sendable (Int) -> Void
-    ) throws {
-        guard let secret = SessionSecret(about.secret) else {
-            pairs.lose(frozen)
-            return done(frozen.connections.count)
-        }
-        let driver = try self.driver(frozen, self.context.currentRules.peerSession, sockets, pairs, done: done)
-        self.inbound[about.session] = PeerInbound(
-            thawing: about, secret: secret, driver: driver, lane: GossipChannel(thawing: lane), loop: self)
-        driver.resumeAfterThaw()
-    }
-
-    func thawGossipChannel(
-        _ about: FrozenPeer, _ frozen: FrozenDriver, _ lane: GossipChannel.Frozen, _ sockets: SocketPool, _ pairs: SharedPairs,
-        done: @escaping @Sendable (Int) -> Void
-    ) throws {
-        guard let secret = SessionSecret(about.secret) else {
-            pairs.lose(frozen)
-            return done(frozen.connections.count)
-        }
-        let driver = try self.driver(frozen, self.context.currentRules.peerSession, sockets, pairs, done: done)
-        let ticket = ResumeTicket(server: about.instance, session: about.session, secret: secret)
-        self.lanes.thaw(about.server, driver, ticket: ticket, lane: lane)
-    }
-
-    /// A connection to a mapped port that is no stream yet: it is opened like one that has just come.
-    func thaw(_ opening: FrozenConnection, _ sockets: SocketPool) {
-        guard case .exposure(let client, let name) = opening.open.destination, let socket = opening.socket,
-            let descriptor = sockets.takeStream(socket.cookie)
-        else { return }
-        opening.thaw(descriptor, self.environment) { [weak self] socket in
-            guard let socket else { return }
-            guard let self else { return socket.abandon() }
-            self.open(PortHolder(client: client, exposure: name), for: socket, source: opening.open.source)
-        }
     }
 }

@@ -12,7 +12,7 @@ import Glibc
 /// The mapped ports that one event loop listens on: those of the clients that live on it, whether they are linked here or with
 /// another server. Bound to the loop.
 final class LoopPorts {
-    private enum Stage {
+    private enum State {
         case binding
         case bound(StreamListener)
         /// Tried again later.
@@ -23,45 +23,62 @@ final class LoopPorts {
         let holder: PortHolder
         /// Whether this server's own rules let it listen there.
         let access: AccessDecision
-        var stage = Stage.binding
+        var state = State.binding
     }
 
-    private let context: ServerContext
+    private let rules: Live<ServerRules>
+    private let directory: ClusterDirectory
+    private let inherited: InheritedSockets?
     private let environment: TransportEnvironment
+    private let logger: Logger
     /// Whether a client lives on this loop.
     private let isHome: (_ client: String) -> Bool
-    /// A connection to a mapped port.
-    private let accept: (PortHolder, StreamSocket, _ source: String) -> Void
+    /// The exposures of this loop's clients that have a port, or ask for it.
+    private var claimants: [UInt16: Set<PortHolder>] = [:]
     private var table: [UInt16: Listening] = [:]
     private var attempts: [UInt16: Int] = [:]
     private var retries: [UInt16: Scheduled<Void>] = [:]
     private var waiting: [UInt16: [() -> Void]] = [:]
     private var isClosed = false
-    /// It is known now whether a port could be bound for its holder.
-    var onVerdict: ((PortHolder) -> Void)?
+    /// An attempt to bind a holder's port has succeeded or failed.
+    var onBindResult: (PortHolder) -> Void = { _ in }
+    var onAccept: (PortHolder, StreamSocket, _ source: String) -> Void = { _, socket, _ in socket.abandon() }
 
     init(
-        context: ServerContext, environment: TransportEnvironment, isHome: @escaping (_ client: String) -> Bool,
-        accept: @escaping (PortHolder, StreamSocket, _ source: String) -> Void
+        rules: Live<ServerRules>, directory: ClusterDirectory, inherited: InheritedSockets?, environment: TransportEnvironment,
+        logger: Logger, isHome: @escaping (_ client: String) -> Bool
     ) {
-        self.context = context
+        self.rules = rules
+        self.directory = directory
+        self.inherited = inherited
         self.environment = environment
+        self.logger = logger
         self.isHome = isHome
-        self.accept = accept
+    }
+
+    /// Records that an exposure has this port or asks for it, or no longer does.
+    func note(_ port: UInt16, claimedBy holder: PortHolder, _ isClaimed: Bool) {
+        if isClaimed { self.claimants[port, default: []].insert(holder) } else { self.claimants[port]?.remove(holder) }
+        if self.claimants[port]?.isEmpty == true { self.claimants[port] = nil }
+    }
+
+    /// The exposures that a change of this port concerns.
+    func holders(concernedBy port: UInt16) -> Set<PortHolder> {
+        self.claimants[port, default: []].union(self.directory.firmHolder(of: port).map { [$0] } ?? [])
     }
 
     /// Why this server does not listen on a port, as far as it tried; nil: it does, or need not.
     func problem(with port: UInt16) -> String? {
-        if case .failed(let reason)? = self.table[port]?.stage { reason } else { nil }
+        if case .failed(let reason)? = self.table[port]?.state { reason } else { nil }
     }
 
     /// Why this server does not listen on ports that it should listen on.
     var problems: [UInt16: String] {
-        self.table.compactMapValues { if case .failed(let reason) = $0.stage { reason } else { nil } }
+        self.table.compactMapValues { if case .failed(let reason) = $0.state { reason } else { nil } }
     }
 
     func isListening(on port: UInt16) -> Bool {
-        if case .bound? = self.table[port]?.stage { true } else { false }
+        if case .bound? = self.table[port]?.state { true } else { false }
     }
 
     /// Listens where that is wanted now, for whom it is wanted, and nowhere else. The future succeeds when the kernel listens
@@ -69,7 +86,7 @@ final class LoopPorts {
     @discardableResult
     func review(_ port: UInt16) -> EventLoopFuture<Void> {
         let wanted =
-            self.isClosed ? nil : self.context.directory.wantedHolder(of: port).flatMap { self.isHome($0.client) ? $0 : nil }
+            self.isClosed ? nil : self.directory.wantedHolder(of: port).flatMap { self.isHome($0.client) ? $0 : nil }
         if let wanted, let current = self.table[port], current.holder == wanted, current.access == self.access(port, wanted) {
             return self.environment.eventLoop.makeSucceededVoidFuture()
         }
@@ -79,12 +96,12 @@ final class LoopPorts {
     }
 
     func reviewAll() {
-        for port in Set(self.table.keys).union(self.context.directory.allPorts).sorted() { self.review(port) }
+        for port in Set(self.table.keys).union(self.directory.allPorts).sorted() { self.review(port) }
     }
 
     /// Calls `body` when it is known whether the port could be bound: at once if nothing is under way.
     func whenSettled(_ port: UInt16, _ body: @escaping () -> Void) {
-        guard case .binding? = self.table[port]?.stage else { return body() }
+        guard case .binding? = self.table[port]?.state else { return body() }
         self.waiting[port, default: []].append(body)
     }
 
@@ -106,7 +123,7 @@ final class LoopPorts {
     func freeze() -> [HandoffListener] {
         var listeners: [HandoffListener] = []
         for (port, listening) in self.table.sorted(by: { $0.key < $1.key }) {
-            guard case .bound(let listener) = listening.stage, let descriptor = listener.duplicate() else { continue }
+            guard case .bound(let listener) = listening.state, let descriptor = listener.duplicate() else { continue }
             listeners.append(HandoffListener(.port(port), descriptor))
         }
         self.closeAll()
@@ -116,7 +133,7 @@ final class LoopPorts {
     private func close(_ port: UInt16) -> EventLoopFuture<Void> {
         self.retries.removeValue(forKey: port)?.cancel()
         defer { self.settle(port) }
-        guard let old = self.table.removeValue(forKey: port), case .bound(let listener) = old.stage else {
+        guard let old = self.table.removeValue(forKey: port), case .bound(let listener) = old.state else {
             return self.environment.eventLoop.makeSucceededVoidFuture()
         }
         return listener.close()
@@ -126,24 +143,24 @@ final class LoopPorts {
 
     /// The server that granted the port may be of an earlier version, or run other programs beside it.
     private func access(_ port: UInt16, _ holder: PortHolder) -> AccessDecision {
-        self.context.currentRules.policy.mayListen(on: port, client: holder.client)
+        self.rules.current.policy.mayListen(on: port, client: holder.client)
     }
 
     private func bind(_ port: UInt16, for holder: PortHolder) {
         let access = self.access(port, holder)
         self.table[port] = Listening(holder: holder, access: access)
         if case .refused(let reason) = access {
-            if let inherited = self.context.inherited?.sockets.take(.port(port)) { Glibc.close(inherited.descriptor) }
+            if let inherited = self.inherited?.take(.port(port)) { Glibc.close(inherited.descriptor) }
             return self.failed(port, holder, reason)
         }
-        let address = self.context.currentRules.mappedPortAddress
+        let address = self.rules.current.mappedPortAddress
         guard let place = try? SocketAddress(ipAddress: address, port: Int(port)) else {
             return self.failed(port, holder, "\(address) is no address to listen on")
         }
-        let inherited = self.context.inherited?.sockets.take(.port(port))?.descriptor
+        let inherited = self.inherited?.take(.port(port))?.descriptor
         StreamListener.bind(place, inherited: inherited, environment: self.environment) { [weak self] socket, source in
             guard let self else { return socket.abandon() }
-            self.accept(holder, socket, source)
+            self.onAccept(holder, socket, source)
         }.assumeIsolated().whenComplete { result in
             switch result {
             case .success(let listener): self.bound(port, holder, listener)
@@ -155,36 +172,36 @@ final class LoopPorts {
 
     private func bound(_ port: UInt16, _ holder: PortHolder, _ listener: StreamListener) {
         // Meanwhile it may be wanted for somebody else, or not at all.
-        guard let current = self.table[port], current.holder == holder, case .binding = current.stage else {
+        guard let current = self.table[port], current.holder == holder, case .binding = current.state else {
             _ = listener.close()
             return
         }
-        self.table[port]?.stage = .bound(listener)
+        self.table[port]?.state = .bound(listener)
         self.attempts[port] = nil
-        self.context.logger.info("mapped port is listening", metadata: self.metadata(port, holder))
+        self.logger.info("mapped port is listening", metadata: self.metadata(port, holder))
         self.settle(port)
-        self.onVerdict?(holder)
+        self.onBindResult(holder)
     }
 
     private func failed(_ port: UInt16, _ holder: PortHolder, _ reason: String) {
         // An earlier attempt for the same holder may have succeeded meanwhile.
-        guard let current = self.table[port], current.holder == holder, case .binding = current.stage else { return }
-        self.table[port]?.stage = .failed(reason)
+        guard let current = self.table[port], current.holder == holder, case .binding = current.state else { return }
+        self.table[port]?.state = .failed(reason)
         let attempt = self.attempts[port] ?? 0
         self.attempts[port] = attempt + 1
         // The first time, another event loop may be about to give the port up.
         if attempt == 1 {
-            self.context.logger.warning(
+            self.logger.warning(
                 "mapped port cannot be bound", metadata: self.metadata(port, holder).merging(["reason": "\(reason)"]) { $1 })
         }
         let wait = min(Int64(100) << min(attempt, 8), 15_000)
         self.retries[port] = self.environment.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(wait)) { [weak self] in
-            guard let self, case .failed? = self.table[port]?.stage else { return }
+            guard let self, case .failed? = self.table[port]?.state else { return }
             self.table[port] = nil
             self.review(port)
         }
         self.settle(port)
-        self.onVerdict?(holder)
+        self.onBindResult(holder)
     }
 
     private func settle(_ port: UInt16) {

@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// Which ports are kept for which clients. Sans-IO; times are milliseconds since 1970, because they outlive the process.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Identity
 import Logging
 import NIOCore
@@ -29,14 +30,14 @@ extension Registration {
 
     private func request(_ holder: PortHolder) -> UInt64 {
         let bound = NIOLoopBound(WeakRegistration(self), eventLoop: self.driver.environment.eventLoop)
-        let allowed = self.context.currentRules.policy.pickedPorts(client: holder.client)
+        let allowed = self.rules.current.policy.pickedPorts(client: holder.client)
         // Asked for by number: the leader may be of an earlier version, or not have heard of it yet.
-        let carried = self.context.directory.carriedPort(of: holder).flatMap { port in
+        let carried = self.directory.carriedPort(of: holder).flatMap { port in
             allowed.contains { $0.contains(port) } ? [port...port] : nil
         }
         let request = PortRequest(
             client: holder.client, installation: self.peer.installation, exposure: holder.exposure, allowed: carried ?? allowed)
-        return self.context.directory.requestPort(request) { outcome in
+        return self.directory.requestPort(request) { outcome in
             bound.eventLoop.execute { bound.value.registration?.answered(holder.exposure, outcome, wasCarried: carried != nil) }
         }
     }
@@ -53,13 +54,13 @@ extension Registration {
         case .assigned(let port):
             entry.port = port.port
             entry.problem = nil
-            self.context.logger.info(
+            self.logger.info(
                 "mapped port was given out",
                 metadata: [
                     "client": "\(self.client)", "exposure": "\(exposure)", "port": "\(port.port)",
                     "token": "\(port.token.term).\(port.token.sequence)",
                 ])
-        case .refused where wasCarried: self.context.directory.dropCarriedPort(of: self.holder(of: entry))
+        case .refused where wasCarried: self.directory.dropCarriedPort(of: self.holder(of: entry))
         case .refused(let reason):
             entry.problem = reason
             self.refusal = reason

@@ -1,5 +1,6 @@
-import ClusterCore
+import ClusterAPI
 import Identity
+import Logging
 import NIOCore
 import TunnelTransport
 import TunnelWire
@@ -35,8 +36,10 @@ final class Registration {
     let peer: Client
     private let since: UInt64
     unowned let driver: SessionDriver
-    let context: ServerContext
-    private unowned let loop: ServerLoop
+    let rules: Live<ServerRules>
+    let directory: ClusterDirectory
+    let logger: Logger
+    private let ports: LoopPorts
     private(set) var table: [String: Entry] = [:]
     /// The first exposure beyond the limit. It is refused for all the rest, which keeps the answer short.
     private var surplus: String?
@@ -57,12 +60,17 @@ final class Registration {
     var client: String { self.peer.name }
 
     /// - Parameter since: when the session began, in milliseconds since 1970.
-    init(of client: Client, since: UInt64, driver: SessionDriver, loop: ServerLoop) {
+    init(
+        of client: Client, since: UInt64, driver: SessionDriver, rules: Live<ServerRules>, directory: ClusterDirectory,
+        ports: LoopPorts, logger: Logger
+    ) {
         self.peer = client
         self.since = since
         self.driver = driver
-        self.context = loop.context
-        self.loop = loop
+        self.rules = rules
+        self.directory = directory
+        self.ports = ports
+        self.logger = logger
         self.publish()
     }
 
@@ -79,7 +87,7 @@ final class Registration {
         let exposures = Array(register.exposures.prefix(Limits.exposures))
         let wanted = Dictionary(exposures.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
         self.surplus = register.exposures.dropFirst(Limits.exposures).first { wanted[$0.name] == nil }?.name
-        self.context.directory.keepOnly(Array(wanted.values), of: self.client)
+        self.directory.keepOnly(Array(wanted.values), of: self.client)
         for (name, entry) in self.table where wanted[name].map({ !$0.asksTheSame(as: entry.declaration) }) ?? true {
             self.drop(entry)
             self.table[name] = nil
@@ -123,7 +131,7 @@ final class Registration {
     }
 
     private func prohibition(of exposure: String, on port: RequestedPort) -> String? {
-        let policy = self.context.currentRules.policy
+        let policy = self.rules.current.policy
         guard case .refused(let reason) = policy.mayExpose(name: exposure, port: port, client: self.client) else { return nil }
         return reason
     }
@@ -133,12 +141,12 @@ final class Registration {
         self.isClosed = true
         for entry in self.table.values { self.drop(entry) }
         self.table = [:]
-        self.context.directory.publish(client: self.client, nil)
+        self.directory.publish(client: self.client, nil)
     }
 
     private func drop(_ entry: Entry) {
-        if let request = entry.request { self.context.directory.withdraw(request) }
-        if let port = entry.wantedPort { self.loop.note(port, claimedBy: self.holder(of: entry), false) }
+        if let request = entry.request { self.directory.withdraw(request) }
+        if let port = entry.wantedPort { self.ports.note(port, claimedBy: self.holder(of: entry), false) }
     }
 
     private func adopt(_ declaration: ExposureDeclaration) {
@@ -152,8 +160,8 @@ final class Registration {
     func put(_ entry: Entry) {
         let before = self.table.updateValue(entry, forKey: entry.declaration.name)?.wantedPort
         guard before != entry.wantedPort else { return }
-        if let before { self.loop.note(before, claimedBy: self.holder(of: entry), false) }
-        if let port = entry.wantedPort { self.loop.note(port, claimedBy: self.holder(of: entry), true) }
+        if let before { self.ports.note(before, claimedBy: self.holder(of: entry), false) }
+        if let port = entry.wantedPort { self.ports.note(port, claimedBy: self.holder(of: entry), true) }
     }
 
     func holder(of entry: Entry) -> PortHolder {
@@ -168,12 +176,12 @@ final class Registration {
         entry.port = nil
         if entry.isForbidden {
             entry.claimedAt = nil
-            if let request = entry.request { self.context.directory.withdraw(request) }
+            if let request = entry.request { self.directory.withdraw(request) }
             entry.request = nil
         } else if let port = entry.declaration.mappedPort {
             self.claim(port, for: holder, &entry)
         } else if entry.declaration.wantsPort {
-            entry.port = self.context.directory.assignedPort(of: holder)
+            entry.port = self.directory.assignedPort(of: holder)
             if entry.port == nil {
                 entry.problem = self.refusal ?? "waiting for the leader of the servers to give it a port"
             }
@@ -181,7 +189,7 @@ final class Registration {
     }
 
     private func claim(_ port: UInt16, for holder: PortHolder, _ entry: inout Entry) {
-        let directory = self.context.directory
+        let directory = self.directory
         if let conflict = directory.conflict(on: port, for: holder) {
             entry.problem = conflict
             entry.claimedAt = nil
@@ -232,7 +240,7 @@ final class Registration {
                 name: entry.declaration.name, port: entry.recordedPort,
                 isHealthy: entry.declaration.isHealthy && (entry.problem == nil || entry.request != nil))
         }
-        self.context.directory.publish(
+        self.directory.publish(
             client: self.client,
             ClientRecord(
                 installation: self.peer.installation, instance: self.peer.instance, address: self.peer.address,
@@ -259,7 +267,7 @@ final class Registration {
         self.driver.environment.eventLoop.assumeIsolated().execute {
             var left = open.count
             for port in open {
-                self.loop.ports.whenSettled(port) {
+                self.ports.whenSettled(port) {
                     left -= 1
                     if left == 0 { self.answer(version) }
                 }
@@ -288,7 +296,7 @@ final class Registration {
 
     /// Why an exposure is not in force at this server.
     func problem(of entry: Entry) -> String? {
-        entry.problem ?? (entry.declaration.isHealthy ? entry.port.flatMap { self.loop.ports.problem(with: $0) } : nil)
+        entry.problem ?? (entry.declaration.isHealthy ? entry.port.flatMap { self.ports.problem(with: $0) } : nil)
     }
 }
 

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Dispatch
 import Logging
 import Synchronization

@@ -4,7 +4,7 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// A data session that another server has dialled: it relays streams to this one. Bound to its loop.
+/// A data session that another server has dialled to relay streams to this one. Bound to its event loop.
 final class PeerInbound: GossipReceiver {
     let id: WireID
     let server: ServerName
@@ -13,56 +13,48 @@ final class PeerInbound: GossipReceiver {
     let driver: SessionDriver
     /// When the handshake of its last link began.
     var linkedSince = NIODeadline.uptimeNanoseconds(0)
-    private unowned let loop: ServerLoop
-    private var lane = GossipChannel()
+    var onOpen: (StreamID, Open) -> Void = { _, _ in }
+    var onMessage: (ByteBuffer) -> Void = { _ in }
+    var onLateHeartbeat: () -> Void = {}
+    var onEnd: () -> Void = {}
+    private var gossip: GossipChannel
 
-    init(id: WireID, peer: AuthenticatedPeer, secret: SessionSecret, driver: SessionDriver, loop: ServerLoop) {
+    init(
+        id: WireID, server: ServerName, instance: WireID, secret: SessionSecret, driver: SessionDriver,
+        gossip: GossipChannel = GossipChannel()
+    ) {
         self.id = id
-        self.server = peer.hello.name
-        self.instance = peer.hello.instance
-        self.linkedSince = peer.since
+        self.server = server
+        self.instance = instance
         self.secret = secret
         self.driver = driver
-        self.loop = loop
+        self.gossip = gossip
         driver.delegate = self
     }
 
-    /// Goes on with a session of another process.
-    init(thawing frozen: FrozenPeer, secret: SessionSecret, driver: SessionDriver, lane: GossipChannel, loop: ServerLoop) {
-        self.id = frozen.session
-        self.server = frozen.server
-        self.instance = frozen.instance
-        self.secret = secret
-        self.driver = driver
-        self.lane = lane
-        self.loop = loop
-        driver.delegate = self
+    /// - Parameter loop: the index of its event loop.
+    func freeze(loop: Int) -> FrozenPeerSession? {
+        guard let driver = self.driver.freeze(closeFrame: .handoff) else { return nil }
+        let peer = FrozenPeer(
+            server: self.server, instance: self.instance, session: self.id, secret: self.secret.reveal(), loop: loop)
+        return (peer, driver, self.gossip.freeze())
     }
 
-    /// For the next process.
-    func frozen(loop: Int) -> FrozenPeer {
-        FrozenPeer(server: self.server, instance: self.instance, session: self.id, secret: self.secret.reveal(), loop: loop)
-    }
+    /// Sends a cluster message to a peer that this server cannot dial.
+    func send(_ message: ByteBuffer) { _ = self.driver.gossip(message, by: &self.gossip) }
 
-    var frozenGossipChannel: GossipChannel.Frozen { self.lane.freeze() }
-
-    /// A message of the cluster, for a peer that this server cannot reach by itself.
-    func send(_ message: ByteBuffer) { _ = self.driver.gossip(message, by: &self.lane) }
-
-    func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
-        self.loop.dispatcher.serve(id, of: session, open, forPeer: self.server)
-    }
+    func session(_ session: SessionDriver, asks id: StreamID, for open: Open) { self.onOpen(id, open) }
 
     func session(_ session: SessionDriver, received message: ControlMessage) {
-        guard case .gossip(let gossip) = message, let whole = session.take(gossip, by: &self.lane) else { return }
-        self.loop.context.cluster.received(whole, from: self.server)
+        guard case .gossip(let fragment) = message, let whole = session.take(fragment, by: &self.gossip) else { return }
+        self.onMessage(whole)
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {}
 
     func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
-        if heartbeat.isLate, self.loop.context.directory.deadServers.contains(self.server) { session.end(.peerGone) }
+        if heartbeat.isLate { self.onLateHeartbeat() }
     }
 
-    func session(_ session: SessionDriver, ended end: SessionEnd) { self.loop.forget(self) }
+    func session(_ session: SessionDriver, ended end: SessionEnd) { self.onEnd() }
 }

@@ -6,7 +6,7 @@ import TunnelWire
 
 /// The data sessions that one event loop has dialled to the other servers. Bound to the loop.
 final class PeerPool {
-    /// What the loop has to know of a lane.
+    /// What happens to a session.
     struct Events {
         var began: (ServerName) -> Void
         var linked: (ServerName) -> Void
@@ -17,122 +17,127 @@ final class PeerPool {
         var received: (ByteBuffer, ServerName) -> Void
     }
 
-    private let make: (ServerName, PeerLane) -> PeerSession
+    private let make: (ServerName, any PeerSessionOwner) -> PeerSession
     private let logger: Logger
-    private var lanes: [ServerName: PeerLane] = [:]
-    /// Taken over from another process, before it is known which servers there are.
+    private var peers: [ServerName: PeerOutbound] = [:]
+    /// Taken over in a handoff, and kept although the membership does not list them yet.
     private var unconfirmed: Set<ServerName> = []
     var events: Events?
 
-    /// - Parameter make: a data session to a server, owned by the lane.
-    init(logger: Logger, make: @escaping (ServerName, PeerLane) -> PeerSession) {
+    /// - Parameter make: makes the data session to a server.
+    init(logger: Logger, make: @escaping (ServerName, any PeerSessionOwner) -> PeerSession) {
         self.logger = logger
         self.make = make
     }
 
-    /// Has sessions with these servers and no others.
+    /// Keeps sessions with these servers and no others.
     func set(_ names: Set<ServerName>) {
         self.unconfirmed.subtract(names)
-        for name in self.lanes.keys.sorted() where !names.contains(name) && !self.unconfirmed.contains(name) {
-            self.lanes.removeValue(forKey: name)?.session?.stop(Close(.shutdown, "the servers part"))
+        for name in self.peers.keys.sorted() where !names.contains(name) && !self.unconfirmed.contains(name) {
+            self.peers.removeValue(forKey: name)?.session?.stop(
+                Close(.shutdown, "the server has left the cluster or is stopping"))
             self.events?.ended(name)
         }
-        for name in names.sorted() where self.lanes[name] == nil {
-            let lane = PeerLane(name: name, lanes: self, logger: self.logger)
-            self.lanes[name] = lane
-            lane.session = self.make(name, lane)
-            lane.session?.start()
+        for name in names.sorted() where self.peers[name] == nil {
+            let peer = PeerOutbound(name: name, pool: self, logger: self.logger)
+            self.peers[name] = peer
+            peer.session = self.make(name, peer)
+            peer.session?.start()
         }
     }
 
-    /// What the members say of a server.
+    /// Passes on the membership's verdict on a server.
     func note(_ name: ServerName, isDead: Bool, isRestarting: Bool) {
-        guard let session = self.lanes[name]?.session else { return }
+        guard let session = self.peers[name]?.session else { return }
         session.isRestarting = isRestarting
         if isDead { session.peerIsDead() } else { session.peerIsAlive() }
     }
 
     /// The session with a server, with or without a link; nil while there is none.
-    func driver(_ name: ServerName) -> SessionDriver? { self.lanes[name]?.session?.driver }
+    func driver(_ name: ServerName) -> SessionDriver? { self.peers[name]?.session?.driver }
 
-    /// Of all sessions that stand.
-    var drivers: [SessionDriver] { self.lanes.values.compactMap { $0.session?.driver } }
+    var drivers: [SessionDriver] { self.peers.values.compactMap { $0.session?.driver } }
 
-    /// A message of the cluster; dropped when there is no way.
-    func send(_ message: ByteBuffer, to name: ServerName) { _ = self.lanes[name]?.session?.send(message) }
+    /// Drops the message if there is no session.
+    func send(_ message: ByteBuffer, to name: ServerName) { _ = self.peers[name]?.session?.send(message) }
 
     func stop() {
         self.unconfirmed = []
         self.set([])
     }
 
-    // MARK: From process to process
+    // MARK: Handoff
 
-    /// Hands every session over. There are no lanes afterwards.
-    func freeze(closeFrame: Close) -> [(name: ServerName, session: PeerSession.Frozen)] {
-        defer { self.lanes = [:] }
-        return self.lanes.keys.sorted().compactMap { name in
-            self.lanes[name]?.session?.freeze(closeFrame: closeFrame).map { (name, $0) }
+    /// Hands every session over and leaves the pool empty.
+    /// - Parameter loop: the index of its event loop.
+    func freeze(loop: Int) -> [FrozenPeerSession] {
+        defer { self.peers = [:] }
+        return self.peers.keys.sorted().compactMap { name in
+            guard let frozen = self.peers[name]?.session?.freeze(closeFrame: .handoff) else { return nil }
+            let ticket = frozen.ticket
+            let peer = FrozenPeer(
+                server: name, instance: ticket.server, session: ticket.session, secret: ticket.secret.reveal(), loop: loop)
+            return (peer, frozen.driver, frozen.gossipChannel)
         }
     }
 
-    /// Goes on with a session of another process, which ends by itself if its server is not met again.
-    func thaw(_ name: ServerName, _ driver: SessionDriver, ticket: ResumeTicket, lane frozen: GossipChannel.Frozen) {
-        let lane = PeerLane(name: name, lanes: self, logger: self.logger)
-        self.lanes[name] = lane
+    /// Continues a session of the previous process. It expires if its server is not reached again.
+    func thaw(_ name: ServerName, _ driver: SessionDriver, ticket: ResumeTicket, gossip frozen: GossipChannel.Frozen) {
+        let peer = PeerOutbound(name: name, pool: self, logger: self.logger)
+        self.peers[name] = peer
         self.unconfirmed.insert(name)
-        lane.session = self.make(name, lane)
-        lane.session?.thaw(driver, ticket: ticket, gossipChannel: frozen)
-        lane.session?.start()
+        peer.session = self.make(name, peer)
+        peer.session?.thaw(driver, ticket: ticket, gossipChannel: frozen)
+        peer.session?.start()
     }
 }
 
-/// The data session with one server, as its event loop sees it.
-final class PeerLane: PeerSessionOwner {
+/// Owns the session with one server and reports to the pool.
+private final class PeerOutbound: PeerSessionOwner {
     let name: ServerName
     var session: PeerSession?
-    private weak var lanes: PeerPool?
+    private weak var pool: PeerPool?
     private let logger: Logger
-    private var lastComplaint = ""
+    private var lastFailure = ""
 
-    init(name: ServerName, lanes: PeerPool, logger: Logger) {
+    init(name: ServerName, pool: PeerPool, logger: Logger) {
         self.name = name
-        self.lanes = lanes
+        self.pool = pool
         self.logger = logger
     }
 
     func peerSession(_ session: PeerSession, meets peer: Hello) -> Close? {
-        peer.name == self.name ? nil : Close(.superseded, "\(self.name) is looked for here")
+        peer.name == self.name ? nil : Close(.superseded, "\(self.name) was expected at this address")
     }
 
     func peerSession(_ session: PeerSession, began driver: SessionDriver) {
-        self.lastComplaint = ""
-        self.lanes?.events?.began(self.name)
+        self.lastFailure = ""
+        self.pool?.events?.began(self.name)
     }
 
-    func peerSessionLinked(_ session: PeerSession) { self.lanes?.events?.linked(self.name) }
+    func peerSessionLinked(_ session: PeerSession) { self.pool?.events?.linked(self.name) }
 
-    func peerSession(_ session: PeerSession, lostLink cause: LinkLoss) { self.lanes?.events?.lost(self.name) }
+    func peerSession(_ session: PeerSession, lostLink cause: LinkLoss) { self.pool?.events?.lost(self.name) }
 
-    func peerSession(_ session: PeerSession, ended end: SessionEnd) { self.lanes?.events?.ended(self.name) }
+    func peerSession(_ session: PeerSession, ended end: SessionEnd) { self.pool?.events?.ended(self.name) }
 
     func peerSession(_ session: PeerSession, cannotDial error: HandshakeError) {
-        guard error.failure.rawValue != self.lastComplaint else { return }
-        self.lastComplaint = error.failure.rawValue
+        guard error.failure.rawValue != self.lastFailure else { return }
+        self.lastFailure = error.failure.rawValue
         self.logger.debug(
             "no data session with peer",
             metadata: ["peer": "\(self.name)", "cause": "\(error.failure.rawValue)", "reason": "\(error.detail)"])
     }
 
     func peerSession(_ session: PeerSession, asks id: StreamID, for open: Open, on driver: SessionDriver) {
-        self.lanes?.events?.asks(driver, id, open, self.name)
+        self.pool?.events?.asks(driver, id, open, self.name)
     }
 
-    func peerSession(_ session: PeerSession, received message: ByteBuffer) { self.lanes?.events?.received(message, self.name) }
+    func peerSession(_ session: PeerSession, received message: ByteBuffer) { self.pool?.events?.received(message, self.name) }
 
     func peerSession(_ session: PeerSession, received control: ControlMessage) {}
 
     func peerSession(_ session: PeerSession, heartbeat: HeartbeatReport) {
-        self.lanes?.events?.heartbeat(self.name, heartbeat)
+        self.pool?.events?.heartbeat(self.name, heartbeat)
     }
 }

@@ -137,10 +137,3 @@ enum Relay {
         }
     }
 }
-
-extension NIOLoopBound {
-    /// Runs `body` on the loop: at once if this is it.
-    func run(_ body: @escaping @Sendable (Value) -> Void) where Value: AnyObject {
-        if self.eventLoop.inEventLoop { body(self.value) } else { self.eventLoop.execute { body(self.value) } }
-    }
-}

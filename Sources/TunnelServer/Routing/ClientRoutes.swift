@@ -11,19 +11,21 @@ final class ClientRoutes {
 
     private let directory: ClusterDirectory
     private let environment: TransportEnvironment
-    private let lanes: PeerPool
+    private let peers: PeerPool
     private var routes: [String: ClientRoute] = [:]
 
-    init(directory: ClusterDirectory, environment: TransportEnvironment, lanes: PeerPool) {
+    init(directory: ClusterDirectory, environment: TransportEnvironment, peers: PeerPool) {
         self.directory = directory
         self.environment = environment
-        self.lanes = lanes
+        self.peers = peers
     }
 
     /// The route, if there is one.
     subscript(client: String) -> ClientRoute? { self.routes[client] }
 
-    var all: some Sequence<ClientRoute> { self.routes.values }
+    func each(_ body: (ClientRoute) -> Void) {
+        for route in self.routes.values { body(route) }
+    }
 
     /// - Parameter session: the client's own session on this loop, if it has one.
     func route(to client: String, session: SessionDriver?) -> ClientRoute {
@@ -53,7 +55,7 @@ final class ClientRoutes {
     func ownersChanged(_ client: String) {
         self.routes[client]?.setRelays(
             self.directory.owners(of: client).compactMap { owner in
-                self.lanes.driver(owner.server).map { (owner.server, $0, self.directory.isDraining(owner.server)) }
+                self.peers.driver(owner.server).map { (owner.server, $0, self.directory.isDraining(owner.server)) }
             })
     }
 

@@ -3,18 +3,13 @@ import Settings
 import TunnelTransport
 import TunnelWire
 
-/// What every client with the routing capability is told when it changes.
-struct ClusterNews: Sendable {
-    var dead: DeadServers
-    /// Nil while the server does not know them, which must not make a node drop the rules that it has.
-    var apiserver: [PeerAddress]?
-}
-
 /// The routes that one client claims, and what it is told of the cluster in return. Bound to the client's event loop.
 final class SessionRouting {
     private let client: String
     private let driver: SessionDriver
-    private let context: ServerContext
+    private let rules: Live<ServerRules>
+    private let table: RoutingTable
+    private let directory: ClusterDirectory
     private var isBoundToName: Bool
     private var claimed = RouteClaims()
     private(set) var allowed = RouteClaims()
@@ -26,18 +21,23 @@ final class SessionRouting {
     private var lastDead: DeadServers?
     private var lastInfo: NodeInfo?
 
-    init(client: String, isBoundToName: Bool, driver: SessionDriver, context: ServerContext) {
+    init(
+        client: String, isBoundToName: Bool, driver: SessionDriver, rules: Live<ServerRules>, table: RoutingTable,
+        directory: ClusterDirectory
+    ) {
         self.client = client
         self.isBoundToName = isBoundToName
         self.driver = driver
-        self.context = context
+        self.rules = rules
+        self.table = table
+        self.directory = directory
     }
 
     /// A client sends ROUTES on each new link. Either end may be a new process by then, so everything is announced again.
-    func received(_ claims: RouteClaims) {
+    func received(_ claims: RouteClaims, answering news: ClusterNews) {
         self.claim(claims)
         (self.isListening, self.lastDead, self.lastInfo) = (true, nil, nil)
-        self.announce(self.context.clusterNews)
+        self.announce(news)
     }
 
     func resumed(by peer: AuthenticatedPeer) {
@@ -55,13 +55,13 @@ final class SessionRouting {
     /// Publishes the claims that the rules in force allow.
     func applyRules() {
         let (allowed, refused) = self.review()
-        if let first = refused.first, refused != self.refused { self.context.routing.noteRefusal(first, of: self.client) }
+        if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
         self.refused = refused
         guard allowed != self.allowed else { return }
         self.allowed = allowed
         let record = allowed.isEmpty ? nil : allowed
-        self.context.routing.set(record, of: self.client, at: self.context.name)
-        self.context.directory.publish(routes: record, of: self.client)
+        self.table.set(record, of: self.client, at: self.directory.name)
+        self.directory.publish(routes: record, of: self.client)
     }
 
     /// Whether a host was covered by a route that the rules no longer allow. To be asked before `applyRules`.
@@ -72,7 +72,7 @@ final class SessionRouting {
 
     private func review() -> (allowed: RouteClaims, refused: [ClaimPolicy.Refused]) {
         guard !self.claimed.isEmpty else { return (self.claimed, []) }
-        return self.context.currentRules.claims.review(self.claimed, of: self.client, isBoundToName: self.isBoundToName)
+        return self.rules.current.claims.review(self.claimed, of: self.client, isBoundToName: self.isBoundToName)
     }
 
     func announce(_ news: ClusterNews) {
@@ -80,10 +80,10 @@ final class SessionRouting {
         if news.dead != self.lastDead { self.driver.send(.dead(news.dead)) }
         self.lastDead = news.dead
         guard self.claimed.isNode, let apiserver = news.apiserver else { return }
-        let mayUseApiserver = self.context.currentRules.policy.mayUse(service: ServiceSettings.apiserverName, client: self.client)
+        let mayUseApiserver = self.rules.current.policy.mayUse(service: ServiceSettings.apiserverName, client: self.client)
         let info = NodeInfo(
             apiserver: mayUseApiserver.isAllowed ? apiserver : [],
-            podCIDRs: self.allowed.isNode ? self.context.routing.podCIDRs(of: self.client).map(\.description) : [])
+            podCIDRs: self.allowed.isNode ? self.table.podCIDRs(of: self.client).map(\.description) : [])
         if info != self.lastInfo { self.driver.send(.node(info)) }
         self.lastInfo = info
     }

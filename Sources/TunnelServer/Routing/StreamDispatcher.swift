@@ -1,3 +1,4 @@
+import Daemon
 import Identity
 import NIOCore
 import Support
@@ -30,16 +31,28 @@ final class StreamDispatcher {
 
     private static let retryInterval = TimeAmount.milliseconds(10)
 
-    private let context: ServerContext
+    private let rules: Live<ServerRules>
+    private let services: ServiceRegistry
+    private let directory: ClusterDirectory
+    private let sessions: PerLoop<SessionTable>
+    private let peers: PeerPool
+    private let refusals: RefusalLog
     private let environment: TransportEnvironment
-    private let lanes: PeerPool
     private let learningUntil: Instant
 
-    init(context: ServerContext, environment: TransportEnvironment, lanes: PeerPool) {
-        self.context = context
+    /// - Parameter isAfterHandoff: the process has taken over open sessions and has yet to learn what the other servers offer.
+    init(
+        rules: Live<ServerRules>, services: ServiceRegistry, directory: ClusterDirectory, sessions: PerLoop<SessionTable>,
+        peers: PeerPool, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
+    ) {
+        self.rules = rules
+        self.services = services
+        self.directory = directory
+        self.sessions = sessions
+        self.peers = peers
+        self.refusals = refusals
         self.environment = environment
-        self.lanes = lanes
-        self.learningUntil = environment.now + (context.inherited?.handoff == nil ? .zero : .seconds(2))
+        self.learningUntil = environment.now + (isAfterHandoff ? .seconds(2) : .zero)
     }
 
     func serve(_ id: StreamID, of driver: SessionDriver, _ open: Open, forClient client: String) {
@@ -53,10 +66,10 @@ final class StreamDispatcher {
     private func dispatch(_ request: Request) {
         guard request.driver.isWanted(request.id) else { return }
         switch StreamRouter.route(request.open, from: request.origin, self) {
-        case .dial(let service): self.dial(self.context.services.targets(for: service)[...], of: service, request)
+        case .dial(let service): self.dial(self.services.targets(for: service)[...], of: service, request)
         case .tryUnhealthy(let service, let peers):
             request.fallback = peers
-            self.dial(self.context.services.targets(for: service)[...], of: service, request)
+            self.dial(self.services.targets(for: service)[...], of: service, request)
         case .relayToPeers(let servers): self.relay(request, to: servers[...])
         case .relayToClient(let client): self.relay(request, toClient: client)
         case .wait: self.retry(request)
@@ -71,7 +84,7 @@ final class StreamDispatcher {
     private func refuse(_ request: Request, _ refusal: Refusal) {
         // The server that asked looks elsewhere then; that is routine.
         if refusal.code != .notHere {
-            self.context.refusals.note(
+            self.refusals.note(
                 refusal, destination: request.open.destination, source: request.open.source, client: request.asker)
         }
         request.driver.refuse(request.id, refusal)
@@ -94,7 +107,7 @@ final class StreamDispatcher {
             return self.relay(request, to: request.fallback[...], after: failure ?? removed())
         }
         guard self.mayAttempt(request) else { return }
-        let (services, rules) = (self.context.services, self.context.currentRules)
+        let (services, rules) = (self.services, self.rules.current)
         guard let lease = services.connections.lease(target.address, for: request.asker, limit: rules.streamsPerTarget) else {
             let reason =
                 "\(request.asker) has its share of the connections to \(target.address) (server.limits.streams_per_target)"
@@ -122,7 +135,7 @@ final class StreamDispatcher {
         guard let server = servers.first else {
             return self.refuse(request, failure ?? Refusal(.unreachable, "no other server can be asked"))
         }
-        guard let peer = self.lanes.driver(server) else { return self.relay(request, to: servers.dropFirst(), after: failure) }
+        guard let peer = self.peers.driver(server) else { return self.relay(request, to: servers.dropFirst(), after: failure) }
         guard self.mayAttempt(request) else { return }
         var relayed = request.open
         relayed.isRelayed = true
@@ -132,15 +145,12 @@ final class StreamDispatcher {
     }
 
     private func relay(_ request: Request, toClient client: String) {
-        guard let home = self.context.home(of: client) else {
-            return self.refuse(request, Refusal(.notHere, "this server is still starting"))
-        }
         // The client may live on another event loop; what is found there comes back to this one.
         let (bound, destination) = (NIOLoopBound(request, eventLoop: self.environment.eventLoop), request.open.destination)
-        home.run { loop in
+        self.sessions.home(of: client).run { table in
             // The next process answers.
-            if loop.isFrozen { return }
-            let session = loop.session(named: client)
+            if table.isFrozen { return }
+            let session = table.session(named: client)
             let delivery = StreamRouter.delivery(to: client, in: session?.state(for: destination) ?? .unreachable)
             let far = session.map { Relay.FarSession($0.driver) }
             bound.run { $0.dispatcher.deliver($0, delivery, to: far) }
@@ -159,13 +169,13 @@ final class StreamDispatcher {
 
 extension StreamDispatcher: RoutingFacts {
     func access(to service: String, for client: String) -> AccessDecision {
-        self.context.currentRules.policy.mayUse(service: service, client: client)
+        self.rules.current.policy.mayUse(service: service, client: client)
     }
 
-    func health(of service: String) -> StreamRouter.ServiceHealth { self.context.services.health(of: service) }
+    func health(of service: String) -> StreamRouter.ServiceHealth { self.services.health(of: service) }
 
     func peers(offering service: String, healthy: Bool) -> [ServerName] {
-        self.context.directory.servers(offering: service, healthy: healthy).filter { self.lanes.driver($0) != nil }
+        self.directory.servers(offering: service, healthy: healthy).filter { self.peers.driver($0) != nil }
     }
 
     var isLearning: Bool { self.environment.now < self.learningUntil }

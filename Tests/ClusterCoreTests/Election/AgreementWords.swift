@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 @testable import ClusterCore

@@ -1,3 +1,5 @@
+import ClusterAPI
+import ClusterCore
 import Support
 import TunnelWire
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterAPI
 import Support
 
 /// `gotunnel-chaos`: rehearses failures.

@@ -1,3 +1,5 @@
+import ClusterAPI
+import ClusterCore
 import TunnelWire
 
 /// Who was told what, and whether it was true while it was asked.

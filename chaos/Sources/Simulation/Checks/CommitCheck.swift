@@ -1,3 +1,5 @@
+import ClusterAPI
+import ClusterCore
 import TunnelWire
 
 /// From one state that a quorum keeps to the next, nothing that was given out disappears.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// Two servers that listen on one port lead it to the same target.

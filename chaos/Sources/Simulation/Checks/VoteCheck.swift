@@ -1,3 +1,5 @@
+import ClusterAPI
+import ClusterCore
 import TunnelWire
 
 /// No voter gives two votes in a term, its own included, whatever happens to its process.

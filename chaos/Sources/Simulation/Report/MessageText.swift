@@ -1,3 +1,4 @@
+import ClusterCore
 import TunnelWire
 
 /// What peers say, for people and for the digest.

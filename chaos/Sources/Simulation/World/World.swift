@@ -1,3 +1,4 @@
+import ClusterAPI
 import ClusterCore
 import Support
 import TunnelWire

@@ -1,0 +1,65 @@
+import NIOCore
+import TunnelWire
+
+/// The control plane as the data plane sees it. May be called from any thread. No stream ever waits for it.
+package protocol ClusterEngine: Sendable {
+    /// Returns at once. Inputs are handled in the order of the calls.
+    func post(_ input: ClusterInput)
+    /// Asks the leader to change the voters or hand over. Throws `ClusterError`.
+    func administer(_ command: ClusterCommand) async throws -> RequestOutcome
+    /// Returns when this server may drain, which one server does at a time. Throws `ClusterError`.
+    func requestDrainTurn() async throws
+    func view() async -> ClusterView
+    var statistics: ClusterStatistics { get }
+}
+
+/// What a server tells its cluster.
+package enum ClusterInput: Sendable {
+    /// One of this server's registry entries; nil removes it.
+    case publish(RegistryKey, RegistryRecord?)
+    /// The answer comes as `ClusterUpdate.answered` with the same `id`, which must be below 2^63.
+    case requestPort(id: UInt64, PortRequest)
+    case withdrawRequest(id: UInt64)
+    /// Confirms `ClusterUpdate.unbind`.
+    case unbound(UInt16, token: Ballot)
+    /// `owner` lists a session of this client that may be stale; it is asked to check.
+    case staleSession(client: String, instance: WireID, owner: ServerName)
+    /// A data session with this peer is new: messages sent to it before were dropped.
+    case dataLinked(ServerName)
+    /// A cluster message that arrived on a data session.
+    case received(ByteBuffer, from: ServerName)
+}
+
+/// What a cluster tells its server.
+package enum ClusterUpdate: Sendable {
+    /// A member is new or has changed state.
+    case memberChanged(MemberView)
+    /// A member has been gone for so long that it is no longer dialled.
+    case memberForgotten(ServerName)
+    /// Another server's registry entry; nil if it or its owner is gone.
+    case entryChanged(owner: ServerName, RegistryKey, RegistryRecord?)
+    case leadershipChanged(Leadership)
+    /// All assigned ports, after a change.
+    case portsChanged([MappedPort])
+    /// Stop listening on the port that was assigned under this fencing token, then post `unbound`.
+    case unbind(UInt16, token: Ballot)
+    case answered(id: UInt64, RequestOutcome)
+    /// End this client's session if it has this instance and does not answer within a second.
+    case challenge(client: String, instance: WireID)
+    /// Ask this many clients to prefer another server.
+    case spread(Int, to: ServerName)
+    /// Send a cluster message over the data session with this peer.
+    case send(ByteBuffer, to: ServerName)
+}
+
+package enum ClusterError: Error, CustomStringConvertible {
+    case stopped
+    case noLeader
+
+    package var description: String {
+        switch self {
+        case .stopped: "the server is stopping"
+        case .noLeader: "no leader has answered within 15 s; a majority of the voters has to be up and linked (gotunnelctl peers)"
+        }
+    }
+}

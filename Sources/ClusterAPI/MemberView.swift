@@ -1,0 +1,52 @@
+import TunnelWire
+
+/// A member as others may see it.
+package struct MemberView: Equatable, Sendable {
+    package enum State: String, Sendable, CaseIterable {
+        case alive, suspect, dead, left, restarting
+    }
+
+    package var name: ServerName
+    package var state: State
+    package var incarnation: Incarnation
+    /// Where peers dial it.
+    package var addresses: [PeerAddress]
+    /// Of its state directory; nil while unknown.
+    package var id: WireID?
+
+    package init(name: ServerName, state: State, incarnation: Incarnation, addresses: [PeerAddress], id: WireID?) {
+        self.name = name
+        self.state = state
+        self.incarnation = incarnation
+        self.addresses = addresses
+        self.id = id
+    }
+}
+
+/// Who leads, as this server knows it, and what it is itself.
+package struct Leadership: Equatable, Sendable {
+    package enum Role: String, Sendable, CaseIterable {
+        case leader, follower, candidate, learner
+    }
+
+    package var role: Role
+    package var term: UInt64
+    /// Nil while unknown.
+    package var leader: ServerName?
+    /// Of the cluster; nil before it is founded.
+    package var cluster: WireID?
+    package var voters: VoterSet
+    /// As leader: it has committed in its term and serves requests.
+    package var isServing: Bool
+
+    package init(
+        role: Role, term: UInt64, leader: ServerName?, cluster: WireID?, voters: VoterSet, isServing: Bool
+    ) {
+        self.role = role
+        self.term = term
+        self.leader = leader
+        self.cluster = cluster
+        self.voters = voters
+        self.isServing = isServing
+    }
+}

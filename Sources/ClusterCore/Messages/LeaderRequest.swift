@@ -1,0 +1,48 @@
+import ClusterAPI
+import NIOCore
+import TunnelWire
+
+/// What the leader is asked for.
+package enum LeaderRequest: Equatable, Sendable {
+    case port(PortRequest)
+    /// Never `found`, which is no matter of a leader.
+    case command(ClusterCommand)
+    /// To drain, which one server may do at a time.
+    case drain
+
+    func write(into buffer: inout ByteBuffer) {
+        switch self {
+        case .port(let request):
+            buffer.writeInteger(UInt8(1))
+            request.write(into: &buffer)
+        case .command(.addVoter(let name)):
+            buffer.writeInteger(UInt8(2))
+            buffer.writeWireName(name)
+        case .command(.removeVoter(let name)):
+            buffer.writeInteger(UInt8(3))
+            buffer.writeWireName(name)
+        case .command(.transfer(let name)):
+            buffer.writeInteger(UInt8(name == nil ? 5 : 4))
+            if let name { buffer.writeWireName(name) }
+        case .command(.found): buffer.writeInteger(UInt8(6))
+        case .drain: buffer.writeInteger(UInt8(7))
+        case .command(.forgetVoter(let name)):
+            buffer.writeInteger(UInt8(8))
+            buffer.writeWireName(name)
+        }
+    }
+
+    init(reading buffer: inout ByteBuffer) throws(WireError) {
+        switch try buffer.readWire(UInt8.self, "kind of request") {
+        case 1: self = .port(try PortRequest(reading: &buffer))
+        case 2: self = .command(.addVoter(try buffer.readWireName("server")))
+        case 3: self = .command(.removeVoter(try buffer.readWireName("server")))
+        case 4: self = .command(.transfer(try buffer.readWireName("server")))
+        case 5: self = .command(.transfer(nil))
+        case 6: self = .command(.found)
+        case 7: self = .drain
+        case 8: self = .command(.forgetVoter(try buffer.readWireName("server")))
+        case let kind: throw WireError(.malformed, "unknown kind of request \(kind)")
+        }
+    }
+}

@@ -1,0 +1,28 @@
+import TunnelWire
+
+/// The registry in a cluster where some servers predate records of routes and of reservations.
+///
+/// Such a server rejects a delta that has one, so it is sent none. But it passes on what it has as if nothing were missing, and
+/// whoever believed that would never ask for the routes again. So it is believed only about its own entries; everybody hears the
+/// others' from their owners. No cluster-wide switch is needed, and a server can be downgraded at any time.
+extension RegistryDelta {
+    /// The delta as it is sent to a peer.
+    package func prepared(forPeerKnowingRoutes peerKnowsRoutes: Bool) -> RegistryDelta {
+        var delta = self
+        delta.knowsRoutes = true
+        guard !peerKnowsRoutes else { return delta }
+        for index in delta.parts.indices where delta.parts[index].entries.contains(where: { $0.key.kind.needsRouting }) {
+            delta.parts[index].entries.removeAll { $0.key.kind.needsRouting }
+            delta.omitsRoutes = true
+        }
+        return delta
+    }
+
+    /// What may be applied of a delta that came from `sender`. The next digest exchange fetches whatever is dropped here.
+    package func complete(from sender: ServerName) -> RegistryDelta {
+        var delta = self
+        if self.omitsRoutes { delta.parts = [] }
+        if !self.knowsRoutes { delta.parts.removeAll { $0.owner != sender } }
+        return delta
+    }
+}

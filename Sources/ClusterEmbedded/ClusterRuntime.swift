@@ -1,0 +1,291 @@
+import ClusterAPI
+import ClusterCore
+import DequeModule
+import Identity
+import Logging
+import NIOCore
+import Support
+import Systemd
+import TunnelTransport
+import TunnelWire
+
+/// The driver of `ClusterNode`: its control links, disk and timer. Bound to the control plane's event loop, which carries no
+/// traffic.
+final class ClusterRuntime {
+    var onUpdate: (ClusterUpdate) -> Void = { _ in }
+    /// Called after every event.
+    var onStatistics: (ClusterStatistics) -> Void = { _ in }
+
+    let eventLoop: any EventLoop
+    let links: ControlLinks
+    private let logger: Logger
+    private var node: ClusterNode
+    private var disk: ClusterDisk?
+    private var rng = SystemRandomNumberGenerator()
+    private var pending: Deque<ClusterEvent> = []
+    private var isHandling = false
+    private var timer: Scheduled<Void>?
+    private var timerAt: Instant?
+    private var lastID = ClusterRuntime.ownIDs + UInt64.random(in: 0..<1 << 62)
+    /// Operators' wishes that are not answered yet.
+    private var wishes: [UInt64: EventLoopPromise<RequestOutcome>] = [:]
+    /// What the admin API shows.
+    private(set) var currentView = ClusterView()
+    private var statistics = ClusterStatistics()
+    private var isDiskLate = false
+    private var isStopped = false
+
+    /// Ids of requests from here on are the runtime's own; those of others lie below.
+    private static let ownIDs: UInt64 = 1 << 63
+    /// After this long without an answer an operator hears of the disk.
+    private static let diskPatience = Duration.seconds(5)
+    /// How long an operator's wish waits for a leader.
+    private static let wishPatience = TimeAmount.seconds(15)
+
+    /// - Parameters:
+    ///   - stored: what the life before has left.
+    ///   - file: where it is kept.
+    init(
+        configuration: ClusterConfiguration, stored: StoredState?, file: ClusterFile, links: ControlLinks,
+        eventLoop: any EventLoop, logger: Logger
+    ) {
+        self.eventLoop = eventLoop
+        self.links = links
+        self.logger = logger
+        self.node = ClusterNode(configuration: configuration, stored: stored, now: BootClock.now, rng: &self.rng)
+        let bound = NIOLoopBound(WeakRuntime(), eventLoop: eventLoop)
+        self.disk = ClusterDisk(
+            file: file, id: configuration.id,
+            stored: { ticket in eventLoop.execute { bound.value.runtime?.handle(.stored(ticket: ticket)) } },
+            failed: { problem in eventLoop.execute { bound.value.runtime?.diskFailed(problem) } })
+        bound.value.runtime = self
+    }
+
+    /// Calls `body` behind what is being written.
+    func whenDiskIsIdle(_ body: @escaping @Sendable () -> Void) {
+        guard let disk = self.disk else { return body() }
+        disk.whenIdle(body)
+    }
+
+    /// Lets the disk's thread speak of the runtime without keeping it.
+    private final class WeakRuntime {
+        weak var runtime: ClusterRuntime?
+    }
+
+    /// Begins: what was assigned is known at once, the rest follows.
+    func start() {
+        self.links.onEvent = { [weak self] in self?.handle($0) }
+        self.handle(.timer)
+        self.refreshView()
+    }
+
+    /// Tells the peers that this server leaves.
+    func stop() { self.halt(after: .leave) }
+
+    /// Tells the peers to expect a new process within `span`. Calls `done` when no write is in progress.
+    func pause(within span: Duration, done: @escaping @Sendable () -> Void) {
+        guard !self.isStopped else { return done() }
+        self.halt(after: .restart(within: span))
+        self.whenDiskIsIdle(done)
+    }
+
+    private func halt(after event: ClusterEvent) {
+        guard !self.isStopped else { return }
+        self.handle(event)
+        self.isStopped = true
+        self.timer?.cancel()
+        self.links.stop()
+        for promise in self.wishes.values { promise.fail(ClusterError.stopped) }
+        self.wishes = [:]
+    }
+
+    // MARK: Events
+
+    func handle(_ input: ClusterInput) {
+        switch input {
+        case .publish(let key, let record): self.handle(.set(key, record))
+        case .requestPort(let id, let request): self.handle(.request(id: id, request))
+        case .withdrawRequest(let id): self.handle(.withdraw(id: id))
+        case .unbound(let port, let token): self.handle(ClusterEvent.unbound(port, token: token))
+        case .staleSession(let client, let instance, let owner):
+            self.handle(ClusterEvent.ghost(client: client, instance: instance, owner: owner))
+        case .dataLinked(let name): self.handle(ClusterEvent.dataLinked(name))
+        case .received(let message, let name): self.received(message, from: name)
+        }
+    }
+
+    func handle(_ event: ClusterEvent) {
+        guard !self.isStopped else { return }
+        self.pending.append(event)
+        // What an action brings about may come back here; the loop below goes on with it.
+        guard !self.isHandling else { return }
+        self.isHandling = true
+        while let next = self.pending.popFirst() {
+            for action in self.node.on(next, now: BootClock.now, rng: &self.rng) { self.perform(action) }
+        }
+        self.isHandling = false
+        self.count()
+        self.planTimer()
+    }
+
+    private func perform(_ action: ClusterAction) {
+        switch action {
+        case .send(let message, let name): self.send(message, to: name)
+        case .store(let state, let ticket): self.disk?.write(state, ticket: ticket)
+        case .dial(let name): self.links.hurry(name)
+        case .memberChanged(let member):
+            self.note(member)
+            if member.name != self.node.configuration.name { self.links.learn(member) }
+            self.onUpdate(.memberChanged(member))
+        case .memberForgotten(let name):
+            self.currentView.members = self.node.members
+            self.links.forget(name)
+            self.onUpdate(.memberForgotten(name))
+        case .leadershipChanged(let leadership):
+            self.note(leadership)
+            self.onUpdate(.leadershipChanged(leadership))
+        case .answered(let id, let outcome):
+            if let promise = self.wishes.removeValue(forKey: id) {
+                promise.succeed(outcome)
+            } else {
+                self.onUpdate(.answered(id: id, outcome))
+            }
+        case .portsChanged(let ports):
+            self.statistics.assignments = ports.count
+            self.onUpdate(.portsChanged(ports))
+        case .entryChanged(let owner, let key, let record): self.onUpdate(.entryChanged(owner: owner, key, record))
+        case .unbind(let port, let token): self.onUpdate(.unbind(port, token: token))
+        case .challenge(let client, let instance): self.onUpdate(.challenge(client: client, instance: instance))
+        case .spread(let count, let server): self.onUpdate(.spread(count, to: server))
+        }
+    }
+
+    private func send(_ message: ClusterMessage, to name: ServerName) {
+        var (message, buffer) = (message, ByteBuffer())
+        if case .registry(.delta(let delta)) = message {
+            message = .registry(.delta(delta.prepared(forPeerKnowingRoutes: self.links.supportsRouting(name))))
+        }
+        message.write(into: &buffer)
+        switch message.lane {
+        case .control: self.links.send(buffer, to: name)
+        case .data: self.onUpdate(.send(buffer, to: name))
+        }
+    }
+
+    /// A message that came by a data session.
+    private func received(_ message: ByteBuffer, from name: ServerName) {
+        var message = message
+        do throws(WireError) {
+            var decoded = try ClusterMessage(reading: &message)
+            if case .registry(.delta(let delta)) = decoded { decoded = .registry(.delta(delta.complete(from: name))) }
+            self.handle(.received(decoded, from: name))
+        } catch {
+            self.logger.warning("peer broke the protocol", metadata: ["peer": "\(name)", "reason": "\(error)"])
+        }
+    }
+
+    // MARK: Time
+
+    private func planTimer() {
+        guard !self.isStopped, let deadline = self.node.deadline else { return }
+        let now = BootClock.now
+        if let timerAt = self.timerAt, timerAt <= deadline, timerAt > now { return }
+        self.timer?.cancel()
+        self.timerAt = deadline
+        let wait = max(0, deadline > now ? deadline.nanoseconds - now.nanoseconds : 0)
+        self.timer = self.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(wait)) { [weak self] in
+            self?.timerAt = nil
+            self?.handle(.timer)
+        }
+    }
+
+    // MARK: Operators
+
+    /// Has something done by whoever leads; fails when no leader answers in time.
+    func ask(_ event: (_ id: UInt64) -> ClusterEvent) -> EventLoopFuture<RequestOutcome> {
+        let promise = self.eventLoop.makePromise(of: RequestOutcome.self)
+        guard !self.isStopped else {
+            promise.fail(ClusterError.stopped)
+            return promise.futureResult
+        }
+        self.lastID += 1
+        let id = self.lastID
+        self.wishes[id] = promise
+        self.handle(event(id))
+        self.eventLoop.assumeIsolated().scheduleTask(in: Self.wishPatience) { [weak self] in
+            guard let self, let promise = self.wishes.removeValue(forKey: id) else { return }
+            self.handle(.withdraw(id: id))
+            promise.fail(ClusterError.noLeader)
+        }
+        return promise.futureResult
+    }
+
+    // MARK: Showing
+
+    private func note(_ member: MemberView) {
+        self.currentView.members = self.node.members
+        guard member.name != self.node.configuration.name else { return }
+        let metadata: Logger.Metadata = [
+            "peer": "\(member.name)", "state": "\(member.state.rawValue)", "generation": "\(member.incarnation.generation)",
+        ]
+        switch member.state {
+        case .dead: self.logger.warning("peer is dead", metadata: .event(.peerDead).merging(metadata) { $1 })
+        case .alive, .suspect, .left, .restarting: self.logger.notice("peer changed", metadata: metadata)
+        }
+    }
+
+    private func note(_ leadership: Leadership) {
+        let before = self.currentView.leadership
+        self.currentView.leadership = leadership
+        if before?.leader != leadership.leader { self.statistics.leaderChanges += 1 }
+        guard before?.leader != leadership.leader || before?.role != leadership.role else { return }
+        // A single server leads itself; nobody wants to know.
+        self.logger.log(
+            level: self.node.configuration.peers.isEmpty ? .debug : .notice, "leadership changed",
+            metadata: .event(.leaderChanged).merging([
+                "role": "\(leadership.role.rawValue)", "leader": "\(leadership.leader ?? "none")", "term": "\(leadership.term)",
+            ]) { $1 })
+    }
+
+    private func watchDisk() {
+        let delay = self.disk?.delay(now: BootClock.now) ?? .zero
+        if self.isDiskLate, delay == .zero {
+            self.isDiskLate = false
+            self.logger.notice("cluster state is written again")
+        } else if delay >= Self.diskPatience {
+            self.complain("the disk has not answered for \(delay.inSeconds) s")
+        }
+    }
+
+    private func diskFailed(_ problem: IdentityProblem) { self.complain("\(problem)") }
+
+    /// No stream needs the disk; what needs it waits.
+    private func complain(_ reason: String) {
+        guard !self.isDiskLate else { return }
+        self.isDiskLate = true
+        self.logger.error(
+            "cluster state cannot be written: this server gives no votes and no ports until it can; streams go on",
+            metadata: .event(.stateNotWritten).with("reason", reason))
+    }
+
+    private func count() {
+        self.statistics.members = self.currentView.members.reduce(into: [:]) { $0[$1.state, default: 0] += 1 }
+        self.statistics.unansweredPeers = self.currentView.unanswered.count
+        self.statistics.term = self.currentView.leadership?.term ?? 0
+        self.statistics.isLeader = self.currentView.leadership?.role == .leader
+        self.statistics.registryEntries = self.node.registry.entryCount
+        self.onStatistics(self.statistics)
+    }
+
+    /// Round trips change all the time; they are looked at once a second.
+    private func refreshView() {
+        guard !self.isStopped else { return }
+        let trips = Dictionary(
+            self.node.members.compactMap { member in self.links.roundTrip(member.name).map { (member.name, $0) } },
+            uniquingKeysWith: { first, _ in first })
+        self.currentView.roundTrips = trips
+        self.currentView.unanswered = self.links.unanswered
+        self.watchDisk()
+        self.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in self?.refreshView() }
+    }
+}

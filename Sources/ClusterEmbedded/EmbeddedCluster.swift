@@ -1,0 +1,92 @@
+import ClusterAPI
+import ClusterCore
+import Logging
+import NIOCore
+import NIOPosix
+import Synchronization
+import TunnelTransport
+import TunnelWire
+
+/// The built-in engine: gossip, election and port assignment among the servers themselves, on a thread of its own.
+package final class EmbeddedCluster: ClusterEngine {
+    /// Accepts the control links that peers dial.
+    package let controlHost: NIOLoopBound<any ControlHost>
+    private let runtime: NIOLoopBound<ClusterRuntime>
+    private let group: MultiThreadedEventLoopGroup
+    private let latest = Mutex(ClusterStatistics())
+
+    /// Nothing runs before `start`.
+    package init(
+        _ configuration: ClusterConfiguration, stored: StoredState?, file: ClusterFile, proof: PeerProof, logger: Logger
+    ) async throws {
+        self.group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let loop = self.group.next()
+        (self.runtime, self.controlHost) = try await loop.submit {
+            let links = ControlLinks(eventLoop: loop, logger: logger) { proof.dialer(on: loop) }
+            let runtime = ClusterRuntime(
+                configuration: configuration, stored: stored, file: file, links: links, eventLoop: loop, logger: logger)
+            return (NIOLoopBound(runtime, eventLoop: loop), NIOLoopBound<any ControlHost>(links, eventLoop: loop))
+        }.get()
+        self.run { $0.onStatistics = { statistics in self.latest.withLock { $0 = statistics } } }
+    }
+
+    package var eventLoop: any EventLoop { self.runtime.eventLoop }
+
+    private func run(_ body: @escaping @Sendable (ClusterRuntime) -> Void) {
+        self.eventLoop.execute { body(self.runtime.value) }
+    }
+
+    // MARK: Lifecycle
+
+    /// Must be called before the first `post`. `handler` runs on `eventLoop`.
+    package func onUpdate(_ handler: @escaping @Sendable (ClusterUpdate) -> Void) { self.run { $0.onUpdate = handler } }
+
+    /// The port assignments that are on disk have been reported when this returns.
+    package func start() async throws { try await self.eventLoop.submit { self.runtime.value.start() }.get() }
+
+    /// - Parameters:
+    ///   - peers: as configured; they bootstrap the cluster if there is none yet.
+    ///   - others: those of them that are not this server, and are dialled.
+    package func configure(peers: [PeerAddress], others: [PeerAddress]) {
+        self.run { runtime in
+            runtime.links.configure(others)
+            runtime.handle(.configured(peers: peers))
+        }
+    }
+
+    /// Tells the peers to expect a new process within `span`. The state is on disk when this returns.
+    package func pause(within span: Duration) async {
+        await withCheckedContinuation { continuation in self.run { $0.pause(within: span) { continuation.resume() } } }
+    }
+
+    /// Tells the peers that this server leaves.
+    package func stop() async { try? await self.eventLoop.submit { self.runtime.value.stop() }.get() }
+
+    /// Ends the thread. Call it after the data plane has ended: closing sessions still post inputs.
+    package func shutDown() async { try? await self.group.shutdownGracefully() }
+
+    #if FAULTS
+    /// Runs `body` on the thread that writes the state.
+    package func onDiskThread(_ body: @escaping @Sendable () -> Void) { self.run { $0.whenDiskIsIdle(body) } }
+    #endif
+
+    // MARK: ClusterEngine
+
+    package func post(_ input: ClusterInput) { self.run { $0.handle(input) } }
+
+    package func administer(_ command: ClusterCommand) async throws -> RequestOutcome {
+        try await self.ask { .administer(id: $0, command) }
+    }
+
+    package func requestDrainTurn() async throws { _ = try await self.ask { .requestDrain(id: $0) } }
+
+    private func ask(_ event: @escaping @Sendable (_ id: UInt64) -> ClusterEvent) async throws -> RequestOutcome {
+        try await self.eventLoop.flatSubmit { self.runtime.value.ask(event) }.get()
+    }
+
+    package func view() async -> ClusterView {
+        (try? await self.eventLoop.submit { self.runtime.value.currentView }.get()) ?? ClusterView()
+    }
+
+    package var statistics: ClusterStatistics { self.latest.withLock { $0 } }
+}

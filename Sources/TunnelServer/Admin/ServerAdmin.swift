@@ -1,0 +1,245 @@
+import AdminModel
+import ClusterAPI
+import Daemon
+import Observability
+import Settings
+import Support
+import Synchronization
+import TunnelSession
+import TunnelTransport
+import TunnelWire
+
+/// What the admin API shows of a server and can make it do.
+struct ServerAdmin: AdminSource {
+    private let server: GotunnelServer
+
+    private var shared: SharedState { self.server.shared }
+    private var loops: PerLoop<ServerLoop> { self.server.loops }
+
+    init(_ server: GotunnelServer) { self.server = server }
+
+    func readiness() async -> String? { self.server.readinessProblem }
+
+    func status() async throws -> DaemonStatus {
+        let rows = await self.rows()
+        let problem = self.server.readinessProblem
+        let view = await self.shared.cluster.view()
+        let isSingle = self.isSingle
+        return .server(
+            ServerStatus(
+                name: self.shared.name, role: isSingle ? .single : view.role,
+                term: isSingle ? 0 : view.leadership?.term ?? 0,
+                leader: isSingle ? nil : view.leadership?.leader, cluster: isSingle ? nil : view.leadership?.cluster?.description,
+                voters: isSingle ? [] : view.leadership?.voters.voters.map(\.name) ?? [], ready: problem == nil, reason: problem,
+                draining: self.shared.admission.isDraining,
+                peers: view.peers(besides: self.shared.name, self.shared.directory),
+                clients: rows.count, streams: await self.loops.streamCount(), services: self.services,
+                process: ProcessStatus.current(
+                    since: self.server.startedAt, budget: self.shared.budget,
+                    handoff: self.shared.inherited?.handoff),
+                sessions: SessionTotals(
+                    linked: rows.count(where: \.linked), waiting: rows.count { !$0.linked },
+                    resumes: self.shared.metrics.totals.resumes,
+                    resumedBytes: self.shared.metrics.totals.resumedBytes,
+                    replayBytes: rows.reduce(0) { $0 + $1.replayBytes },
+                    bytesIn: rows.reduce(0) { $0 + $1.bytesIn }, bytesOut: rows.reduce(0) { $0 + $1.bytesOut })))
+    }
+
+    func clients() async throws -> [ClientRow] {
+        var rows = Dictionary(await self.rows().map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+        for (client, owners) in self.shared.directory.clientsElsewhere {
+            let servers = owners.map(\.server)
+            if let row = rows[client] {
+                rows[client]?.servers = (row.servers + servers).sorted()
+            } else if let youngest = owners.max(by: { $0.record.since < $1.record.since }) {
+                rows[client] = ClientRow(client, youngest.record, servers: servers)
+            }
+        }
+        return rows.values.sorted { $0.name < $1.name }
+    }
+
+    func exposures() async throws -> [ExposureRow] { await ClusterExposures.rows(self.shared.directory, self.loops) }
+
+    func peers() async throws -> [PeerStatus] {
+        await self.shared.cluster.view().peers(besides: self.shared.name, self.shared.directory)
+    }
+
+    func streams() async throws -> [StreamRow] {
+        let now = Timestamp.now()
+        let rows = await self.loops.map { loop in
+            loop.sessions.all.flatMap { session in
+                session.driver.streamSnapshots().map { StreamRow($0, client: session.name, openedHereBy: .server, now: now) }
+            }
+        }
+        return rows.flatMap { $0 }.sorted { ($0.client, $0.id) < ($1.client, $1.id) }
+    }
+
+    func routes() async throws -> [RouteRow] {
+        let refused = await self.loops.map { loop in
+            loop.sessions.all.flatMap { session in
+                session.routing.refused.map {
+                    RouteRow(
+                        destination: $0.destination, kind: .route, via: "client \(session.name)", state: .refused,
+                        reason: $0.reason)
+                }
+            }
+        }
+        return RouteRows.of(self.shared.routing, direct: self.shared.rules.current.direct) + refused.joined()
+    }
+
+    func openTest(target text: String) async throws -> ActionResult {
+        guard let target = HostPort(text) else {
+            throw AdminError(400, "\"\(PrintableText.clean(text))\" is not host:port; write it like worker-1:10250")
+        }
+        guard self.server.listener.isListening else {
+            throw AdminError(503, "the server is not serving")
+        }
+        let result = await withCheckedContinuation { continuation in
+            self.loops.all[0].run { $0.egress.test(target) { continuation.resume(returning: $0) } }
+        }
+        switch result {
+        case .success(let path): return ActionResult("\(target): connected to \(path)")
+        case .failure(let error): throw AdminError(502, "\(target): \(error)")
+        }
+    }
+
+    func administer(_ change: ClusterChange) async throws -> ActionResult {
+        guard !self.isSingle else {
+            throw AdminError.notSupported("this is a single server: configure server.cluster first")
+        }
+        let outcome: RequestOutcome
+        do {
+            outcome = try await self.shared.cluster.administer(change.command)
+        } catch {
+            throw AdminError(504, "\(error)")
+        }
+        switch outcome {
+        case .done, .assigned: return ActionResult(change.success)
+        case .refused(let reason): throw AdminError(409, reason)
+        }
+    }
+
+    func drain(wait: Bool) async throws -> ActionResult {
+        if wait {
+            do { try await self.server.drainController.waitForTurn() } catch ClusterError.stopped {
+                throw AdminError(503, "the server is stopping")
+            }
+        }
+        let left = await self.server.drainController.drain(wait: wait)
+        let streams = left == 1 ? "1 stream is" : "\(left) streams are"
+        return ActionResult(left == 0 ? "drained: no streams are left" : "draining: \(streams) left")
+    }
+
+    func undrain() async throws -> ActionResult {
+        guard !self.server.drainController.isExiting(by: .shutdown) else {
+            throw AdminError(409, "the server is stopping, which cannot be called off; start it again when it has stopped")
+        }
+        guard !self.server.drainController.isExiting(by: .upgrade) else {
+            throw AdminError(409, "another program takes over when the drain is over, which cannot be called off")
+        }
+        await self.server.drainController.undrain()
+        return ActionResult("the server takes new streams again")
+    }
+
+    func reload() async throws -> ActionResult {
+        do {
+            let lines = try await self.server.reloader.reload()
+            return ActionResult(messages: lines.isEmpty ? ["nothing changed"] : lines)
+        } catch {
+            throw AdminError(422, "nothing was changed: \(error)")
+        }
+    }
+
+    func evict(client: String) async throws -> ActionResult {
+        let found = await self.loops.map { loop in
+            guard let session = loop.sessions.session(named: client) else { return false }
+            session.driver.end(.closedHere(.shutdown, "evicted by the operator"))
+            return true
+        }
+        guard found.contains(true) else { throw self.absence(of: client) }
+        return ActionResult("the session of \(client) has ended; the client may come back")
+    }
+
+    func release(port: UInt16) async throws -> ActionResult {
+        switch self.shared.directory.release(port) {
+        case .released(let client):
+            self.shared.logger.notice("mapped port was released", metadata: ["client": "\(client)", "port": "\(port)"])
+            return ActionResult("port \(port) is no longer reserved for \(client)")
+        case .inUse(let holder):
+            throw AdminError(
+                409,
+                "port \(port) is in use by exposure \(holder.exposure) of client \(holder.client): "
+                    + "stop that client, or forbid it the port under server.clients, then release it")
+        case .picked(let holder):
+            throw AdminError(
+                409, "port \(port) was picked for client \(holder.client) by the leader, which takes it back after 24 h unused")
+        case .notReserved: throw AdminError.notFound("port \(port) is not reserved")
+        }
+    }
+
+    func move(client: String, to peer: String) async throws -> ActionResult {
+        guard let server = Names.processName(peer) else {
+            throw AdminError(400, "\(PrintableText.clean(peer)) is no server name; see gotunnelctl peers")
+        }
+        try await self.expectMember(server)
+        let found = await self.loops.map { loop in
+            guard let session = loop.sessions.session(named: client) else { return false }
+            session.move(to: server)
+            return true
+        }
+        guard found.contains(true) else { throw self.absence(of: client) }
+        let asked = "\(client) was asked to open its new streams at \(server); those it has stay where they are"
+        guard self.isSingle else { return ActionResult(asked) }
+        return ActionResult(asked, "this server is in no cluster: whether there is a \(server), the client's log says")
+    }
+
+    /// Why nothing can be done with a client that has no session here.
+    private func absence(of client: String) -> AdminError {
+        let name = PrintableText.clean(client)
+        // What `clients` shows, so that the two do not contradict each other.
+        let owners = self.shared.directory.clientsElsewhere.first { $0.client == client }?.owners ?? []
+        guard !owners.isEmpty else { return .notFound("no client named \(name) is connected; see gotunnelctl clients") }
+        let servers = owners.map(\.server).joined(separator: ", ")
+        return .notFound("\(name) is linked with \(servers), not with this server: ask there")
+    }
+
+    /// Refuses a name that no server of the cluster has. A single server knows no others, though its clients may.
+    private func expectMember(_ name: String) async throws {
+        guard !self.isSingle else { return }
+        let members = await self.shared.cluster.view().members.filter { $0.state != .left }.map(\.name)
+        let servers = Set(members).union([self.shared.name])
+        guard !servers.contains(name) else { return }
+        let known = servers.sorted().joined(separator: ", ")
+        throw AdminError.notFound("there is no server named \(name); the servers are \(known)")
+    }
+
+    private var isSingle: Bool { self.shared.settings.current.cluster == nil }
+
+    private var services: [ServiceStatus] {
+        self.shared.services.snapshot.map { service in
+            ServiceStatus(
+                name: service.settings.name, healthy: service.isHealthy,
+                targets: service.targets.map {
+                    ServiceStatus.Target(
+                        addr: "\($0.address)", healthy: $0.isHealthy, reason: $0.reason)
+                })
+        }
+    }
+
+    private func rows() async -> [ClientRow] {
+        let server = self.shared.name
+        let rows = await self.loops.map { loop in loop.sessions.all.map { ClientRow($0, server: server) } }
+        return rows.flatMap { $0 }.sorted { $0.name < $1.name }
+    }
+}
+
+extension ClientRow {
+    init(_ session: ClientSession, server: String) {
+        let state = session.driver.snapshot()
+        self.init(
+            name: session.name, instance: session.instance.description, addr: session.address, servers: [server],
+            since: session.since, streams: state.streams, exposures: session.registration.entries.map(\.declaration.name),
+            version: session.software, linked: state.isAttached, rttSeconds: state.roundTrip?.inSeconds, resumes: state.resumes,
+            replayBytes: state.replayBytes, bytesIn: Int(clamping: state.bytesReceived), bytesOut: Int(clamping: state.bytesSent))
+    }
+}

@@ -1,0 +1,64 @@
+import ClusterAPI
+import Settings
+import Synchronization
+
+/// Tells clients and other servers when this server, its services or the list of servers change. Callable from any thread.
+final class Announcer: Sendable {
+    private let settings: Live<ServerSettings>
+    private let admission: Admission
+    private let services: ServiceRegistry
+    private let servers: ServerList
+    private let directory: ClusterDirectory
+    private let loops: PerLoop<ServerLoop>
+    // Each lock is held from reading a state until it is queued, so that an older state cannot overtake a newer one.
+    private let publishedServices = Mutex<Set<String>>([])
+    private let announcing = Mutex(())
+
+    init(
+        settings: Live<ServerSettings>, admission: Admission, services: ServiceRegistry, servers: ServerList,
+        directory: ClusterDirectory, loops: PerLoop<ServerLoop>
+    ) {
+        self.settings = settings
+        self.admission = admission
+        self.services = services
+        self.servers = servers
+        self.directory = directory
+        self.loops = loops
+    }
+
+    func publishServer() { self.directory.publish(server: self.settings.current.record(isDraining: self.admission.isDraining)) }
+
+    func publishServices() {
+        self.publishedServices.withLock { published in
+            self.loops.post { for session in $0.sessions.all { session.announceServices() } }
+            let services = self.services.snapshot
+            let names = Set(services.map(\.settings.name))
+            for name in published.subtracting(names).sorted() { self.directory.publish(service: name, nil) }
+            published = names
+            for service in services {
+                self.directory.publish(
+                    service: service.settings.name,
+                    ServiceRecord(isHealthy: service.isHealthy, mayHedgeDial: service.settings.hedgeDial))
+            }
+        }
+    }
+
+    func announceServers() {
+        self.announcing.withLock { _ in
+            let servers = self.settings.current.announcedServers(
+                self.directory.otherServers.map(\.member), advertised: self.directory.advertised)
+            if self.servers.replace(with: servers) {
+                self.loops.post { for session in $0.sessions.all { session.announcePeers() } }
+            }
+            self.announceNews()
+        }
+    }
+
+    /// The dead servers and the apiserver's addresses.
+    func announceNews() {
+        self.loops.post { [servers] loop in
+            let news = servers.news
+            for session in loop.sessions.all { session.routing.announce(news) }
+        }
+    }
+}

@@ -1,0 +1,175 @@
+import ClusterEmbedded
+import Daemon
+import Foundation
+import Identity
+import Logging
+import NIOCore
+import NIOPosix
+import ServiceLifecycle
+import Settings
+import Support
+import TunnelTransport
+import TunnelWire
+
+/// A server: assembles the components, starts them in order and stops them.
+package final class GotunnelServer: Service {
+    let shared: SharedState
+    let loops: PerLoop<ServerLoop>
+    let cluster: ServerCluster
+    let listener: LinkListener
+    let egress: EgressListeners
+    let drainController: DrainController
+    let reloader: Reloader
+    let startedAt = Timestamp.now()
+    private let announcer: Announcer
+    private let group: MultiThreadedEventLoopGroup
+    private let lock: StateLock
+
+    /// How long inherited mapped ports are kept for clients that have not come back.
+    private static let inheritedPortTimeout = TimeAmount.seconds(30)
+
+    /// Reads secrets, certificates and state, and takes over the sessions of a handoff. Nothing listens before `run`.
+    package static func make(
+        _ loaded: LoadedSettings<ServerSettings>, configEnvironment: ConfigEnvironment, inheritedState: InheritedState? = nil,
+        logger: Logger, threads: Int = System.coreCount
+    ) async throws -> GotunnelServer {
+        let settings = loaded.settings
+        guard let lock = try StateLock.acquire(directory: settings.stateDirectory) else {
+            throw StartupError(
+                "server.state_dir: another process uses \(settings.stateDirectory); stop it, or give each its own state_dir",
+                .temporary)
+        }
+        let credentials = try ServerCredentials.load(settings, configEnvironment, now: Date())
+        let egress = try EgressListeners(settings.egress, configEnvironment)
+        let routing = try KubernetesSync.table(for: settings, configEnvironment, logger: logger)
+        var rng = SystemRandomNumberGenerator()
+        let instance = inheritedState?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
+        let installation = try InstallationID.loadOrCreate(directory: settings.stateDirectory, using: &rng)
+        var party = LocalParty(
+            role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
+            software: "gotunnel/\(Version.current)")
+        let plan = try ClusterPlan.load(
+            settings, installation: party.installation, instance: instance, software: party.software, using: &rng)
+        party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
+        let proof = PeerProof(party: party, tls: credentials.peerTLS, credential: credentials.peer)
+        let engine = try await EmbeddedCluster(
+            plan.configuration, stored: plan.stored, file: plan.file, proof: proof, logger: logger)
+        let shared = SharedState(
+            settings, cluster: engine, routing: routing, proof: proof, inherited: inheritedState, logger: logger)
+        let server = try await GotunnelServer(
+            loaded.path, configEnvironment, credentials, plan, engine: engine, shared: shared, egress: egress, lock: lock,
+            threads: threads)
+        credentials.announce(logger)
+        plan.announce(logger)
+        if let handoff = inheritedState?.handoff {
+            await ServerThaw(handoff: handoff, rules: shared.rules.current, loops: server.loops, logger: logger).run()
+        }
+        return server
+    }
+
+    private init(
+        _ path: String, _ configEnvironment: ConfigEnvironment, _ credentials: ServerCredentials, _ plan: ClusterPlan,
+        engine: EmbeddedCluster, shared: SharedState, egress: EgressListeners, lock: StateLock, threads: Int
+    ) async throws {
+        let (settings, group) = (shared.settings.current, MultiThreadedEventLoopGroup(numberOfThreads: threads))
+        let loops = try await ServerLoop.make(on: group, shared)
+        let links = LinkServer(
+            party: shared.proof.party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
+            loops: loops.all.map(\.eventLoop), hosts: await loops.bound { $0.sessions },
+            observer: HandshakeLog(logger: shared.logger),
+            metrics: shared.metrics, peers: PeerAcceptor(control: engine.controlHost, hosts: await loops.bound { $0.relay }))
+        links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
+        self.announcer = Announcer(
+            settings: shared.settings, admission: shared.admission, services: shared.services, servers: shared.servers,
+            directory: shared.directory, loops: loops)
+        self.cluster = ServerCluster(engine, plan: plan, shared: shared, loops: loops, links: links, announcer: self.announcer)
+        self.drainController = DrainController(
+            settings: shared.settings, admission: shared.admission, cluster: engine, directory: shared.directory,
+            announcer: self.announcer, loops: loops, logger: shared.logger)
+        self.reloader = Reloader(
+            path: path, configEnvironment: configEnvironment, credentials: credentials, shared: shared, loops: loops,
+            links: links,
+            egress: egress, cluster: self.cluster, announcer: self.announcer)
+        self.listener = LinkListener(links)
+        (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)
+    }
+
+    /// Serves until a graceful shutdown begins, then drains and stops.
+    package func run() async throws {
+        try await self.start()
+        let checks = Task { await self.shared.services.run(group: self.group) }
+        let kubernetes = Task { await self.watchKubernetes() }
+        self.shared.services.onChange { [weak announcer] in announcer?.publishServices() }
+        self.announcer.publishServices()
+        try? await gracefulShutdown()
+        await self.drainController.drain(before: .shutdown)
+        checks.cancel()
+        kubernetes.cancel()
+        await self.stop()
+        await checks.value
+        await kubernetes.value
+    }
+
+    private func start() async throws {
+        let (settings, inherited, logger) = (self.shared.settings.current, self.shared.inherited, self.shared.logger)
+        self.loops.post { $0.startTimers() }
+        try await self.cluster.start(settings)
+        self.announcer.publishServer()
+        // The configuration may forbid what the previous process allowed.
+        if inherited?.handoff != nil { await self.reloader.enforceRules() }
+        do {
+            try await self.egress.start(
+                hosts: await self.loops.bound { $0.egress }, inherited: inherited?.sockets, group: self.group,
+                metrics: self.shared.metrics, logger: logger)
+        } catch  where inherited?.handoff != nil {
+            // Exiting would lose the connections that were taken over.
+            logger.error("egress does not listen; restart when that is fixed", metadata: ["reason": "\(error)"])
+        }
+        settings.prefetchTargets(on: self.group.next())
+        try await self.listener.start(at: settings.address, inherited: inherited?.sockets, group: self.group)
+        logger.notice(
+            "server is listening",
+            metadata: ["name": "\(settings.name)", "addr": "\(settings.address)", "version": "\(Version.current)"])
+        self.group.next().scheduleTask(in: Self.inheritedPortTimeout) { inherited?.sockets.closeRest() }
+    }
+
+    private func watchKubernetes() async {
+        let sync = KubernetesSync(
+            table: self.shared.routing, metrics: self.shared.egressMetrics,
+            stateDirectory: self.shared.settings.current.stateDirectory,
+            logger: self.shared.logger)
+        await sync.run(group: self.group) { self.announcer.announceNews() }
+    }
+
+    private func stop() async {
+        await self.cluster.stop()
+        await self.listener.stop()
+        await self.egress.stop()
+        await self.loops.map { $0.stop() }
+        // Lets the CLOSE frames go out before the event loops end.
+        try? await Task.sleep(for: .milliseconds(50))
+        self.shared.logger.notice("server has stopped")
+    }
+
+    package func end() async {
+        try? await self.group.shutdownGracefully()
+        await self.cluster.engine.shutDown()
+    }
+
+    /// Why no new session or stream would be accepted; nil if one would.
+    var readinessProblem: String? {
+        if !self.listener.isListening { return "not listening yet" }
+        return self.shared.admission.isDraining ? "draining" : nil
+    }
+}
+
+extension ServerCredentials {
+    fileprivate func announce(_ logger: Logger) {
+        logger.info("server certificate", metadata: ["sha256": "\(self.certificate.fingerprint)"])
+        for id in self.ring.sharedIDs {
+            logger.warning(
+                "token is bound to no client names: whoever holds it can pose as any client",
+                metadata: ["token": "\(id)", "mend": "tokens: [{id, token_file, clients: [names]}]"])
+        }
+    }
+}

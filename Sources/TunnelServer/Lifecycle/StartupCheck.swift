@@ -1,0 +1,31 @@
+import ClusterEmbedded
+import Identity
+import Logging
+import Settings
+import TunnelWire
+
+/// Finds what would prevent a start, without starting. Changes nothing, so it can run beside a running server.
+package enum StartupCheck {
+    /// `files`, and whether the state directory is writable.
+    package static func start(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
+        try Self.files(settings, configEnvironment)
+        // A start must write the cluster state.
+        try StateFile.tryWriting(into: settings.stateDirectory)
+        guard try InstallationID.load(directory: settings.stateDirectory) != nil else { return }
+        try StateLock.tryOpening(directory: settings.stateDirectory)
+    }
+
+    /// Reads every secret, certificate and state file that the settings name.
+    package static func files(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
+        try ServerCredentials.examine(settings, configEnvironment)
+        _ = try EgressListeners(settings.egress, configEnvironment)
+        _ = try KubernetesSync.table(for: settings, configEnvironment, logger: Logger(label: "check"))
+        var rng = SystemRandomNumberGenerator()
+        // Without an id a start makes a new one, and an existing cluster state then belongs to another installation.
+        let id = try InstallationID.load(directory: settings.stateDirectory)
+        let installation = id.flatMap { WireID(bytes: $0.bytes) } ?? WireID.random(using: &rng)
+        _ = try ClusterFile(directory: settings.stateDirectory, name: settings.name, installation: installation)
+            .load(mayBeRenamed: settings.cluster == nil)
+        _ = try ReservationFile(directory: settings.stateDirectory).load()
+    }
+}

@@ -1,0 +1,139 @@
+import ClusterAPI
+import Identity
+import NIOCore
+import TunnelSession
+import TunnelTransport
+import TunnelWire
+
+/// One event loop's data sessions with other servers, in both directions. They carry relayed streams and the larger cluster
+/// messages. Bound to the loop.
+final class RelayService: PeerHost {
+    /// The sessions that this server has dialled.
+    let outbound: PeerPool
+    private(set) var inbound: [WireID: PeerInbound] = [:]
+    private let loop: Int
+    private let instance: WireID
+    private let rules: Live<ServerRules>
+    private let cluster: any ClusterEngine
+    private let directory: ClusterDirectory
+    private let dispatcher: StreamDispatcher
+    private let environment: TransportEnvironment
+    private var isFrozen = false
+
+    /// - Parameters:
+    ///   - loop: the index of the event loop.
+    ///   - instance: of this server.
+    ///   - routes: told what happens to the outbound sessions, which are their paths through other servers.
+    init(
+        loop: Int, instance: WireID, rules: Live<ServerRules>, cluster: any ClusterEngine, directory: ClusterDirectory,
+        outbound: PeerPool, routes: ClientRoutes, dispatcher: StreamDispatcher, environment: TransportEnvironment
+    ) {
+        self.loop = loop
+        self.instance = instance
+        self.rules = rules
+        self.cluster = cluster
+        self.directory = directory
+        self.outbound = outbound
+        self.dispatcher = dispatcher
+        self.environment = environment
+        outbound.events = PeerPool.Events(
+            began: { [weak routes] name in
+                routes?.allOwnersChanged()
+                // Cluster messages use the sessions of the first loop.
+                if loop == 0 { cluster.post(.dataLinked(name)) }
+            },
+            linked: { [weak routes] name in routes?.each { $0.relayLinked(name) } },
+            lost: { [weak routes] name in routes?.each { $0.relayLost(name) } },
+            ended: { [weak routes] name in routes?.each { $0.relayEnded(name) } },
+            heartbeat: { [weak routes] name, report in routes?.each { $0.relayHeartbeat(name, report) } },
+            asks: { [weak dispatcher] in dispatcher?.serve($1, of: $0, $2, forPeer: $3) },
+            received: { cluster.post(.received($0, from: $1)) })
+    }
+
+    var drivers: [SessionDriver] { self.inbound.values.map(\.driver) + self.outbound.drivers }
+
+    // MARK: Inbound sessions
+
+    func session(for peer: AuthenticatedPeer) -> SessionDecision {
+        if self.isFrozen { return .refuse(.handoff) }
+        if let resume = peer.hello.resume { return self.resume(resume, peer) }
+        // Several loops of a server may dial this one, so only the sessions of its earlier instances are replaced.
+        let replaced = self.inbound.values.filter { $0.server == peer.hello.name && $0.instance != peer.hello.instance }
+        guard replaced.allSatisfy({ $0.linkedSince <= peer.since }) else { return .refuse(.overtaken) }
+        for old in replaced { old.driver.end(.closedHere(.superseded, "a newer instance of the server")) }
+        var rng = SystemRandomNumberGenerator()
+        let session = PeerInbound(
+            id: WireID.random(using: &rng), server: peer.hello.name, instance: peer.hello.instance,
+            secret: SessionSecret.generate(using: &rng),
+            driver: SessionDriver(side: .acceptor, configuration: self.rules.current.peerSession, environment: self.environment))
+        session.linkedSince = peer.since
+        self.add(session)
+        return .begin(session.driver, id: session.id, secret: session.secret)
+    }
+
+    private func resume(_ request: ResumeRequest, _ peer: AuthenticatedPeer) -> SessionDecision {
+        guard request.server == self.instance else { return .refuse(.otherInstance) }
+        guard let session = self.inbound[request.session], session.instance == peer.hello.instance,
+            session.server == peer.hello.name, peer.provesSession(session.secret)
+        else { return .refuse(.unknownSession) }
+        guard peer.since >= session.linkedSince else { return .refuse(.overtaken) }
+        session.linkedSince = peer.since
+        session.driver.detachLink()
+        return .resume(session.driver, id: session.id, secret: session.secret)
+    }
+
+    func add(_ session: PeerInbound) {
+        let (id, server, driver) = (session.id, session.server, session.driver)
+        session.onOpen = { [dispatcher] in dispatcher.serve($0, of: driver, $1, forPeer: server) }
+        session.onMessage = { [cluster] in cluster.post(.received($0, from: server)) }
+        session.onLateHeartbeat = { [directory] in if directory.deadServers.contains(server) { driver.end(.peerGone) } }
+        session.onEnd = { [weak self] in self?.inbound[id] = nil }
+        self.inbound[id] = session
+    }
+
+    // MARK: The cluster
+
+    /// The streams of a member that is gone end now instead of waiting for it to resume, unless its link still answers.
+    func memberChanged(_ member: MemberView) {
+        let isGone = member.state == .dead || member.state == .left
+        for session in Array(self.inbound.values) where isGone && session.server == member.name && !session.driver.isResponsive {
+            session.driver.end(.peerGone)
+        }
+        self.outbound.note(member.name, isDead: isGone, isRestarting: member.state == .restarting)
+    }
+
+    /// Prefers the outbound session. An inbound one is the fallback, because a path may be open in one direction only.
+    func send(_ message: ByteBuffer, to name: ServerName) {
+        if self.outbound.driver(name)?.isResponsive != true,
+            let session = self.inbound.values.first(where: { $0.server == name && $0.driver.isResponsive })
+        {
+            session.send(message)
+        } else {
+            self.outbound.send(message, to: name)
+        }
+    }
+
+    // MARK: Lifecycle
+
+    /// Resets the relayed streams to services that a reload has removed.
+    func resetStreams(toServicesOtherThan offered: Set<String>) {
+        for session in self.inbound.values {
+            session.driver.resetStreams(.withdrawn) { destination, _ in
+                if case .service(let service) = destination { !offered.contains(service) } else { false }
+            }
+        }
+    }
+
+    func freeze(into frozen: inout FrozenLoop) {
+        self.isFrozen = true
+        frozen.inbound = self.inbound.values.sorted { $0.id.description < $1.id.description }.compactMap {
+            $0.freeze(loop: self.loop)
+        }
+        frozen.outbound = self.outbound.freeze(loop: self.loop)
+    }
+
+    func stop(_ end: SessionEnd) {
+        for session in self.inbound.values { session.driver.end(end) }
+        self.outbound.stop()
+    }
+}

@@ -1,0 +1,46 @@
+import Daemon
+import Identity
+import Settings
+import TunnelSession
+
+/// The settings that govern clients and their streams. A reload replaces them as a whole.
+struct ServerRules: Sendable {
+    var policy: AccessPolicy
+    var claims: ClaimPolicy
+    /// What the egress listener dials itself.
+    var direct: [CIDR]
+    var maximumClients: Int
+    var streamsPerTarget: Int
+    /// Where mapped ports listen.
+    var mappedPortAddress: String
+    /// The longest a dial to a target may take.
+    var dialTimeout: Duration
+    /// For new client sessions.
+    var session: SessionConfiguration
+    /// Sessions between servers carry the streams of all clients, so the limits per client do not apply.
+    var peerSession: SessionConfiguration {
+        var session = self.session
+        session.streams = 1_000_000
+        // A RESET for each of them.
+        session.controlBytes = 16 << 20
+        session.bandwidth = 0
+        return session
+    }
+
+    init(_ settings: ServerSettings) {
+        self.policy = AccessPolicy(settings)
+        self.claims = ClaimPolicy(settings.clients ?? [])
+        self.direct = settings.egress?.direct ?? []
+        self.maximumClients = settings.limits.clients
+        self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit
+        self.mappedPortAddress = settings.exposures.bind.description
+        self.dialTimeout = settings.dialTimeout
+        self.session = SessionConfiguration()
+        self.session.replayBuffer = settings.replayBuffer
+        self.session.isLowLatency = settings.isLowLatency
+        self.session.streams = settings.limits.streamsPerClient
+        self.session.bandwidth = settings.limits.bandwidthPerClient
+        self.session.resumeWindow = settings.resumeWindow.alone
+        Faults.apply(to: &self.session)
+    }
+}

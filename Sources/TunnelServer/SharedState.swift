@@ -1,0 +1,52 @@
+import ClusterAPI
+import ClusterEmbedded
+import Daemon
+import Logging
+import Settings
+import Synchronization
+import TunnelTransport
+import TunnelWire
+
+/// The thread-safe parts of a server. `GotunnelServer` and `ServerLoop` hand each component the ones that it uses.
+final class SharedState: Sendable {
+    let instance: WireID
+    let settings: Live<ServerSettings>
+    let rules: Live<ServerRules>
+    let services: ServiceRegistry
+    let cluster: any ClusterEngine
+    let directory: ClusterDirectory
+    let servers: ServerList
+    let routing: RoutingTable
+    let proof: PeerProof
+    let budget: MemoryBudget
+    let inherited: InheritedState?
+    let logger: Logger
+    let refusals: RefusalLog
+    let admission = Admission()
+    let missing = MissingClients()
+    let relief = Mutex(MemoryRelief())
+    let metrics = TransportMetrics()
+    let egressMetrics = EgressMetrics()
+
+    init(
+        _ settings: ServerSettings, cluster: any ClusterEngine, routing: RoutingTable, proof: PeerProof,
+        inherited: InheritedState?,
+        logger: Logger
+    ) {
+        self.instance = proof.party.instance
+        self.settings = Live(settings)
+        self.rules = Live(ServerRules(settings))
+        self.services = ServiceRegistry(settings.services, logger: logger)
+        self.cluster = cluster
+        self.directory = ClusterDirectory(name: settings.name) { cluster.post($0) }
+        self.servers = ServerList(settings.announcedServers([]), directory: self.directory, watcher: routing.watcher)
+        self.routing = routing
+        self.proof = proof
+        self.budget = MemoryBudget(limit: settings.limits.memoryBudget)
+        self.inherited = inherited
+        self.logger = logger
+        self.refusals = RefusalLog(logger: logger)
+    }
+
+    var name: ServerName { self.directory.name }
+}

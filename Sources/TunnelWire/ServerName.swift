@@ -1,0 +1,2 @@
+/// The name of a server: a valid `WireName`.
+package typealias ServerName = String
