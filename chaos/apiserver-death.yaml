@@ -1,4 +1,4 @@
-# The apiserver behind the active server dies: the others serve its clients. Then all of them stand still: whoever asks has to wait.
+# The apiserver behind the active server dies, and the other servers take over its clients. Then all apiservers pause.
 title: Apiservers die
 
 topology: {servers: 3, clients: 2}

@@ -1,4 +1,4 @@
-# A worker's client crashes, and a worker loses its power and comes back as another instance: its old self must not keep it out.
+# A client crashes, then a worker loses power and returns as a new instance. Its stale session must not lock it out.
 title: Workers crash and reboot
 
 topology: {network: namespaces, servers: 3, clients: 2}
@@ -9,7 +9,7 @@ faults:
   - {do: reboot, who: worker-2, every: 25s, first: 14s, for: 3s}
 
 expectations:
-  failed_new: 12%              # the worker that is away
+  failed_new: 12%              # requests of the worker that is down
   longest_silence: 6s
   leaderless: 1s
   false_deaths: none

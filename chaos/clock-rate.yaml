@@ -1,5 +1,5 @@
-# The clocks of a server run a tenth too fast, then a tenth too slow.
-title: A server's clocks run at another rate
+# A server's clocks run 10 % fast, then 10 % slow.
+title: A server's clocks drift
 
 topology: {servers: 3, clients: 2, server: ["drain_timeout: 2s"]}
 

@@ -1,5 +1,5 @@
-# A server gets a twentieth of a CPU for some seconds: late, and not dead.
-title: A server starves for CPU
+# A server gets 5 % of a CPU for a few seconds: slow, but not dead.
+title: A server is starved of CPU
 
 topology: {servers: 3, clients: 2}
 

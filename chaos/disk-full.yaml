@@ -1,12 +1,12 @@
-# The disk of a server's state has no byte left for a while. Traffic needs none.
-title: The disk of a server is full
+# A server's state disk is full for a while. Traffic does not depend on it.
+title: A server's disk is full
 
 topology: {servers: 3, clients: 2, disk: 4MiB}
 
 faults:
   - {do: fill_disk, who: each server, every: 20s, first: 3s, for: 8s}
 
-# The server says in its log that it cannot write.
+# The server logs the write error.
 without: [clean_logs]
 expectations:
   failed_new: 2 per fault

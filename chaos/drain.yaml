@@ -1,5 +1,5 @@
-# A server is drained and taken back: new streams go elsewhere, old ones finish.
-title: Servers are drained and taken back
+# A server is drained and undrained: new streams go elsewhere, existing ones finish.
+title: Servers are drained and undrained
 
 topology: {servers: 3, clients: 2, server: ["drain_timeout: 6s"]}
 

@@ -1,4 +1,4 @@
-# Everything at once, at random moments, for an hour: the seed says which. A majority of servers is always left untouched.
+# All kinds of fault at seeded random times, for an hour. A majority of the servers always stays untouched.
 title: Everything at once
 
 topology: {network: namespaces, servers: 5, clients: 3, disk: 8MiB, server: ["drain_timeout: 3s"]}

@@ -1,5 +1,5 @@
-# A server, then a client, can open hardly a file more for a while: what they keep for themselves is all that is left.
-title: No file descriptors are left
+# A server, then a client, runs out of file descriptors for a while and has only its reserve left.
+title: File descriptors run out
 
 topology: {servers: 3, clients: 2}
 
@@ -11,7 +11,7 @@ faults:
 without: [clean_logs]
 expectations:
   failed_new: 5%
-  longest_silence: 7s          # the worker whose client can accept nothing
+  longest_silence: 7s          # the client cannot accept connections
   false_deaths: none
   ports: kept
   recovered: 4s

@@ -1,5 +1,5 @@
-# The link between a worker and its active server comes and goes.
-title: A link that flaps
+# The link between a worker and its active server keeps failing and recovering.
+title: A link flaps
 
 topology: {network: namespaces, servers: 3, clients: 2}
 

@@ -1,4 +1,4 @@
-# 300 further workers lose their links at once and come back; a server that holds a third of all is killed. Nobody else notices.
+# 300 idle clients lose their links at once and reconnect; a server is killed. The other clients must not notice.
 title: A fleet reconnects
 
 topology: {servers: 3, clients: 2, fleet: 300}

@@ -1,5 +1,5 @@
-# Every server and every client is killed in its turn (kill -9) and started again two seconds later.
-# A stream that ran through what was killed ends at once and visibly; nothing else is touched.
+# Every server and client is killed in turn (SIGKILL) and restarted two seconds later. Streams through the killed process
+# are reset at once; no others are affected.
 title: Each peer is killed in turn
 
 topology: {servers: 3, clients: 2}
@@ -8,7 +8,7 @@ faults:
   - {do: kill, who: each peer, every: 10s, first: 2s, for: 2s}
 
 expectations:
-  # A worker whose client is killed has no tunnel for two seconds: that is its own requests in two of five faults.
+  # A worker has no tunnel while its own client is down, which is two faults in five.
   failed_new: 6%
   failed_get: 6%
   longest_silence: 4s

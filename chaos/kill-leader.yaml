@@ -1,5 +1,5 @@
-# The leader is killed every five seconds. Mapped ports stay, traffic of other servers goes on, and there is never more than
-# one leader in a term.
+# The leader is killed every five seconds. Mapped ports are kept, traffic through other servers continues, and no term has
+# two leaders.
 title: The leader is killed every 5 s
 
 topology: {servers: 3, clients: 2}
@@ -13,5 +13,5 @@ expectations:
   leaderless: 1s               # replaced well within the election timeout of 1 s
   false_deaths: none
   ports: kept
-  recovered: 2s                # the next kill comes 3 s after a leader is back
+  recovered: 2s                # the next kill comes 3 s after the restart
   agreement: 10s

@@ -1,5 +1,5 @@
-# All connections of a worker break, again and again: for a moment its network carries nothing, and in the middle of that they are
-# reset. What was under way is lost with them; the sessions send it again over new ones, byte for byte.
+# A worker's network drops everything for a moment, during which all its connections are reset. The data in flight is lost
+# with them, and the sessions retransmit it over new connections.
 title: The TCP connections of a worker's links are reset
 
 topology: {network: namespaces, servers: 3, clients: 2}
@@ -14,8 +14,8 @@ expectations:
   failed_get: 0
   failed_list: 0
   failed_upload: 0
-  broken: 0                    # a session that is resumed loses nothing
-  longest_silence: 2500ms      # the cut, and what it takes to dial again
+  broken: 0                    # a resumed session loses nothing
+  longest_silence: 2500ms      # the cut, plus the time to redial
   leaderless: 1s
   false_deaths: none
   ports: kept

@@ -1,4 +1,4 @@
-# A server is killed and comes back without its disk: it has no vote until it is added again, and everything else goes on.
+# A server is killed and returns with an empty disk. It has no vote until it is added again; everything else continues.
 title: A server loses its disk
 
 topology: {servers: 3, clients: 2}

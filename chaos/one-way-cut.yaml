@@ -1,5 +1,5 @@
-# What the active server sends to a worker is lost, what the worker sends arrives; then the other way round.
-title: Links that are dead in one direction
+# Packets from the active server to a worker are dropped while the other direction works, then the reverse.
+title: Links fail in one direction
 
 topology: {network: namespaces, servers: 3, clients: 2}
 

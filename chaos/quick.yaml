@@ -1,5 +1,5 @@
-# A short mixture for every day: the leader is killed, an apiserver dies, a server hangs, a server is restarted in order.
-title: A bit of everything, in a minute
+# A short mix: the leader is killed, an apiserver dies, a server is stopped, and a server is restarted gracefully.
+title: A mix of faults in one minute
 
 topology: {servers: 3, clients: 2, server: ["drain_timeout: 5s"]}
 
@@ -11,10 +11,10 @@ faults:
   - {do: restart, who: follower, at: 34s}
 
 expectations:
-  failed_new: 2 per fault      # those that were under way on what was taken away
-  longest_silence: 1s          # a stopped server gives no sign: the other link is tried after a moment
+  failed_new: 2 per fault      # those in flight on the victim
+  longest_silence: 1s          # a stopped server is silent, so the open is hedged on the other link
   latest_event: 6s
-  leaderless: 2s               # a killed leader is replaced at once, one that hangs when its lease is over
+  leaderless: 2s               # a killed leader is replaced at once, a stopped one when its lease expires
   false_deaths: none
   ports: kept
   agreement: 10s

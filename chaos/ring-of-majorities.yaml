@@ -1,5 +1,5 @@
-# Five servers in a ring: each reaches its two neighbours only. Everyone sees a majority, no two the same one.
-title: A ring in which everyone sees another majority
+# Five servers in a ring, each reaching only its two neighbours. Each sees a majority, and no two see the same one.
+title: A ring of overlapping majorities
 
 topology: {network: namespaces, servers: 5, clients: 2}
 
@@ -9,7 +9,7 @@ faults:
 expectations:
   failed_new: 0                # the workers reach all servers
   failed_get: 0
-  broken: 10 per fault         # streams to kubelets that one server passed on to another, over a link that is cut
+  broken: 10 per fault         # streams to kubelets that were relayed over a cut link
   leaderless: 6s
   false_deaths: none
   ports: kept

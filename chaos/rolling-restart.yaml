@@ -1,4 +1,4 @@
-# Each server is restarted in order, one after the other, as for a new version without a handoff: it drains first.
+# Each server in turn is drained and restarted, as for an upgrade without a handoff.
 title: A rolling restart of all servers
 
 topology: {servers: 3, clients: 2, server: ["drain_timeout: 5s"]}
@@ -9,11 +9,11 @@ faults:
 
 expectations:
   failed_new: 0
-  failed_get: 1 per fault      # one that its HTTP/2 connection carries when the deadline comes
+  failed_get: 1 per fault      # one on the HTTP/2 connection at the drain deadline
   slowest_new: 300ms
   longest_silence: 500ms
   latest_event: 2s
-  leaderless: 1s               # the lead is handed over
+  leaderless: 1s               # leadership is transferred
   false_deaths: none
   ports: kept
   recovered: 2s

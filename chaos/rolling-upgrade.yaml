@@ -1,4 +1,4 @@
-# Each server and each client is replaced by another process of itself (gotunnelctl upgrade): every stream goes on.
+# Each server and client is upgraded in place (gotunnelctl upgrade), and every stream continues.
 title: A rolling upgrade of everything
 
 topology: {servers: 3, clients: 2}
@@ -11,7 +11,7 @@ expectations:
   failed_get: 0
   failed_list: 0
   failed_upload: 0
-  broken: 0                    # not one stream is lost
+  broken: 0                    # no stream is lost
   longest_silence: 1500ms      # the pause of a handoff
   leaderless: 2s
   false_deaths: none

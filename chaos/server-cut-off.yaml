@@ -1,5 +1,5 @@
-# A server is cut off from everybody, the leader as well; then it comes back.
-title: A server is alone in its network
+# A server, sometimes the leader, is partitioned from all other hosts and then reconnected.
+title: A server is isolated
 
 topology: {network: namespaces, servers: 3, clients: 2}
 
@@ -9,9 +9,9 @@ faults:
 expectations:
   failed_new: 2 per fault
   longest_silence: 1s
-  failed_get: 25%              # those of the connection that was on the dead link, until it is found dead
+  failed_get: 25%              # those on the dead link, until it times out
   latest_event: 11s
-  leaderless: 5s               # its lease has to end, and the others have to notice
+  leaderless: 5s               # its lease must expire, and the others must notice
   false_deaths: none
   ports: kept
   recovered: 4s

@@ -1,4 +1,4 @@
-# Services of a genuine systemd are killed: it starts them again by itself. Then each is restarted: connections are handed over.
+# Services are killed and systemd restarts them. Then each is restarted, handing over its connections.
 title: Services are killed and restarted under systemd
 
 topology: {servers: 3, clients: 2, supervised: true}

@@ -1,4 +1,4 @@
-# Every server and every client is restarted in turn, as `systemctl restart` does it: the next process takes over all connections.
+# Every server and client is restarted in turn with `systemctl restart`. The new process takes over all connections.
 title: Services are restarted in turn under systemd
 
 topology: {servers: 3, clients: 2, supervised: true}
@@ -12,7 +12,7 @@ expectations:
   failed_get: 0
   failed_list: 0
   failed_upload: 0
-  broken: 0                    # not one stream is lost
+  broken: 0                    # no stream is lost
   longest_silence: 2s          # the pause of a restart
   leaderless: 3s
   false_deaths: none

@@ -1,5 +1,5 @@
-# The network between a worker and its active server drops everything, without a word. The client's other link takes the new
-# connections within moments; what runs over the dead one ends when it is known to be dead.
+# The network between a worker and its active server silently drops everything. New connections move to the standby link
+# at once; streams on the dead link end when it times out.
 title: The link to the active server goes silent
 
 topology: {network: namespaces, servers: 3, clients: 2}
@@ -11,8 +11,8 @@ expectations:
   failed_new: 2 per fault
   slowest_new: 300ms
   longest_silence: 500ms
-  failed_get: 20%              # those of the one HTTP/2 connection that was on the dead link, until it is found dead
-  latest_event: 11s            # known to be dead within 10 s at most; then the watch is made again
+  failed_get: 20%              # those on the HTTP/2 connection over the dead link, until it times out
+  latest_event: 11s            # the link times out within 10 s, then the watch resumes
   false_deaths: none
   ports: kept
   recovered: 3s

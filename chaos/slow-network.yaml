@@ -1,4 +1,4 @@
-# Every host is 40 ms away from every other, and now and then packets are lost or a host can only send little.
+# A round trip between any two hosts takes 40 ms, with periods of packet loss and of low bandwidth.
 title: A slow and lossy network
 
 topology: {network: namespaces, servers: 3, clients: 2, round_trip: 40ms}

@@ -1,5 +1,5 @@
-# The active server stands still (SIGSTOP) and goes on later: no connection tells anybody, and no process has ended.
-title: A server stands still for some seconds
+# The active server is paused (SIGSTOP) and resumed. No connection closes and no process exits.
+title: A server is paused for a few seconds
 
 topology: {servers: 3, clients: 2}
 

@@ -1,4 +1,4 @@
-# The token is replaced step by step, as the guide says: servers take both, clients get the new one, the old one goes.
+# The token is rotated step by step: servers accept both, clients switch to the new one, the old one is removed.
 title: Tokens are rotated
 
 topology: {servers: 3, clients: 2}
@@ -9,7 +9,7 @@ faults:
 expectations:
   failed_new: 0
   failed_get: 0
-  broken: 0                    # a client takes the new token by an upgrade of itself: its connections go on
+  broken: 0                    # a client picks up the token with a live upgrade, which keeps its connections
   longest_silence: 2s
   leaderless: 1s
   false_deaths: none

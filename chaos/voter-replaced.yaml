@@ -1,4 +1,4 @@
-# A server is lost for good. Its vote is taken away and given to another, which joins without having been there before.
+# A server is lost for good. It is removed from the voters, and a new server joins in its place.
 title: A voter is replaced
 
 topology: {servers: 3, spares: 1, clients: 2}

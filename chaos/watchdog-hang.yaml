@@ -1,9 +1,8 @@
-# An event loop, then the control plane of a server stops answering. systemd ends it after its watchdog's time (10 s) and starts
-# it again.
+# An event loop, then the control plane, of a server hangs. The systemd watchdog kills it after 10 s and restarts it.
 title: A server hangs under its watchdog
 
 topology: {servers: 3, clients: 2, supervised: true, faults_build: true}
-# Little of it: a build that can break itself is a debug build, which takes ten times as long for everything.
+# Light traffic: fault hooks need a debug build, which is ten times slower.
 traffic: {new: 4, get: 4, lists: 0.1, list_bytes: 64KiB, uploads: 0.1, upload_bytes: 64KiB}
 
 duration: 100s
@@ -17,5 +16,5 @@ expectations:
   longest_silence: 3s
   restarted_within: 20s
   ports: kept
-  recovered: 12s               # what is on it when its watchdog ends it is cut
+  recovered: 12s               # its streams are reset when the watchdog kills it
   agreement: 15s

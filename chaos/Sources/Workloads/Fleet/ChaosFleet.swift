@@ -3,7 +3,7 @@ import NIOCore
 import Settings
 import TunnelClient
 
-/// Many clients in one process that hold links and carry nothing.
+/// Many idle clients in one process: they hold links and carry no streams.
 package struct ChaosFleet: Sendable {
     package var clients: Int
     package var links: Int
@@ -27,8 +27,8 @@ package struct ChaosFleet: Sendable {
         settings.memoryBudget = 2 << 30
         var quiet = Logger(label: "fleet")
         quiet.logLevel = .critical
-        // Each from an address of its own, as workers are: a server bounds the handshakes of one address. They dial in turns, as this
-        // process may have but a part of a processor for all of them.
+        // Each gets its own source address, because a server limits the handshakes per address. Concurrent dials are limited
+        // because all clients share the CPU of one process.
         return try await LightClients.start(
             self.clients, settings: settings, configEnvironment: .current(environment: [:]), logger: quiet, dialsAtATime: 32,
             source: { number in try? SocketAddress(ipAddress: "127.1.\(number / 250).\(number % 250 + 1)", port: 0) })
