@@ -48,11 +48,13 @@ struct Stop: AsyncParsableCommand {
     /// The wait for an upgrade to finish. The units give a client 30 s to stop, of which the drain may need five.
     private static let upgradeTimeout = Duration.seconds(20)
 
-    /// A zombie counts as exited.
+    /// A zombie has exited, unless it has other threads: the main thread is one while another thread calls execve(2).
     private static func isAlive(_ process: pid_t) -> Bool {
         guard kill(process, 0) == 0 || errno == EPERM else { return false }
-        let words = (try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8))?.split(separator: ")").last
-        return words?.hasPrefix(" Z") != true
+        let stat = try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8)
+        // proc_pid_stat(5): after the name come the state, and 17 fields later the number of threads.
+        guard let fields = stat?.split(separator: ")").last?.split(separator: " "), fields.count > 17 else { return true }
+        return fields[0] != "Z" || fields[17] != "1"
     }
 }
 
