@@ -8,7 +8,7 @@ DESTDIR ?=
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-setup:  ## installs what is lacking, or says what to install
+setup:  ## installs missing dependencies, or says what to install
 	@scripts/setup
 
 build:  ## builds the release programs into ./bin
@@ -40,7 +40,7 @@ test-kubernetes: build  ## tests a kubeadm cluster with three controllers and wo
 	@scripts/setup kubernetes
 	@cluster/lab/test
 
-test-systemd:  ## tests services, watchdog and upgrades in a genuine systemd (needs root)
+test-systemd:  ## tests services, watchdog and upgrades under a real systemd (needs root)
 	@scripts/setup test
 	@scripts/test systemd upgrade
 
@@ -58,14 +58,14 @@ microbench:  ## times the frame codec, the session and the registry without sock
 	@scripts/build Microbenchmarks
 	@.build-release/release/Microbenchmarks times $(MICROBENCH)
 
-profile: build  ## says where client and server spend their time under each load (needs root)
+profile: build  ## profiles client and server under each load (needs root)
 	@scripts/setup bench profile
 	@bench/profile
 
 hot-functions:
 	@echo "hot-functions: no longer needed: the programs are linked without a symbol order"
 
-continuity: build  ## takes servers away under traffic and judges what is noticed (CONTINUITY="--only kill ...")
+continuity: build  ## removes servers under traffic and checks what clients notice (CONTINUITY="--only kill ...")
 	@scripts/setup continuity
 	@bin/gotunnel-chaos continuity $(CONTINUITY)
 
@@ -73,7 +73,7 @@ cluster: build  ## kills, stops and cuts off servers of a cluster and measures i
 	@scripts/setup continuity
 	@bin/gotunnel-chaos cluster $(CLUSTER)
 
-chaos: build  ## rehearses failures under an apiserver's traffic, five scenarios in about five minutes
+chaos: build  ## injects faults under apiserver traffic: five scenarios in about five minutes
 	@scripts/setup chaos
 	@scripts/chaos short
 
@@ -83,7 +83,7 @@ chaos-long: build  ## everything at once for an hour, and every scenario for two
 	@swift build
 	@scripts/chaos long
 
-chaos-mutants:  ## breaks the programs on purpose: each fault has to be noticed by a scenario
+chaos-mutants:  ## breaks the programs on purpose: a scenario must catch each bug
 	@scripts/setup chaos
 	@scripts/setup test
 	@scripts/build
@@ -97,7 +97,7 @@ simulate-long: build  ## the same for 2000 seeds, and 100 servers for 100 seeds
 	@bin/gotunnel-chaos simulate --seeds 2000
 	@bin/gotunnel-chaos simulate --seeds 100 --nodes 100 --minutes 1
 
-mutants:  ## puts known faults into the cluster's code: the simulator has to notice each
+mutants:  ## injects known bugs into the cluster code: the simulator must catch each
 	@scripts/setup build
 	@scripts/mutants
 
@@ -115,7 +115,7 @@ deb: build  ## makes a Debian package in ./dist (VERSION=0.1.1)
 	@scripts/setup deb
 	@VERSION="$(VERSION)" scripts/make-deb
 
-deb-upgrade: build  ## upgrades the package under traffic and a genuine systemd (DEB_UPGRADE="--from OLD.deb ...")
+deb-upgrade: build  ## upgrades the package under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
 	@scripts/setup deb-upgrade
 	@scripts/rehearse-deb-upgrade $(DEB_UPGRADE)
 

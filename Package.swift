@@ -144,7 +144,10 @@ let package = Package(
                 "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit", "TunnelClient",
                 "TunnelServer", "TunnelWire", "Workloads", "Logging", "NIOCore", "NIOPosix",
             ]),
-        library("Simulation", in: "chaos/Sources", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "DequeModule"]),
+        library(
+            "Simulation", in: "chaos/Sources",
+            ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "ArgumentParser", "DequeModule"]),
+        program("Simulator", in: "chaos/Sources", ["Simulation", "ArgumentParser"]),
         library("TestKit", in: "chaos/Sources", ["AdminClient", "AdminModel", "Support", "DequeModule", "NIOCore", "NIOPosix"]),
         library(
             "Workloads", in: "chaos/Sources",
@@ -155,8 +158,8 @@ let package = Package(
         program(
             "gotunnel-chaos", in: "chaos/Sources",
             [
-                "ClusterAPI", "ClusterCore", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads",
-                "ArgumentParser", "NIOCore", "UnixSignals",
+                "ClusterAPI", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "ArgumentParser", "NIOCore",
+                "UnixSignals",
             ]),
 
         // Benchmarks.
@@ -209,3 +212,6 @@ let package = Package(
         tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
     ]
 )
+
+// Thread Sanitizer needs a build of its own, which this limits to one test target and what it imports.
+if let only = Context.environment["GOTUNNEL_TEST_TARGET"] { package.targets.removeAll { $0.isTest && $0.name != only } }

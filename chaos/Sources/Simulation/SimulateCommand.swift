@@ -1,11 +1,10 @@
 import ArgumentParser
 import ClusterCore
 import Foundation
-import Simulation
 
 /// `gotunnel-chaos simulate`.
-struct SimulateCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct SimulateCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "simulate",
         abstract: "Runs whole clusters from seeds, without a network, and checks what must hold.",
         discussion: """
@@ -28,7 +27,8 @@ struct SimulateCommand: AsyncParsableCommand {
     var from: UInt64 = 1
 
     @Option(
-        help: ArgumentHelp("How many servers found each cluster, 1 to 100. Default: 3 to 7, by the seed.", valueName: "number"))
+        help: ArgumentHelp(
+            "How many servers bootstrap each cluster, 1 to 100. Default: 3 to 7, by the seed.", valueName: "number"))
     var nodes: Int?
 
     @Option(help: ArgumentHelp("How long the faults last in each run, in simulated minutes.", valueName: "minutes"))
@@ -65,7 +65,9 @@ struct SimulateCommand: AsyncParsableCommand {
     @Flag(help: "Say which seeds violate what, but not what happened before.")
     var brief = false
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         guard seeds > 0, from.addingReportingOverflow(seeds - 1).overflow == false else {
             throw ValidationError("--seeds \(seeds) from \(from): give at least 1, and no more than there are")
         }
@@ -77,7 +79,7 @@ struct SimulateCommand: AsyncParsableCommand {
         if let lanes, !(1...256).contains(lanes) { throw ValidationError("--lanes \(lanes): give 1 to 256") }
     }
 
-    func run() async throws {
+    package func run() async throws {
         if let trace { return try traceSeed(trace) }
         var summary = SimulationSummary(from: from, wanted: seeds)
         let clock = ContinuousClock()
