@@ -158,7 +158,7 @@ let package = Package(
         program(
             "gotunnel-chaos", in: "chaos/Sources",
             [
-                "ClusterAPI", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "ArgumentParser", "NIOCore",
+                "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser", "NIOCore",
                 "UnixSignals",
             ]),
 

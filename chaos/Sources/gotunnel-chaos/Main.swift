@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterAPI
+import Simulation
 import Support
 
 /// `gotunnel-chaos`: rehearses failures.
