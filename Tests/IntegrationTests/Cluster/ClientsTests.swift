@@ -12,14 +12,14 @@ extension Integration.Cluster {
         @Test func clientsFollowTheMembers() async throws {
             let setup = GroupSetup(servers: 4, isCluster: true, initialVoters: 3, listed: [1])
             try await ServerGroup.with(setup, waits: false) { group in
-                let founders = Array(group.servers.prefix(3))
-                try await group.start(founders)
-                try await group.agreement(of: founders, voters: founders)
+                let voters = Array(group.servers.prefix(3))
+                try await group.start(voters)
+                try await group.agreement(of: voters, voters: voters)
                 try group.startClient()
                 try await group.whenReady()
-                try await Self.whenHeard(of: founders, group)
+                try await Self.whenHeard(of: voters, group)
                 try await group.start([group.servers[3]])
-                try await group.agreement(voters: founders)
+                try await group.agreement(voters: voters)
                 try await Self.whenHeard(of: group.servers, group)
                 // The only one in the file is killed, and one that was learned is stopped for good.
                 try await group.servers[0].kill()
@@ -42,15 +42,15 @@ extension Integration.Cluster {
 
         /// The client was killed and came back at another server, while the old server has heard nothing of its end.
         @Test(arguments: [true, false])
-        func aGhostIsEvicted(isLinked: Bool) async throws {
+        func aStaleSessionIsEvicted(isLinked: Bool) async throws {
             let setup = GroupSetup(
                 client: "links: 1", hasProxies: true, hasExposure: true, isCluster: true, listed: [1], links: 1)
             try await ServerGroup.with(setup) { group in
                 let (old, new) = (group.servers[0], group.servers[1])
                 try await group.agreement()
                 try await group.whenLinked(to: [old])
-                let ghost = try await Self.holders(at: old)
-                #expect(ghost.servers == [old.name])
+                let stale = try await Self.holders(at: old)
+                #expect(stale.servers == [old.name])
                 // Silence: the FIN of the killed process does not arrive.
                 if isLinked { try await old.proxy?.pause() }
                 var changed = setup
@@ -61,7 +61,7 @@ extension Integration.Cluster {
                 for server in group.servers {
                     try await eventually("one instance, at \(new.name), in the eyes of \(server.name)", within: .seconds(40)) {
                         let holders = try await Self.holders(at: server)
-                        guard holders.servers == [new.name], holders.instance != ghost.instance else {
+                        guard holders.servers == [new.name], holders.instance != stale.instance else {
                             throw TestError("\(holders)")
                         }
                         return true

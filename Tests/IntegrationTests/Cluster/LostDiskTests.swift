@@ -40,7 +40,7 @@ extension Integration.Cluster {
         }
 
         /// Two machines of three burned down: the last one founds the cluster anew, as docs/clustering.md says.
-        @Test func whatIsLeftFoundsTheClusterAnew() async throws {
+        @Test func theSurvivorsBootstrapAgain() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true, isCluster: true)) { group in
                 let first = try await group.agreement(voters: group.servers)
                 let (last, lost) = (group.servers[0], Array(group.servers.dropFirst()))

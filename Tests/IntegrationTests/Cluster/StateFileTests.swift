@@ -44,11 +44,11 @@ extension Integration.Cluster {
                 try await group.agreement()
                 try await server.kill()
                 let sound = try Self.bytes(path)
-                for trial in Self.cases {
-                    let bytes = trial.change(sound)
+                for damage in Self.cases {
+                    let bytes = damage.change(sound)
                     try Self.write(bytes, to: path)
-                    try await Self.expectRefusal(server, group, path, trial.says, trial.testDescription)
-                    #expect(try Self.bytes(path) == bytes, "\(trial.testDescription): expected the file to be as it was")
+                    try await Self.expectRefusal(server, group, path, damage.says, damage.testDescription)
+                    #expect(try Self.bytes(path) == bytes, "\(damage.testDescription): expected the file to be as it was")
                 }
                 try Self.write(sound, to: path)
                 #expect(chmod(path, 0o644) == 0)
@@ -101,18 +101,18 @@ extension Integration.Cluster.StateFileTests {
 
     /// Exit code 78 and one line: which file, what is wrong, what to do.
     private static func expectRefusal(
-        _ server: GroupServer, _ group: ServerGroup, _ path: String, _ says: String, _ trial: String
+        _ server: GroupServer, _ group: ServerGroup, _ path: String, _ says: String, _ damage: String
     ) async throws {
         let before = try Self.names(in: group.folder[server.state])
         let result = try await Command.result(of: [Programs.server, "--config", group.folder["server-\(server.number).yaml"]])
-        #expect(result.end == .exit(78), "\(trial): \(result)")
+        #expect(result.end == .exit(78), "\(damage): \(result)")
         let lines = result.errorLines.filter { $0.contains("cluster.state") }
-        #expect(lines.count == 1 && result.errorLines.last == lines.first, "\(trial): \(result)")
+        #expect(lines.count == 1 && result.errorLines.last == lines.first, "\(damage): \(result)")
         let begin = "gotunnel-server cannot start: \(path) \(says)"
         let line = lines.first ?? ""
-        #expect(line.hasPrefix(begin), "\(trial): \(line)")
-        #expect(line.dropFirst(begin.utf8.count).contains(": "), "\(trial): expected what to do, got \(line)")
-        #expect(try Self.names(in: group.folder[server.state]) == before, "\(trial): expected nothing to have been made")
+        #expect(line.hasPrefix(begin), "\(damage): \(line)")
+        #expect(line.dropFirst(begin.utf8.count).contains(": "), "\(damage): expected what to do, got \(line)")
+        #expect(try Self.names(in: group.folder[server.state]) == before, "\(damage): expected nothing to have been made")
     }
 
     private static func names(in directory: String) throws -> [String] {

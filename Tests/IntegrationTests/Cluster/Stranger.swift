@@ -22,7 +22,7 @@ struct Stranger: Sendable {
     }
 
     /// Starts it as a cluster of one and waits until it is founded.
-    func foundsItsOwn() async throws {
+    func bootstrapsAlone() async throws {
         try self.group.folder.write(self.server.secretFile, GroupServer.secret)
         try await self.start(peers: [self.server], name: nil, emptiesState: true)
         try await eventually("\(self.server.name) to lead itself", within: .seconds(20)) {

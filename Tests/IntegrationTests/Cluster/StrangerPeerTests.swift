@@ -6,61 +6,61 @@ import TunnelTransport
 import TunnelWire
 
 extension Integration.Cluster {
-    /// Who must not become a peer. The fourth server is none of the founders; each time it dials another one of them, because
+    /// Who must not become a peer. The fourth server is none of the voters; each time it dials another one of them, because
     /// of failures of one kind from one address one line a minute is written.
     @Suite struct StrangerPeerTests {
         @Test func nobodyJoinsWhoDoesNotBelong() async throws {
             try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3), waits: false) { group in
-                let founders = Array(group.servers.prefix(3))
-                try await group.start(founders)
-                let agreement = try await group.agreement(of: founders, voters: founders)
+                let voters = Array(group.servers.prefix(3))
+                try await group.start(voters)
+                let agreement = try await group.agreement(of: voters, voters: voters)
                 let stranger = Stranger(server: group.servers[3], group: group)
 
                 let worker = group.folder.read("token")
-                try await stranger.comes(to: founders[0], secret: otherToken)
+                try await stranger.comes(to: voters[0], secret: otherToken)
                 try await stranger.expectRefusal(
-                    "authentication", founders[0], "wrong or unknown token from server-4 from 127.0.0.1:")
-                try await stranger.comes(to: founders[1], secret: worker, token: otherToken)
+                    "authentication", voters[0], "wrong or unknown token from server-4 from 127.0.0.1:")
+                try await stranger.comes(to: voters[1], secret: worker, token: otherToken)
                 try await stranger.expectRefusal(
-                    "authentication", founders[1], "wrong or unknown token from server-4 from 127.0.0.1:")
-                try await stranger.comes(to: founders[2], name: "server-3")
+                    "authentication", voters[1], "wrong or unknown token from server-4 from 127.0.0.1:")
+                try await stranger.comes(to: voters[2], name: "server-3")
                 try await stranger.expectRefusal(
-                    "forbidden", founders[2], "two servers are called server-3: give each a name of its own")
+                    "forbidden", voters[2], "two servers are called server-3: give each a name of its own")
                 // A cluster of its own, which it founded alone.
-                try await stranger.foundsItsOwn()
+                try await stranger.bootstrapsAlone()
                 let own = try await stranger.server.admin.status()["cluster"].text ?? ""
                 #expect(own.utf8.count == 32 && own != agreement.id)
-                try await stranger.comes(to: founders[0], emptiesState: false)
+                try await stranger.comes(to: voters[0], emptiesState: false)
                 try await stranger.expectRefusal(
-                    "forbidden", founders[0], "server-1 belongs to cluster \(agreement.id), server-4 to \(own): correct peers")
+                    "forbidden", voters[0], "server-1 belongs to cluster \(agreement.id), server-4 to \(own): correct peers")
 
-                for server in founders {
+                for server in voters {
                     let peers = try await server.admin.status()["peers"].items
                     #expect(peers.count == 2 && peers.allSatisfy { $0["state"].text == "alive" }, "\(peers)")
                 }
-                #expect(try await group.agreement(of: founders) == agreement, "expected nothing to have changed")
+                #expect(try await group.agreement(of: voters) == agreement, "expected nothing to have changed")
             }
         }
 
         /// The name of another server than the one that is dialled: the cluster stays as it is.
         @Test func nobodyTakesTheNameOfALivingServer() async throws {
             try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3), waits: false) { group in
-                let founders = Array(group.servers.prefix(3))
-                try await group.start(founders)
-                let agreement = try await group.agreement(of: founders, voters: founders)
+                let voters = Array(group.servers.prefix(3))
+                try await group.start(voters)
+                let agreement = try await group.agreement(of: voters, voters: voters)
                 let stranger = Stranger(server: group.servers[3], group: group)
-                try await stranger.comes(to: founders[2], name: "server-1")
+                try await stranger.comes(to: voters[2], name: "server-1")
                 try await stranger.expectRefusal(
-                    "forbidden", founders[2], "two servers are called server-1: give each a name of its own", isKnown: true)
+                    "forbidden", voters[2], "two servers are called server-1: give each a name of its own", isKnown: true)
                 // Dialled again and again, it changes nothing.
                 try await Task.sleep(for: .seconds(2))
-                for server in founders {
+                for server in voters {
                     let changes = try server.program.logLines.count { $0.contains("peer changed") || $0.contains("peer is dead") }
                     #expect(changes <= 4, "expected \(server.name) to have seen its two peers come and nothing else")
                     let peers = try await server.admin.status()["peers"].items
                     #expect(peers.count == 2 && peers.allSatisfy { $0["state"].text == "alive" }, "\(peers)")
                 }
-                #expect(try await group.agreement(of: founders) == agreement, "expected nothing to have changed")
+                #expect(try await group.agreement(of: voters) == agreement, "expected nothing to have changed")
             }
         }
 
@@ -72,8 +72,8 @@ extension Integration.Cluster {
                 let token = try Token(group.folder.read("token").trimmingSuffix())
                 for hostName in [Placement.controlHostName, Placement.hostName(loop: 0)] {
                     let before = try await server.admin.metric(Self.failures) ?? 0
-                    let greeting = HandmadeLink.Greeting(hostName: hostName)
-                    let link = try await HandmadeLink.dial(port: server.linkPort, greeting: greeting)
+                    let clientHello = HandmadeLink.ClientHello(hostName: hostName)
+                    let link = try await HandmadeLink.dial(port: server.linkPort, clientHello: clientHello)
                     try await link.waitForTLS()
                     var client = HandmadeClient(name: ServerGroup.clientName, token: token)
                     client.software = "worker"

@@ -52,15 +52,15 @@ extension Integration.Cluster {
         /// With the vote of a server that is down, a majority would need it.
         @Test func aServerThatIsDownGetsNoVote() async throws {
             try await ServerGroup.with(GroupSetup(servers: 3, isCluster: true, initialVoters: 2)) { group in
-                let founders = Array(group.servers.prefix(2))
-                let agreement = try await group.agreement(voters: founders)
+                let voters = Array(group.servers.prefix(2))
+                let agreement = try await group.agreement(voters: voters)
                 try await group.servers[2].kill()
                 try await eventually("\(group.servers[2].name) to be dead") {
                     try await group.state(of: group.servers[2], at: agreement.leader) == "dead"
                 }
                 try await Voting.refuse(
-                    founders[0], "add", "server-3", "no server called server-3 is linked with the leader: start it, then add it")
-                #expect(try await group.agreement(of: founders) == agreement)
+                    voters[0], "add", "server-3", "no server called server-3 is linked with the leader: start it, then add it")
+                #expect(try await group.agreement(of: voters) == agreement)
             }
         }
 

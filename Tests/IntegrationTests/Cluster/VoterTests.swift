@@ -11,10 +11,10 @@ extension Integration.Cluster {
     @Suite struct VoterTests {
         @Test func votersComeAndGo() async throws {
             try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3, listed: [1, 2, 3])) { group in
-                let founders = Array(group.servers.prefix(3))
+                let voters = Array(group.servers.prefix(3))
                 let (second, fourth) = (group.servers[1], group.servers[3])
                 // It belongs to the cluster and has no vote.
-                let first = try await group.agreement(voters: founders)
+                let first = try await group.agreement(voters: voters)
                 #expect(try await fourth.admin.status()["role"].text == "learner")
                 try await Self.change(fourth, "add", "server-4", says: "server-4 is a voter")
                 try await group.agreement(voters: group.servers)

@@ -32,15 +32,15 @@ struct HandmadeClient: Sendable {
 
     /// A link with a session on it, or the CLOSE as an error.
     func connect(port: Int, source: String? = nil) async throws -> HandmadeSession {
-        let greeting = HandmadeLink.Greeting(hostName: Placement.hostName(client: self.name), source: source)
-        let link = try await HandmadeLink.dial(port: port, greeting: greeting)
+        let clientHello = HandmadeLink.ClientHello(hostName: Placement.hostName(client: self.name), source: source)
+        let link = try await HandmadeLink.dial(port: port, clientHello: clientHello)
         return try await self.join(link)
     }
 
     /// A link on which nothing but the PROOF is missing.
     func almostConnect(port: Int) async throws -> (link: HandmadeLink, proof: Proof) {
         let link = try await HandmadeLink.dial(
-            port: port, greeting: HandmadeLink.Greeting(hostName: Placement.hostName(client: self.name)))
+            port: port, clientHello: HandmadeLink.ClientHello(hostName: Placement.hostName(client: self.name)))
         try await link.waitForTLS()
         let mine = self.hello
         try await link.send(mine)

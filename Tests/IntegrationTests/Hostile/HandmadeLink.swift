@@ -20,8 +20,8 @@ final class HandmadeLink: Sendable {
         self.inbox = inbox
     }
 
-    /// What a dialer shows of itself in the TLS greeting.
-    struct Greeting: Sendable {
+    /// What a dialer shows of itself in the TLS ClientHello.
+    struct ClientHello: Sendable {
         var hostName: String? = "p0.gotunnel"
         var protocols = ["gotunnel/1"]
         var newestTLS: TLSVersion?
@@ -29,18 +29,18 @@ final class HandmadeLink: Sendable {
         var source: String?
     }
 
-    static func dial(port: Int, greeting: Greeting = Greeting()) async throws -> HandmadeLink {
+    static func dial(port: Int, clientHello: ClientHello = ClientHello()) async throws -> HandmadeLink {
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.certificateVerification = .noHostnameVerification
-        configuration.applicationProtocols = greeting.protocols
-        configuration.maximumTLSVersion = greeting.newestTLS
+        configuration.applicationProtocols = clientHello.protocols
+        configuration.maximumTLSVersion = clientHello.newestTLS
         let tls = try NIOSSLContext(configuration: configuration)
         let inbox = LinkInbox()
         var bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handler = try NIOSSLClientHandler(
-                        context: tls, serverHostname: greeting.hostName,
+                        context: tls, serverHostname: clientHello.hostName,
                         customVerificationCallback: { chain, promise in
                             inbox.saw(certificate: chain.first)
                             promise.succeed(.certificateVerified)
@@ -48,7 +48,7 @@ final class HandmadeLink: Sendable {
                     try channel.pipeline.syncOperations.addHandlers(handler, InboxHandler(inbox))
                 }
             }
-        if let source = greeting.source { bootstrap = bootstrap.bind(to: try SocketAddress(ipAddress: source, port: 0)) }
+        if let source = clientHello.source { bootstrap = bootstrap.bind(to: try SocketAddress(ipAddress: source, port: 0)) }
         let channel = try await bootstrap.connect(host: "127.0.0.1", port: port).get()
         return HandmadeLink(channel: channel, inbox: inbox)
     }
@@ -59,11 +59,11 @@ final class HandmadeLink: Sendable {
     var certificate: CertificateFingerprint? { self.inbox.read { $0.certificate } }
     var dataBytes: Int { self.inbox.read { $0.dataBytes } }
     var isOver: Bool { self.inbox.read { $0.isOver } }
-    var trouble: String? { self.inbox.read { $0.trouble } }
+    var failure: String? { self.inbox.read { $0.failure } }
 
     func waitForTLS() async throws {
         try await eventually("a TLS handshake") {
-            if let trouble = self.trouble { throw TestError(trouble) }
+            if let failure = self.failure { throw TestError(failure) }
             return self.inbox.read { $0.isSecure } ? true : nil
         }
     }
@@ -140,7 +140,7 @@ final class LinkInbox: Sendable {
         var frames: [(header: FrameHeader, payload: ByteBuffer)] = []
         var dataBytes = 0
         var isOver = false
-        var trouble: String?
+        var failure: String?
     }
 
     private let content = Mutex(Content())
@@ -185,12 +185,12 @@ final class InboxHandler: ChannelInboundHandler {
                 }
             }
         } catch {
-            self.inbox.change { $0.trouble = "\(error)" }
+            self.inbox.change { $0.failure = "\(error)" }
         }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        self.inbox.change { $0.trouble = $0.trouble ?? "\(error)" }
+        self.inbox.change { $0.failure = $0.failure ?? "\(error)" }
         context.close(promise: nil)
     }
 

@@ -42,8 +42,8 @@ extension Integration.HostileTests {
                 #expect(recorded.contains(site.intruder.id), "the tap works: it sees the token's id")
 
                 let before = try await site.failures("authentication")
-                let greeting = HandmadeLink.Greeting(hostName: Placement.hostName(client: "intruder-2"))
-                let link = try await HandmadeLink.dial(port: site.port, greeting: greeting)
+                let clientHello = HandmadeLink.ClientHello(hostName: Placement.hostName(client: "intruder-2"))
+                let link = try await HandmadeLink.dial(port: site.port, clientHello: clientHello)
                 try await link.waitForTLS()
                 try await link.send(ByteBuffer(bytes: Self.handshakeFrames(recorded.fromClient)))
                 #expect(try await link.waitForClose()?.code == .authenticationFailed)

@@ -24,13 +24,13 @@ extension Integration.HostileTests {
                 #expect(ending.bytes.count < 64, "a stranger is told at most a TLS alert, not \(ending.bytes.count) bytes")
                 try await site.expectFailures("tls", atLeast: before + 1)
             }
-            var greetings = [HandmadeLink.Greeting(), HandmadeLink.Greeting(), HandmadeLink.Greeting()]
-            greetings[0].protocols = []
-            greetings[1].protocols = ["h2", "http/1.1"]
-            greetings[2].newestTLS = .tlsv12
-            for greeting in greetings {
+            var clientHellos = [HandmadeLink.ClientHello(), HandmadeLink.ClientHello(), HandmadeLink.ClientHello()]
+            clientHellos[0].protocols = []
+            clientHellos[1].protocols = ["h2", "http/1.1"]
+            clientHellos[2].newestTLS = .tlsv12
+            for clientHello in clientHellos {
                 let before = try await site.failures("tls")
-                let link = try await HandmadeLink.dial(port: port, greeting: greeting)
+                let link = try await HandmadeLink.dial(port: port, clientHello: clientHello)
                 try await link.waitForEnd()
                 try await site.expectFailures("tls", atLeast: before + 1)
             }
@@ -107,9 +107,9 @@ extension Integration.HostileTests {
             let sockets = try await onThread {
                 try (0..<2_000).map { _ in try PlainSocket.connect(port: port, from: "127.0.0.2") }
             }
-            // Some of them begin a TLS greeting and leave it at that.
-            let greeting: [UInt8] = [0x16, 0x03, 0x01, 0x01, 0x00, 0x01]
-            for socket in sockets.prefix(500) { _ = try? socket.write(greeting) }
+            // Some of them begin a TLS ClientHello and leave it at that.
+            let clientHello: [UInt8] = [0x16, 0x03, 0x01, 0x01, 0x00, 0x01]
+            for socket in sockets.prefix(500) { _ = try? socket.write(clientHello) }
             var times: [Double] = []
             for number in 0..<10 {
                 let start = ContinuousClock.now

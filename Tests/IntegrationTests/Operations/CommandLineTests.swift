@@ -13,7 +13,7 @@ extension Integration {
             ["gotunnelctl", "pki"], ["gotunnelctl", "pki", "init"], ["gotunnelctl", "pki", "issue"], ["gotunnelctl", "config"],
             ["gotunnelctl", "config", "check"], ["gotunnelctl", "config", "example"], ["gotunnelctl", "config", "migrate"],
         ]
-        private static let rehearsals = [
+        private static let chaosCommands = [
             "run", "continuity", "cluster", "upgrade", "simulate", "apiserver", "load", "fleet", "traffic", "backend",
         ].map { ["gotunnel-chaos", $0] }
 
@@ -26,7 +26,7 @@ extension Integration {
         }
 
         /// A line of ours that is too long is broken once more by the terminal's width, and a word stands alone.
-        @Test(arguments: commands + rehearsals)
+        @Test(arguments: commands + chaosCommands)
         func helpBreaksLinesOnlyWhereTheyAreFull(_ command: [String]) async throws {
             let text = try await Command.output(of: [Programs.ours(command[0])] + command.dropFirst() + ["--help"])
             let lines = text.split(separator: "\n", omittingEmptySubsequences: false).prefix { !$0.hasPrefix("USAGE: ") }

@@ -33,7 +33,8 @@ extension Integration {
                 try await group.whenReady()
                 let warnings = try group.client.logLines.filter { $0.contains("servers learned earlier cannot be used") }
                 #expect(warnings.count == 1, "\(warnings)")
-                #expect(warnings.allSatisfy { $0.contains("WARNING") && $0.contains("/cs/servers.json") }, "\(warnings)")
+                #expect(
+                    warnings.allSatisfy { $0.contains("WARNING") && $0.contains("/state-client/servers.json") }, "\(warnings)")
                 try await eventually("a sound file in its place") {
                     let file = try JSON(group.folder.read("state-client/servers.json"))
                     return file["format"].int == 1 && !file["announcers"].items.isEmpty

@@ -1,6 +1,7 @@
 import TestKit
 
-/// The admin API of a daemon: HTTP on its Unix socket, and `gotunnelctl` as a user calls it.
+/// A daemon's admin API as users see it: raw HTTP and `gotunnelctl`. It avoids `AdminClient` on purpose: that shares its types
+/// with the daemon, so a renamed JSON key would go unnoticed.
 struct AdminAccess: Sendable {
     let socket: String
 

@@ -4,8 +4,7 @@ import TestKit
 import Glibc
 #endif
 
-/// A listener of 127.0.0.1 whose queue is full, so that the kernel drops every further attempt to connect: for a dialler, a
-/// host that does not answer.
+/// A listener on 127.0.0.1 with a full accept queue. The kernel drops further SYNs, so it looks like an unresponsive host.
 final class SilentTarget: Sendable {
     let port: Int
     private let descriptors: [Int32]
@@ -39,7 +38,7 @@ final class SilentTarget: Sendable {
 
     deinit { for descriptor in self.descriptors { close(descriptor) } }
 
-    /// Takes the connections that wait, and closes them: those that the kernel has dropped so far get in when they try again.
+    /// Empties the accept queue, so that retransmitted SYNs get through.
     func takeSome() {
         while true {
             let connection = accept(self.descriptors[0], nil, nil)

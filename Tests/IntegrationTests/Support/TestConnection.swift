@@ -17,7 +17,7 @@ enum Ending: Equatable, Sendable {
     case reset
 }
 
-/// One TCP or Unix connection of a test: bytes are read only when asked for, so a test can also be the reader that does not read.
+/// A TCP or Unix connection that reads only on demand, so that a test can play a stalled reader.
 final class TestConnection: Sendable {
     let channel: any Channel
     private let handler: NIOLoopBound<ReadingHandler>
@@ -36,7 +36,7 @@ final class TestConnection: Sendable {
         try await bootstrap(receiveBuffer: nil).connect(unixDomainSocketPath: path, channelInitializer: wrap)
     }
 
-    /// Connects, and says how the other end ends it without a byte; a reset may come before the connection is known to stand.
+    /// Connects and reports how the peer closes the connection. A reset may arrive before the connect completes.
     static func fate(port: Int, within limit: TimeAmount = .seconds(10)) async throws -> Ending {
         let connection: TestConnection
         do {
@@ -135,12 +135,12 @@ final class TestConnection: Sendable {
         return ending
     }
 
-    private func ask(_ wish: ReadingHandler.Wish, _ limit: TimeAmount) async throws -> [UInt8] {
+    private func ask(_ request: ReadingHandler.Request, _ limit: TimeAmount) async throws -> [UInt8] {
         let handler = self.handler
         let loop = self.channel.eventLoop
         return try await loop.flatSubmit {
             let promise = loop.makePromise(of: [UInt8].self)
-            handler.value.want(wish, promise, limit)
+            handler.value.want(request, promise, limit)
             return promise.futureResult
         }.get()
     }
@@ -151,7 +151,7 @@ private final class ReadingHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
-    enum Wish {
+    enum Request {
         case bytes(Int)
         case end
     }
@@ -160,27 +160,27 @@ private final class ReadingHandler: ChannelDuplexHandler {
     private var hasFinished = false
     private var held = ByteBuffer()
     private var context: ChannelHandlerContext?
-    private var waiting: (wish: Wish, promise: EventLoopPromise<[UInt8]>, timer: Scheduled<Void>)?
+    private var waiting: (request: Request, promise: EventLoopPromise<[UInt8]>, timer: Scheduled<Void>)?
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
     func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
 
-    /// One wish at a time. It is answered with fewer bytes when the connection ends first.
-    func want(_ wish: Wish, _ promise: EventLoopPromise<[UInt8]>, _ limit: TimeAmount) {
+    /// One request at a time. It completes with fewer bytes if the connection ends first.
+    func want(_ request: Request, _ promise: EventLoopPromise<[UInt8]>, _ limit: TimeAmount) {
         precondition(self.waiting == nil, "a test reads one thing at a time")
         let timer = promise.futureResult.eventLoop.assumeIsolated().scheduleTask(in: limit) {
             let held = self.held.readableBytes
             self.waiting = nil
-            promise.fail(TestError("expected \(wish) within \(limit.nanoseconds / 1_000_000) ms; \(held) bytes had come"))
+            promise.fail(TestError("expected \(request) within \(limit.nanoseconds / 1_000_000) ms; \(held) bytes had come"))
         }
-        self.waiting = (wish, promise, timer)
+        self.waiting = (request, promise, timer)
         self.answer()
     }
 
     private func answer() {
         guard let waiting = self.waiting else { return }
-        let wanted = if case .bytes(let count) = waiting.wish { count } else { Int.max }
+        let wanted = if case .bytes(let count) = waiting.request { count } else { Int.max }
         if self.held.readableBytes >= wanted || self.ending != nil {
             waiting.timer.cancel()
             self.waiting = nil
@@ -192,7 +192,7 @@ private final class ReadingHandler: ChannelDuplexHandler {
         }
     }
 
-    // What was asked before that could not be read.
+    // A request may predate the connection.
     func channelActive(context: ChannelHandlerContext) { self.answer() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

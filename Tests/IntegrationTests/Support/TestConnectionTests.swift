@@ -3,7 +3,7 @@ import Testing
 
 extension Integration {
     @Suite struct TestConnectionTests {
-        /// The reset may come before the connection stands, or before whoever has dialled hears that it does.
+        /// The reset may arrive before the connect completes, or before the caller resumes.
         @Test func aResetAtOnceIsSeenAsAReset() async throws {
             let refuser = try await FaultProxy.start(to: 1)
             try await refuser.refuse(true)

@@ -4,7 +4,7 @@ import NIOPosix
 import Synchronization
 import TestKit
 
-/// A TCP server of 127.0.0.1 that treats every connection alike; back pressure from end to end.
+/// A TCP server on 127.0.0.1 with the same handler for every connection.
 final class TestServer: Sendable {
     let port: Int
     private let listener: any Channel
@@ -41,11 +41,11 @@ final class TestServer: Sendable {
         return TestServer(port: port, listener: listener)
     }
 
-    /// Closes the listener; connections that stand go on.
+    /// Closes the listener. Open connections continue.
     func stop() async { try? await self.listener.close() }
 }
 
-/// Bytes that depend on nothing but a seed (xorshift64*), so that each end can say what the other must have sent.
+/// Seeded pseudorandom bytes (xorshift64*), so that each end knows what the other must have sent.
 struct TestBytes: Sendable {
     private var state: UInt64
 
@@ -82,10 +82,19 @@ extension Sequence<UInt8> {
     var hexText: String { self.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
 }
 
-/// Reads only while what it sends is taken.
-private final class EchoHandler: ChannelDuplexHandler {
+/// Sends `prefix`, then echoes with backpressure.
+final class EchoHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    private let prefix: String
+
+    init(prefix: String = "") { self.prefix = prefix }
+
+    func channelActive(context: ChannelHandlerContext) {
+        if !self.prefix.isEmpty { context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: self.prefix)), promise: nil) }
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { context.write(data, promise: nil) }
 
