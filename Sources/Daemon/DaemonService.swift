@@ -11,7 +11,7 @@ package protocol DaemonService: Service {
     var certificates: CertificateWatch { get }
     /// Reloads the configuration and returns one line per change. An invalid file throws and changes nothing.
     func reload() async throws -> [String]
-    /// The TCP addresses of the configuration in force, and the keys of those that a socket unit overrides.
+    /// The TCP addresses of the active configuration, and the keys of those that a socket unit overrides.
     var heldAddresses: [String] { get }
     var phase: DaemonPhase { get }
     /// A one-line summary for `systemctl status`.
@@ -21,7 +21,7 @@ package protocol DaemonService: Service {
     /// Lets streams finish within the drain timeout and resets the rest. Used before an upgrade to a program that cannot read
     /// the handoff.
     func drain() async
-    /// Stops serving for good and returns the state that the next process needs.
+    /// Stops serving permanently and returns the state that the next process needs.
     ///
     /// - Parameters:
     ///   - listeners: additional listening sockets to hand over.

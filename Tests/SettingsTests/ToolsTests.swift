@@ -72,7 +72,7 @@ import Testing
                   server_addrs: ["your-controller-public-ip:17000"]
                   exposures:
                     - {name: port-6443, target: "127.0.0.1:6443", remote_port: 10022}
-                  # port-6443 shows this machine's own port 6443 to the server. If this is a worker whose programs are to reach the
+                  # port-6443 exposes this machine's own port 6443 to the server. If this is a worker that needs to reach the
                   # controllers' kube-apiserver, remove it and write this instead (the server needs the service apiserver):
                   # forwards:
                   #   - {listen: "127.0.0.1:6443", service: apiserver}

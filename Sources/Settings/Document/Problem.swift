@@ -20,7 +20,7 @@ package struct Problem: Error, Sendable, Equatable, CustomStringConvertible {
         self.hint = hint
     }
 
-    /// `FILE:LINE: KEY.PATH: what is wrong; how to mend it`, without the parts that do not apply.
+    /// `FILE:LINE: KEY.PATH: what is wrong; how to fix it`, without the parts that do not apply.
     package var rendered: String {
         let place = line.map { "\(PrintableText.clean(file)):\($0)" } ?? PrintableText.clean(file)
         return ([place] + (key.map { [$0] } ?? []) + ["\(message); \(hint)"]).joined(separator: ": ")

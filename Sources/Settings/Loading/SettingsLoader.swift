@@ -20,7 +20,7 @@ package struct CheckedSettings: Sendable {
     package let notices: [Notice]
 }
 
-/// Reads `config.yaml`. Whatever is wrong with it comes as one `SettingsError` that holds every problem found.
+/// Reads `config.yaml`. All problems found in it are thrown as one `SettingsError`.
 package enum SettingsLoader {
     /// The largest configuration file, in bytes.
     package static let largestFile = 1 << 20

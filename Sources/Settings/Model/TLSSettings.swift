@@ -21,7 +21,7 @@ package struct ClientTLSSettings: Sendable, Equatable {
 
 /// Which of a CA's certificates are accepted. A reload applies the rules to running sessions too.
 package struct CertificateRules: Sendable, Equatable {
-    /// The cluster names that a certificate may have; empty: those of this process's own certificate and of its authorities.
+    /// The cluster names that a certificate may have; empty: those of this process's own certificate and of its CAs.
     package var clusters: [String] = []
     package var deniedNames: [NamePattern] = []
     package var deniedSerials: [CertificateSerial] = []

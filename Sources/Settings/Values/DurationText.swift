@@ -39,7 +39,7 @@ package enum DurationText {
             guard let length = unit(suffix) else { return nil }
             total += number.times(length)
             rest = rest.dropFirst(suffix.count)
-            // Go would read 2s.4s as 2.4 seconds, which nobody means.
+            // Go would read 2s.4s as 2.4 seconds, which is surely a typo.
             if rest.first == "." { return nil }
         }
         return .seconds(Int(total / Int128(second))) + .nanoseconds(Int(total % Int128(second)))

@@ -86,7 +86,7 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
     /// The number of leading bits that all addresses of the range share.
     package let length: Int
 
-    /// The range of a text such as `10.244.0.0/16`; nil when it is none, or when bits after the length are set.
+    /// The range of a text such as `10.244.0.0/16`; nil if it is malformed, or if bits after the length are set.
     package init?(_ text: String) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let address = IPAddress(String(parts[0])), let length = ByteSize.parse(String(parts[1])),

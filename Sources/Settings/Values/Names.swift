@@ -9,7 +9,7 @@ package enum Names {
         (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte) || (0x41...0x5a).contains(byte)
     }
 
-    /// The lower-cased name of a server or client (labels joined by dots, as in a host's full name), or nil when it is none.
+    /// The lower-cased name of a server or client (labels joined by dots, as in a host's full name), or nil if it is invalid.
     package static func processName(_ text: String) -> String? {
         guard text.utf8.count <= longest,
             text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy({ label(String($0)) != nil })
@@ -17,7 +17,7 @@ package enum Names {
         return text.lowercased()
     }
 
-    /// The lower-cased name of a service or an exposure (one label of at most 63 bytes), or nil when it is none.
+    /// The lower-cased name of a service or an exposure (one label of at most 63 bytes), or nil if it is invalid.
     package static func label(_ text: String) -> String? {
         guard (1...63).contains(text.utf8.count), text.first != "-", text.last != "-",
             text.utf8.allSatisfy({ isLetterOrDigit($0) || $0 == UInt8(ascii: "-") })
