@@ -85,7 +85,7 @@ import TunnelWire
                 let refusal = try #require(self.refusal(records), "\(kind), \(length) bytes")
                 // Cut between two entries, it is the numbers at the end that do not fit.
                 let known = says.map { Self.wrong + "0x\(kind) is invalid: " + $0 }
-                let later = ["0x106 is invalid: ", "0x105 is invalid: bytes for stream "].map { Self.wrong + $0 }
+                let later = ["0x106 is invalid: ", "0x105 is invalid: bytes for unknown stream "].map { Self.wrong + $0 }
                 #expect(known.contains(refusal) || later.contains(where: refusal.hasPrefix), "\(kind), \(length) bytes")
             }
         }
