@@ -7,7 +7,7 @@ package protocol AdminLifecycle: Sendable {
     func stop(_ request: StopRequest) async throws -> ActionResult
     #if FAULTS
     /// Injects a fault, for tests: `POST /v1/faults/NAME`.
-    func suffer(_ fault: String) async throws -> ActionResult
+    func injectFault(_ fault: String) async throws -> ActionResult
     #endif
 }
 

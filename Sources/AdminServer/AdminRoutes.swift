@@ -106,7 +106,7 @@ struct AdminRoutes {
         #if FAULTS
         post("/v1/faults/:name", router) { _, context in
             guard let lifecycle else { throw missing }
-            return try await lifecycle.suffer(context.parameters.get("name") ?? "")
+            return try await lifecycle.injectFault(context.parameters.get("name") ?? "")
         }
         #endif
     }

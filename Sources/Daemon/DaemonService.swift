@@ -31,7 +31,7 @@ package protocol DaemonService: Service {
     func end() async
     #if FAULTS
     /// Injects a fault, for tests. Returns false if the name is unknown.
-    func suffer(_ fault: String) async -> Bool
+    func injectFault(_ fault: String) async -> Bool
     #endif
     /// Sets the gauges that are cheaper read than kept, at each scrape.
     func observe(_ metrics: TunnelMetrics)

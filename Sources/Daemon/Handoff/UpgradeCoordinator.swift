@@ -96,9 +96,9 @@ final class UpgradeCoordinator: AdminLifecycle {
     }
 
     #if FAULTS
-    func suffer(_ fault: String) async throws -> ActionResult {
+    func injectFault(_ fault: String) async throws -> ActionResult {
         if fault == "exit-70" { _exit(70) }
-        guard let daemon = self.parts.withLock({ $0?.daemon }), await daemon.suffer(fault) else {
+        guard let daemon = self.parts.withLock({ $0?.daemon }), await daemon.injectFault(fault) else {
             throw AdminError.notFound("no fault named \(fault)")
         }
         return ActionResult("injected \(fault)")

@@ -77,7 +77,7 @@ struct RegistryTrial {
         for start in stride(from: 0, to: clients.count, by: 500) {
             for number in start..<min(clients.count, start + 500) {
                 let server = made[MadeUpClients.owner(number)].server
-                server.rehearse(client: MadeUpClients.name(number), clients.record(number, since: clients.since))
+                server.publishForTesting(client: MadeUpClients.name(number), clients.record(number, since: clients.since))
             }
             try await Task.sleep(for: .milliseconds(25))
         }
@@ -167,7 +167,7 @@ struct RegistryTrial {
             while next < count, start.monotonic + Double(next) * 1000 / Double(Self.rate) <= now {
                 let since = clients.since + 1 + UInt64(next)
                 pending.append(Pending(number: next, since: since, at: (monotonicSeconds() * 1_000)))
-                made[MadeUpClients.owner(next)].server.rehearse(
+                made[MadeUpClients.owner(next)].server.publishForTesting(
                     client: MadeUpClients.name(next), clients.record(next, since: since))
                 next += 1
                 last = (monotonicSeconds() * 1_000)
