@@ -59,7 +59,8 @@ package enum ClusterError: Error, CustomStringConvertible {
     package var description: String {
         switch self {
         case .stopped: "the server is stopping"
-        case .noLeader: "no leader has answered within 15 s; a majority of the voters has to be up and linked (gotunnelctl peers)"
+        case .noLeader:
+            "no leader has answered within 15 s; a majority of the voters must be up and linked (see gotunnelctl peers)"
         }
     }
 }

@@ -1,13 +1,13 @@
 import NIOCore
 import TunnelWire
 
-/// Who asks for a mapped port. Asked again after a failure, the same request gets the same answer.
+/// A request for a dynamic port. It is idempotent: a retry after a failure gets the same answer.
 package struct PortRequest: Hashable, Sendable {
     package var client: String
     /// The client's installation, kept with the assignment.
     package var installation: WireID
     package var exposure: String
-    /// Which ports the client may have; none: any that the servers give out. At most 64 ranges.
+    /// The ports that the client may have; empty means any in the servers' range. At most 64 ranges.
     package var allowed: [ClosedRange<UInt16>]
 
     package init(client: String, installation: WireID, exposure: String, allowed: [ClosedRange<UInt16>] = []) {
@@ -44,7 +44,7 @@ package struct PortRequest: Hashable, Sendable {
     }
 }
 
-/// A mapped port that the leader gave out and a quorum keeps on disk.
+/// A dynamic port that the leader has assigned and a quorum has on disk.
 package struct MappedPort: Hashable, Sendable {
     package var port: UInt16
     package var client: String
@@ -79,26 +79,26 @@ package struct MappedPort: Hashable, Sendable {
     }
 }
 
-/// What an operator can have done to the voter set and the lead.
+/// An operator's change to the voter set or the leadership.
 package enum ClusterCommand: Equatable, Sendable {
-    /// Found the cluster with the members that are linked now, without waiting for all configured peers. Only on a server that
-    /// belongs to no cluster yet, and only once in the life of a cluster.
-    case found
+    /// Bootstraps the cluster with the members that are linked now, without waiting for all configured peers. Only on a server
+    /// that belongs to no cluster yet, and only once for each cluster.
+    case bootstrap
     case addVoter(ServerName)
     case removeVoter(ServerName)
-    /// A server that has no vote any more is gone for good: no port waits for it. Apart from `removeVoter`, since a request that
-    /// is repeated on its way to the leader must not mean more than it did the first time.
+    /// Declares a removed voter permanently gone, so that reclaiming a port no longer waits for it. Separate from `removeVoter`,
+    /// because a retransmitted request must not mean more than the original.
     case forgetVoter(ServerName)
-    /// Hand the lead to this voter; nil: to any.
+    /// Transfers leadership to this voter, or to any if nil.
     case transfer(ServerName?)
 }
 
-/// What became of a request to the leader.
+/// The outcome of a request to the leader.
 package enum RequestOutcome: Equatable, Sendable {
     case assigned(MappedPort)
-    /// Done; for requests that give nothing back.
+    /// Success of a request that has no result.
     case done
-    /// It cannot be, whoever leads: the reason, for people.
+    /// Rejected, as any leader would; the reason is for display.
     case refused(String)
 
     package func write(into buffer: inout ByteBuffer) {

@@ -1,10 +1,9 @@
 import NIOCore
 import TunnelWire
 
-/// How often a member has contradicted what was said of it, within one of its lives.
+/// Orders the claims about a member, as in SWIM: a higher incarnation overrides every claim about a lower one.
 ///
-/// `generation` counts the lives of a server (it is kept on disk), `counter` its refutations within one life. A higher
-/// incarnation overrides all that was said of a lower one.
+/// `generation` counts a server's starts and is kept on disk; `counter` counts its refutations within one generation.
 package struct Incarnation: Comparable, Hashable, Sendable {
     package var generation: UInt64
     package var counter: UInt64
@@ -29,8 +28,8 @@ package struct Incarnation: Comparable, Hashable, Sendable {
     }
 }
 
-/// The place of a write in the order that all voters agree on: the leader's term, then its count of writes. The ballot of a
-/// write is also the fencing token of what it assigned.
+/// The position of a write in the order that all voters agree on: the leader's term, then its write count. It is also the fencing
+/// token of the ports that the write assigns.
 package struct Ballot: Comparable, Hashable, Sendable {
     package var term: UInt64
     package var sequence: UInt64
@@ -79,11 +78,11 @@ package struct Voter: Hashable, Comparable, Sendable {
     }
 }
 
-/// The servers that decide, as committed: a change of one voter is a new epoch.
+/// The voters of a cluster. Each change of one voter starts a new epoch.
 package struct VoterSet: Equatable, Sendable {
-    /// 0: not founded yet; then every configured peer has to agree.
+    /// 0 before the bootstrap, for which every configured peer has to agree.
     package var epoch: UInt64
-    /// Sorted, without repetition.
+    /// Sorted, without duplicates.
     package private(set) var voters: [Voter]
 
     package init(epoch: UInt64, voters: some Sequence<Voter>) {
@@ -91,7 +90,6 @@ package struct VoterSet: Equatable, Sendable {
         self.voters = Array(Set(voters)).sorted()
     }
 
-    /// How many make a majority.
     package var quorum: Int { self.voters.count / 2 + 1 }
 
     package func contains(_ voter: Voter) -> Bool { self.voters.contains(voter) }

@@ -1,6 +1,6 @@
 import TunnelWire
 
-/// A member as others may see it.
+/// A member's public state.
 package struct MemberView: Equatable, Sendable {
     package enum State: String, Sendable, CaseIterable {
         case alive, suspect, dead, left, restarting
@@ -11,7 +11,7 @@ package struct MemberView: Equatable, Sendable {
     package var incarnation: Incarnation
     /// Where peers dial it.
     package var addresses: [PeerAddress]
-    /// Of its state directory; nil while unknown.
+    /// Its voter id; nil while unknown.
     package var id: WireID?
 
     package init(name: ServerName, state: State, incarnation: Incarnation, addresses: [PeerAddress], id: WireID?) {
@@ -23,7 +23,7 @@ package struct MemberView: Equatable, Sendable {
     }
 }
 
-/// Who leads, as this server knows it, and what it is itself.
+/// This server's role, and the leader as far as it knows.
 package struct Leadership: Equatable, Sendable {
     package enum Role: String, Sendable, CaseIterable {
         case leader, follower, candidate, learner
@@ -33,7 +33,7 @@ package struct Leadership: Equatable, Sendable {
     package var term: UInt64
     /// Nil while unknown.
     package var leader: ServerName?
-    /// Of the cluster; nil before it is founded.
+    /// The cluster id; nil before the bootstrap.
     package var cluster: WireID?
     package var voters: VoterSet
     /// As leader: it has committed in its term and serves requests.

@@ -4,13 +4,13 @@ import TunnelWire
 /// A mapped port that is kept for a client while it is away. Times are milliseconds since 1970.
 package struct PortReservation: Equatable, Sendable {
     package var port: UInt16
-    /// When the client first had the port. Of several clients' reservations the oldest holds.
+    /// When the client first had the port. Among several clients' reservations the oldest wins.
     package var claimedAt: UInt64
-    /// When it was last seen in use, or released. Of two copies the later one is right.
+    /// When it was last seen in use, or released. Of two copies the later one wins.
     package var updatedAt: UInt64
     /// A tombstone, so that a server that was down does not bring the reservation back.
     package var isReleased: Bool
-    /// Set for a port that a server picked for this exposure before it had peers; nil for a fixed port.
+    /// The exposure that got this dynamic port while the server was standalone; nil for a fixed port.
     package var pickedFor: String?
 
     package init(port: UInt16, claimedAt: UInt64, updatedAt: UInt64, isReleased: Bool = false, pickedFor: String? = nil) {
@@ -24,7 +24,7 @@ package struct PortReservation: Equatable, Sendable {
 
 /// The reservations of one client, as one server knows them.
 package struct ReservationRecord: Equatable, Sendable {
-    /// The most entries: those of a full registration, and as many tombstones.
+    /// The maximum number of entries: those of a full registration, and as many tombstones.
     package static let limit = 512
 
     /// By port.

@@ -10,10 +10,11 @@ package struct RegistryKey: Hashable, Comparable, Sendable {
         case service = 2
         /// The owner itself, the name being its own; its record is a `ServerRecord`.
         case server = 3
-        /// What the owner allows a client of its own to be the way to; its record is a `RouteClaims`. Only servers with
+        /// The routes that the owner allows one of its clients; its record is a `RouteClaims`. Only servers with
         /// ``HelloCapability/routing`` can read it.
         case routes = 4
-        /// The ports kept for a client, linked or not; its record is a `ReservationRecord`. As new as `routes`.
+        /// The ports reserved for a client, linked or not; its record is a `ReservationRecord`. Needs the same capability as
+        /// `routes`.
         case reservations = 5
 
         /// Whether only servers with ``HelloCapability/routing`` can read it.
@@ -62,7 +63,7 @@ package enum RegistryRecord: Equatable, Sendable {
         }
     }
 
-    /// The record alone; its kind stands in the key.
+    /// Writes only the record; its kind is part of the key.
     package func write(into buffer: inout ByteBuffer) {
         switch self {
         case .client(let record): record.write(into: &buffer)
@@ -84,14 +85,14 @@ package enum RegistryRecord: Equatable, Sendable {
     }
 }
 
-/// A client's registration as the server that holds its session tells it.
+/// A client's registration, as published by the server that holds its session.
 package struct ClientRecord: Equatable, Sendable {
     package var installation: WireID
     package var instance: WireID
-    /// Where it dials from, for people.
+    /// Its source address, for display.
     package var address: String
-    /// When its session began: milliseconds since 1970, by the owner's clock. For people, and to settle which of two claims
-    /// to one port is older.
+    /// When its session began, in milliseconds since 1970 by the owner's clock. For display, and to tell which of two sessions is
+    /// older.
     package var since: UInt64
     package var exposures: [ExposureRecord]
 
@@ -128,18 +129,18 @@ package struct ClientRecord: Equatable, Sendable {
 package struct ExposureRecord: Equatable, Sendable {
     /// Which port leads to it.
     package enum Port: Equatable, Sendable {
-        /// None: by name only.
+        /// Reachable by name only.
         case none
-        /// The one that the client's configuration names, granted at `claimedAt`: milliseconds since 1970 by the granting
-        /// server's clock. Of two claims to one port the older one holds, then the one with the lesser client name.
+        /// The port in the client's configuration, granted at `claimedAt` (milliseconds since 1970 by the granting server's
+        /// clock). Of two claims to one port the older wins; ties are broken by client name.
         case fixed(UInt16, claimedAt: UInt64)
-        /// The one that the leader gives out: it stands in the assignments.
+        /// A dynamic port; its number is in the leader's assignments.
         case assigned
     }
 
     package var name: String
     package var port: Port
-    /// Whether its target answers, says the client.
+    /// The health of its target, as reported by the client.
     package var isHealthy: Bool
 
     package init(name: String, port: Port, isHealthy: Bool) {
@@ -197,12 +198,12 @@ package struct ServiceRecord: Equatable, Sendable {
     }
 }
 
-/// What a server tells the others of itself.
+/// A server's own entry in the registry.
 package struct ServerRecord: Equatable, Sendable {
-    /// What its clients are told to dial; none: what they dialled.
+    /// The addresses that clients should dial; if empty, they keep the one that they dialled.
     package var clientAddresses: [PeerAddress]
     package var isDraining: Bool
-    /// Program and version, for people.
+    /// Program and version, for display.
     package var software: String
 
     package init(clientAddresses: [PeerAddress], isDraining: Bool, software: String) {
@@ -229,14 +230,14 @@ package struct ServerRecord: Equatable, Sendable {
     }
 }
 
-/// Names in the registry travel packed, three letters in two bytes: there are 38 letters, and 38³ is
-/// less than 2¹⁶. It is what lets the record of the largest REGISTER fit into one frame.
+/// Registry names are packed three characters to two bytes: the alphabet has 38 characters, and 38³ < 2¹⁶. This lets the record
+/// of the largest REGISTER fit into one frame.
 extension ByteBuffer {
     private static let packedLetters = Array("abcdefghijklmnopqrstuvwxyz0123456789-.".utf8)
-    /// No three letters; for a name that is none, so that its reader refuses it.
+    /// Not a valid group. Written for an invalid character, so that the reader rejects the name.
     private static let packedNothing = UInt16.max
 
-    /// A name behind its length (u8, in letters). It is valid before it gets here; the reader refuses any other.
+    /// Writes a name, prefixed with its length in characters (u8). Callers validate it; the reader rejects an invalid one.
     package mutating func writePackedName(_ name: String) {
         let letters = Array(name.utf8.prefix(Limits.name + 1))
         self.writeInteger(UInt8(letters.count))
@@ -257,7 +258,7 @@ extension ByteBuffer {
     /// What `writePackedName` wrote. An invalid name is refused.
     package mutating func readPackedName(_ what: StaticString) throws(WireError) -> String {
         let length = Int(try self.readWire(UInt8.self, what))
-        guard length <= Limits.name else { throw WireError(.tooLong, "\(what): a name of \(length) letters") }
+        guard length <= Limits.name else { throw WireError(.tooLong, "\(what): a name of \(length) characters") }
         var letters: [UInt8] = []
         letters.reserveCapacity(length + 2)
         while letters.count < length {

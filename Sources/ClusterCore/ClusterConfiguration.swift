@@ -2,26 +2,25 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What a server's part in its cluster depends on. All but the peers is fixed for the life of the process.
+/// A server's cluster settings. All but `peers` are fixed for the lifetime of the process.
 package struct ClusterConfiguration: Sendable {
     package var name: ServerName
-    /// Of the state directory: with another one it is another voter.
+    /// The voter id, which is tied to the state directory.
     package var id: WireID
-    /// Of the process.
+    /// The id of this process.
     package var instance: WireID
     /// Where peers dial this server.
     package var addresses: [PeerAddress]
-    /// The servers that found the cluster, this one included; none: a cluster of one.
+    /// The servers that bootstrap the cluster, including this one; empty for a cluster of one.
     package var peers: [PeerAddress]
-    /// It has no means to authenticate a peer: it is a cluster of one, and stays so.
+    /// The server has no way to authenticate a peer, so it remains a cluster of one.
     package var isAlone: Bool
-    /// E of the election.
     package var electionTimeout: Duration
-    /// The mapped ports that the leader gives out.
+    /// The range of dynamic ports.
     package var ports: [ClosedRange<UInt16>]
-    /// A mapped port outlives its registration by so long.
+    /// How long a dynamic port outlives its registration.
     package var portRetention: Duration
-    /// Program and version, for people.
+    /// Program and version, for display.
     package var software: String
     package var registry: RegistryConfiguration
     package var membership: MembershipConfiguration
@@ -50,16 +49,18 @@ package struct ClusterConfiguration: Sendable {
 
     package var voter: Voter { Voter(name: self.name, id: self.id) }
 
-    /// Who has to agree to the founding, all of them: the configured peers. A server that is not among them never founds a
-    /// cluster by itself.
-    var founders: Electorate.Founders {
-        guard !self.peers.isEmpty else { return Electorate.Founders(count: 1, digest: 1) }
-        guard self.peers.contains(where: self.addresses.contains) else { return Electorate.Founders(count: .max, digest: 2) }
+    /// The configured peers, all of which must agree to the bootstrap. A server that is not among them never bootstraps a cluster
+    /// by itself.
+    var bootstrapPeers: Electorate.BootstrapPeers {
+        guard !self.peers.isEmpty else { return Electorate.BootstrapPeers(count: 1, digest: 1) }
+        guard self.peers.contains(where: self.addresses.contains) else {
+            return Electorate.BootstrapPeers(count: .max, digest: 2)
+        }
         let sorted = Set(self.peers.map { "\($0.host):\($0.port)" }).sorted()
-        return Electorate.Founders(count: sorted.count, digest: Self.digest(sorted))
+        return Electorate.BootstrapPeers(count: sorted.count, digest: Self.digest(sorted))
     }
 
-    /// FNV-1a over the texts, never one of the small numbers with a meaning of their own.
+    /// FNV-1a over the texts, with the top bit set to keep clear of the reserved small values.
     private static func digest(_ texts: [String]) -> UInt64 {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for byte in texts.joined(separator: "\n").utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }

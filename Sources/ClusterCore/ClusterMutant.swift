@@ -1,35 +1,35 @@
-/// A fault put into the cluster's machines on purpose: each must be noticed by the simulator's checkers, or they prove nothing.
+/// A deliberate bug in the cluster's state machines. The simulator's checkers must catch each one, which shows that they work.
 /// Chosen at run time, and only in builds with FAULTS.
 package enum ClusterMutant: String, CaseIterable, Sendable {
-    /// A promise is given before it is on disk.
+    /// A vote or write is acknowledged before it is on disk.
     case skipFsync
-    /// A vote for a term that is over.
+    /// A vote is granted for an earlier term.
     case acceptLowerTerm
     /// Several votes in one term.
     case voteTwice
-    /// A port is told before a quorum has it.
+    /// A port is reported before it is committed.
     case answerEarly
-    /// A port is read from a state that may be outdated: without asking a quorum.
+    /// A request is answered from a possibly stale state, without confirming the leadership.
     case answerWithoutRound
-    /// A change is applied to whatever state there is.
+    /// A write is applied to a state other than its base.
     case ignoreBase
     /// A full state replaces a newer one.
     case installOlder
     /// The winner goes on with its own state instead of the latest of its voters.
     case skipFetch
-    /// A release frees a port that meanwhile has another token.
+    /// A release frees a port that has since been granted under another token.
     case releaseWithoutToken
-    /// A port is given again before every server has stopped listening on it.
+    /// A port is reassigned before every server has unbound it.
     case reuseEarly
-    /// A quorum of the servers that can be seen.
+    /// A write commits with one acknowledgement instead of a quorum.
     case quorumOfLiveView
-    /// A server without its disk votes as if it were the old one.
+    /// A server that lost its disk keeps its vote.
     case voteWithoutDisk
-    /// One vote is enough to lead, one answer to go on leading.
+    /// One vote wins an election, and one acknowledgement renews the lease.
     case leadAlone
 }
 
-/// A fault that is put in on purpose, in builds made for tests; elsewhere there is none.
+/// The active mutant. In builds without FAULTS there is never one.
 package struct Mutation: Sendable {
     #if FAULTS
     private let mutant: ClusterMutant?

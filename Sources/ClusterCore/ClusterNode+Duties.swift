@@ -2,10 +2,10 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What the leader does beside the assignments.
+/// The leader's tasks besides the assignments: drain turns and client rebalancing.
 extension ClusterNode {
     static let spreadInterval = Duration.seconds(30)
-    /// A server is relieved when it has half again its share and as many clients more.
+    /// A server is rebalanced when it has 1.5 times its share of the clients plus this many.
     static let spreadSlack = 10
 
     mutating func grantDrain(
@@ -20,7 +20,7 @@ extension ClusterNode {
         }
     }
 
-    /// The living servers that say that they drain.
+    /// The live servers that report that they are draining.
     var draining: [ServerName] {
         self.members.filter { $0.state != .dead && $0.state != .left }.map(\.name).filter { name in
             guard case .server(let record) = self.registry.record(name, RegistryKey(.server, name)) else { return false }
@@ -28,13 +28,16 @@ extension ClusterNode {
         }
     }
 
-    /// A leader that drains lets another one lead: what an operator has tied to the lead is of no use where nothing new is taken.
-    mutating func yieldLead(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        guard self.election.isLeading, self.draining.contains(self.configuration.name), let heir = self.heir(nil) else { return }
-        self.perform(self.election.transfer(to: heir), now, &rng)
+    /// A draining leader hands over: whatever the operator's hooks tie to the leader is useless on a server that refuses new
+    /// streams.
+    mutating func yieldLeadership(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
+        guard self.election.isLeading, self.draining.contains(self.configuration.name), let successor = self.successor(nil) else {
+            return
+        }
+        self.perform(self.election.transfer(to: successor), now, &rng)
     }
 
-    /// Has a server with far more than its share of the clients send some to the one with the fewest. A hint: they go at leisure.
+    /// Asks an overloaded server to send clients to the least loaded one. This is only a hint to the clients.
     mutating func spread(_ now: Instant) {
         guard self.election.isLeading, now >= self.spreadAt else { return }
         self.spreadAt = now + Self.spreadInterval
@@ -45,7 +48,7 @@ extension ClusterNode {
             if key.kind == .client { clients[owner, default: 0] += 1 }
             if key.kind == .service { serving.insert(owner) }
         }
-        // A witness has no services, and clients may not even reach it. Where nobody has any, all are alike.
+        // Skip witnesses, which offer no services and may be unreachable for clients, unless no server offers any.
         let servers = self.members.filter { $0.state == .alive && !draining.contains($0.name) }.map(\.name)
             .filter { serving.isEmpty || serving.contains($0) }
         guard servers.count > 1 else { return }
@@ -55,7 +58,7 @@ extension ClusterNode {
             let least = counts.min(by: { ($0.count, $0.name) < ($1.count, $1.name) }),
             most.count > share + share / 2 + Self.spreadSlack
         else { return }
-        // Half of what is too much: the next look sees what came of it.
+        // Move half of the excess; the next check sees the effect.
         let surplus = max(1, (most.count - share) / 2)
         if most.name == self.configuration.name {
             self.actions.append(.spread(surplus, to: least.name))

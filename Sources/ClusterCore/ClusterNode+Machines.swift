@@ -2,7 +2,7 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What the machines want done, and what each is told of the others.
+/// Performs the actions of the four state machines and passes information between them.
 extension ClusterNode {
     // MARK: Messages
 
@@ -16,7 +16,7 @@ extension ClusterNode {
             self.sync(name, now)
         case .registry(let message):
             guard self.synced.contains(name) else {
-                if case .digest = message { self.earlyQuestions[name] = message }
+                if case .digest = message { self.earlyDigests[name] = message }
                 return
             }
             self.perform(self.registry.received(message, from: name, peers: self.registryPeers, now: now))
@@ -32,12 +32,12 @@ extension ClusterNode {
         }
     }
 
-    /// Members are exchanged before the registry is: by then a server that lost its disk knows which generation is its.
+    /// Members are exchanged before the registry, so that a server that lost its disk has learned its generation by then.
     private mutating func sync(_ name: ServerName, _ now: Instant) {
         guard !self.synced.contains(name), self.membership.hasSynced(with: name) else { return }
         self.synced.insert(name)
         self.perform(self.registry.joined(name, now: now))
-        guard let question = self.earlyQuestions.removeValue(forKey: name) else { return }
+        guard let question = self.earlyDigests.removeValue(forKey: name) else { return }
         self.perform(self.registry.received(question, from: name, peers: self.registryPeers, now: now))
     }
 
@@ -69,7 +69,7 @@ extension ClusterNode {
         self.perform(self.assignments.received(message, from: name, self.context, now: now), now, &rng)
     }
 
-    /// Sends to a peer, or gives to this server itself.
+    /// Sends to a peer, or delivers locally.
     private mutating func send(
         _ message: AssignmentsMessage, to name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
@@ -157,7 +157,7 @@ extension ClusterNode {
                 let cluster = WireID.random(using: &rng)
                 self.drains = DrainTurn(from: now + self.configuration.electionTimeout)
                 self.perform(self.assignments.won(grants, cluster: cluster, self.context, now: now), now, &rng)
-                // The lead is announced before it is served.
+                // Send the first heartbeat now, before the leader starts serving.
                 self.electionTimer(now, &rng)
             case .lost: self.assignments.lost()
             case .confirmed(let round):
@@ -184,26 +184,26 @@ extension ClusterNode {
             case .wantRound: _ = self.election.wantRound(now: now)
             case .settled: self.settled()
             case .serving: break
-            case .abdicate:
-                // A leader that has removed itself need not keep the others waiting.
-                if !self.electorate.includes(self.configuration.voter), let heir = self.heir(nil) {
-                    self.perform(self.election.transfer(to: heir), now, &rng)
+            case .stepDown:
+                // A leader that has removed itself hands over, so that the others need not wait for a timeout.
+                if !self.electorate.includes(self.configuration.voter), let successor = self.successor(nil) {
+                    self.perform(self.election.transfer(to: successor), now, &rng)
                 }
-                self.perform(self.election.abdicate(now: now, rng: &rng), now, &rng)
+                self.perform(self.election.stepDown(now: now, rng: &rng), now, &rng)
             case .unbind(let port, let token): self.actions.append(.unbind(port, token: token))
             }
         }
     }
 
     private mutating func settled() {
-        guard let founding = self.founding, self.assignments.settled.cluster != nil else { return }
-        self.founding = nil
-        self.actions.append(.answered(id: founding.id, .done))
+        guard let bootstrap = self.bootstrap, self.assignments.settled.cluster != nil else { return }
+        self.bootstrap = nil
+        self.actions.append(.answered(id: bootstrap.id, .done))
     }
 
     // MARK: Disk
 
-    /// False when the state is on disk already. Otherwise `step` is done when it is.
+    /// False if the state is already on disk. Otherwise `step` is queued until it is.
     private mutating func mustWait(then step: StoreQueue.Step) -> Bool {
         let ticket = self.save()
         guard !self.store.isStored(ticket), !self.configuration.mutation(.skipFsync) else { return false }
@@ -214,7 +214,7 @@ extension ClusterNode {
     mutating func stored(_ ticket: UInt64, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.store.stored(ticket)
         while let (term, step) = self.store.next() {
-            // What was promised in a term that is over interests nobody any more.
+            // Actions of an earlier term are obsolete.
             guard term == self.election.term else { continue }
             switch step {
             case .election(let actions): self.perform(actions, now, &rng)

@@ -6,11 +6,11 @@ extension ClusterNode {
     // MARK: Links
 
     mutating func link(
-        _ peer: PeerIdentity, hasMissedWords: Bool = false, _ now: Instant, _ rng: inout some RandomNumberGenerator
+        _ peer: PeerIdentity, hasMissedMessages: Bool = false, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         self.linked[peer.name] = peer
         self.unsync(peer.name)
-        self.perform(self.membership.linked(peer, hasMissedWords: hasMissedWords, now: now, rng: &rng), now, &rng)
+        self.perform(self.membership.linked(peer, hasMissedMessages: hasMissedMessages, now: now, rng: &rng), now, &rng)
     }
 
     mutating func unlink(
@@ -24,20 +24,24 @@ extension ClusterNode {
 
     private mutating func unsync(_ name: ServerName) {
         self.synced.remove(name)
-        self.earlyQuestions[name] = nil
+        self.earlyDigests[name] = nil
     }
 
-    /// Says good-bye: to the members, and to the voters by handing over the lead.
+    /// Hands over the leadership and tells the members that this server is leaving.
     mutating func leave(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        if self.election.isLeading, let heir = self.heir(nil) { self.perform(self.election.transfer(to: heir), now, &rng) }
+        if self.election.isLeading, let successor = self.successor(nil) {
+            self.perform(self.election.transfer(to: successor), now, &rng)
+        }
         self.perform(self.membership.leave(now: now), now, &rng)
         self.hasLeft = true
         self.assignments.lost()
     }
 
-    /// Says that another process of this server takes over, and hands over the lead meanwhile.
+    /// Hands over the leadership and announces that a new process of this server will take over.
     mutating func restart(within span: Duration, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        if self.election.isLeading, let heir = self.heir(nil) { self.perform(self.election.transfer(to: heir), now, &rng) }
+        if self.election.isLeading, let successor = self.successor(nil) {
+            self.perform(self.election.transfer(to: successor), now, &rng)
+        }
         self.perform(self.membership.restarting(until: now + span, now: now), now, &rng)
         self.hasLeft = true
         self.assignments.lost()
@@ -52,7 +56,7 @@ extension ClusterNode {
         self.repeatRequests(now, &rng)
     }
 
-    /// Asks the leader of now what is not answered yet.
+    /// Sends the unanswered requests that are due to the current leader.
     mutating func repeatRequests(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         guard let leader = self.election.leader else { return self.requests.postpone(now) }
         for (id, request) in self.requests.due(leader: leader, term: self.election.term, now: now) {
@@ -67,24 +71,24 @@ extension ClusterNode {
     mutating func administer(
         _ id: UInt64, _ command: ClusterCommand, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
-        guard command == .found else { return self.request(id, .command(self.meant(by: command)), now, &rng) }
+        guard command == .bootstrap else { return self.request(id, .command(self.meant(by: command)), now, &rng) }
         guard self.assignments.state.voters.epoch == 0 else {
-            return self.actions.append(.answered(id: id, .refused("this server belongs to a cluster already")))
+            return self.actions.append(.answered(id: id, .refused("this server already belongs to a cluster")))
         }
-        self.founding = (Electorate.Founders(count: self.linked.count + 1, digest: 0), id, now + .seconds(10))
-        self.perform(self.election.hurry(self.electorate, now: now, rng: &rng), now, &rng)
+        self.bootstrap = (Electorate.BootstrapPeers(count: self.linked.count + 1, digest: 0), id, now + .seconds(10))
+        self.perform(self.election.campaignNow(self.electorate, now: now, rng: &rng), now, &rng)
     }
 
-    /// What an operator wants who says that here. To remove a server once more says that it is gone for good; that it is once
-    /// more is seen only here and now, for the leader cannot tell a second wish from a request that was repeated.
+    /// Turns the removal of a server that is already removed into `forgetVoter`. This must be decided here: the leader cannot
+    /// tell a second command from a retransmission.
     func meant(by command: ClusterCommand) -> ClusterCommand {
         let voters = self.assignments.settled.voters
         guard case .removeVoter(let name) = command, voters.epoch > 0, voters.voter(named: name) == nil else { return command }
         return .forgetVoter(name)
     }
 
-    /// Who could take over: a voter that is linked, alive, and not draining.
-    func heir(_ wanted: ServerName?) -> ServerName? {
+    /// A voter that could take over as leader: linked, alive and not draining.
+    func successor(_ wanted: ServerName?) -> ServerName? {
         let draining = self.draining
         let candidates = self.assignments.state.voters.voters.filter { voter in
             voter != self.configuration.voter && self.isReachable(voter.name) && !draining.contains(voter.name)
@@ -100,14 +104,14 @@ extension ClusterNode {
         let outcome: RequestOutcome
         if target == self.configuration.name {
             outcome = .done
-        } else if let heir = self.heir(target) {
-            self.perform(self.election.transfer(to: heir), now, &rng)
+        } else if let successor = self.successor(target) {
+            self.perform(self.election.transfer(to: successor), now, &rng)
             outcome = .done
         } else {
             let problem = target.map { name in
-                self.draining.contains(name) ? "\(name) drains" : "\(name) is not a voter that the leader can reach"
+                self.draining.contains(name) ? "\(name) is draining" : "\(name) is not a voter that the leader can reach"
             }
-            outcome = .refused(problem ?? "there is no other voter that the leader can reach and that does not drain")
+            outcome = .refused(problem ?? "every other voter is unreachable from the leader or draining")
         }
         let answer = AssignmentsMessage.answer(id: id, outcome)
         if name == self.configuration.name {

@@ -2,48 +2,48 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// One server's part in its cluster: membership, registry, election and assignments put together. None of the four knows of
-/// another; what one of them needs to know is passed on here.
+/// One server's cluster logic. It combines membership, registry, election and assignments, which do not know of each other, and
+/// passes information between them.
 ///
-/// Sans-IO: an event goes in with the time and a source of randomness, actions come out. The same events give the same
-/// actions, which is what makes whole clusters reproducible from one seed.
+/// Sans-IO: it takes an event, the time and a source of randomness, and returns actions. The same inputs give the same actions,
+/// which makes whole clusters reproducible from one seed.
 package struct ClusterNode: Sendable {
     package private(set) var configuration: ClusterConfiguration
     var membership: Membership
     package internal(set) var registry: Registry
     var election: Election
-    /// Of the configuration: costly to compute.
-    private var configuredFounders: Electorate.Founders
+    /// Cached, because it is costly to compute.
+    private var configuredBootstrapPeers: Electorate.BootstrapPeers
     var assignments: Assignments
     var generation: UInt64
     var store = StoreQueue()
     /// The peers with a control link.
     var linked: [ServerName: PeerIdentity] = [:]
-    /// Those of them with which members were exchanged: the registry may talk to them.
+    /// The linked peers with which members have been exchanged; only they take part in registry exchanges.
     var synced: Set<ServerName> = []
-    /// What others asked the registry before that: it comes by another connection than their members.
-    var earlyQuestions: [ServerName: RegistryMessage] = [:]
+    /// Digests that arrived before the member exchange, which uses another connection.
+    var earlyDigests: [ServerName: RegistryMessage] = [:]
     var requests = PendingRequests()
     var claims = PortClaims()
     var drains: DrainTurn
-    /// When the leader next looks whether a server has far more than its share of the clients.
+    /// When the leader next checks the distribution of clients.
     var spreadAt: Instant
-    /// The founding that an operator asked for: who has to agree, and who asked.
-    var founding: (founders: Electorate.Founders, id: UInt64, until: Instant)?
-    /// The new generation is on disk: only then does anybody hear of this life.
-    var isBorn = false
+    /// A bootstrap that an operator has requested.
+    var bootstrap: (bootstrapPeers: Electorate.BootstrapPeers, id: UInt64, until: Instant)?
+    /// The new generation is on disk. No message is sent before that.
+    var isStarted = false
     var hasLeft = false
     private var announced: Leadership?
     private var announcedPorts: (settled: Ballot, isCurrent: Bool)?
     var actions: [ClusterAction] = []
 
-    /// - Parameter stored: what the life before left on disk; nil: an empty disk.
+    /// - Parameter stored: the state of the previous run; nil for an empty disk.
     package init(
         configuration: ClusterConfiguration, stored: StoredState?, now: Instant, rng: inout some RandomNumberGenerator
     ) {
         let stored = stored ?? StoredState()
         self.configuration = configuration
-        self.configuredFounders = configuration.founders
+        self.configuredBootstrapPeers = configuration.bootstrapPeers
         self.spreadAt = now + Self.spreadInterval
         self.drains = DrainTurn(from: now)
         self.generation = stored.generation + 1
@@ -60,7 +60,7 @@ package struct ClusterNode: Sendable {
             own: configuration.voter,
             configuration: AssignmentsConfiguration(
                 ports: configuration.ports, retention: configuration.portRetention,
-                patience: configuration.electionTimeout * 2),
+                commitTimeout: configuration.electionTimeout * 2),
             state: stored.state, ballot: stored.ballot, settledBallot: stored.settled, mutation: configuration.mutation)
     }
 
@@ -68,11 +68,11 @@ package struct ClusterNode: Sendable {
 
     /// When `timer` is due.
     package var deadline: Instant? {
-        guard self.isBorn else { return self.store.last == 0 ? Instant(nanoseconds: .min) : nil }
+        guard self.isStarted else { return self.store.last == 0 ? Instant(nanoseconds: .min) : nil }
         var deadline = Instant.earlier(self.membership.deadline, self.registry.deadline)
         deadline = Instant.earlier(deadline, self.hasLeft ? nil : self.election.deadline)
         deadline = Instant.earlier(deadline, self.assignments.deadline)
-        deadline = Instant.earlier(deadline, self.founding?.until)
+        deadline = Instant.earlier(deadline, self.bootstrap?.until)
         deadline = Instant.earlier(deadline, self.election.isLeading ? self.spreadAt : nil)
         return Instant.earlier(deadline, self.requests.deadline)
     }
@@ -80,10 +80,10 @@ package struct ClusterNode: Sendable {
     /// By name, this server included.
     package var members: [MemberView] { self.membership.members }
 
-    /// The mapped ports that were given out, as far as this server knows that a quorum keeps them.
+    /// The assigned ports that this server knows to be committed.
     package var mappedPorts: [MappedPort] { self.assignments.ports }
 
-    /// What belongs on disk at this moment.
+    /// The state that must be persisted.
     package var stored: StoredState {
         StoredState(
             generation: self.generation, term: self.election.term, votedFor: self.election.votedFor,
@@ -94,7 +94,7 @@ package struct ClusterNode: Sendable {
         let role: Leadership.Role =
             if self.election.isLeading {
                 .leader
-            } else if self.election.isStanding {
+            } else if self.election.isCandidate {
                 .candidate
             } else {
                 self.electorate.includes(self.configuration.voter) ? .follower : .learner
@@ -104,14 +104,15 @@ package struct ClusterNode: Sendable {
             voters: self.assignments.state.voters, isServing: self.assignments.isServing)
     }
 
-    /// Until when this server leads for certain; nil: it does not.
+    /// The end of the leader's lease; nil without one.
     package var leaseEnds: Instant? { self.election.leaseEnds }
 
     var electorate: Electorate {
         Electorate(
             voters: self.assignments.state.voters, settledEpoch: self.assignments.settled.voters.epoch,
             cluster: self.assignments.state.cluster, ballot: self.assignments.ballot,
-            founders: self.founding?.founders ?? self.configuredFounders, mutation: self.configuration.mutation)
+            bootstrapPeers: self.bootstrap?.bootstrapPeers ?? self.configuredBootstrapPeers, mutation: self.configuration.mutation
+        )
     }
 
     var context: AssignmentsContext {
@@ -125,13 +126,13 @@ package struct ClusterNode: Sendable {
         return context
     }
 
-    /// What is known of a linked member was said by the process that is linked, and not by one before it, which may have had another
+    /// Whether a linked member's record comes from the linked process, and not from an earlier one that may have had another
     /// disk.
     private func isMet(_ name: ServerName) -> Bool {
         self.linked[name].map { self.membership.records[name]?.instance == $0.instance } ?? true
     }
 
-    /// The peers that the registry may talk to.
+    /// The peers that take part in registry exchanges.
     var registryPeers: [ServerName] { self.synced.sorted() }
 
     // MARK: Events
@@ -139,14 +140,14 @@ package struct ClusterNode: Sendable {
     package mutating func on(
         _ event: ClusterEvent, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ClusterAction] {
-        if !self.isBorn {
-            self.beforeBirth(event, now, &rng)
+        if !self.isStarted {
+            self.handleBeforeStart(event, now, &rng)
         } else {
-            // Whatever comes after a pause meets clocks that have run out: first things first.
+            // After a pause the lease may have expired, so the election timer runs before the event.
             let isElectionDue = self.election.deadline <= now && !self.hasLeft
             if isElectionDue { self.electionTimer(now, &rng) }
             self.handle(event, now, &rng)
-            // The timer would have done this too, and without heartbeats the next one is far off.
+            // The timer would have done this too, and without heartbeats it does not fire again for a long time.
             if isElectionDue, self.configuration.isAlone { self.repeatRequests(now, &rng) }
         }
         self.announce()
@@ -165,13 +166,13 @@ package struct ClusterNode: Sendable {
         case .stored(let ticket): self.stored(ticket, now, &rng)
         case .set(let key, let record):
             self.set(key, record, now)
-            if key.kind == .server { self.yieldLead(now, &rng) }
+            if key.kind == .server { self.yieldLeadership(now, &rng) }
         case .request(let id, let request): self.request(id, .port(request), now, &rng)
         case .withdraw(let id): self.requests.remove(id)
         case .unbound(let port, let token):
             self.perform(self.assignments.left(port, token: token, leader: self.election.leader, now: now), now, &rng)
         case .administer(let id, let command): self.administer(id, command, now, &rng)
-        case .ghost(let client, let instance, let owner):
+        case .staleSession(let client, let instance, let owner):
             if self.isReachable(owner) {
                 self.actions.append(.send(.duty(.challenge(client: client, instance: instance)), to: owner))
             }
@@ -182,33 +183,35 @@ package struct ClusterNode: Sendable {
         }
     }
 
-    /// The new generation has to be on disk before anybody hears of it, or the next life could be taken for this one.
-    private mutating func beforeBirth(_ event: ClusterEvent, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
+    /// The new generation must be on disk before any peer sees it, or the next run could reuse it.
+    private mutating func handleBeforeStart(_ event: ClusterEvent, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         if self.store.last == 0 { self.save() }
         switch event {
         case .linked(let peer): self.linked[peer.name] = peer
         case .unlinked(let name, _): self.linked[name] = nil
         case .set(let key, let record): self.set(key, record, now)
         case .request(let id, let request): self.requests.add(id, .port(request), now)
-        case .administer(let id, .found):
-            self.actions.append(.answered(id: id, .refused("this server is only starting: try again")))
+        case .administer(let id, .bootstrap):
+            self.actions.append(.answered(id: id, .refused("this server is still starting: try again")))
         case .administer(let id, let command): self.requests.add(id, .command(self.meant(by: command)), now)
         case .requestDrain(let id): self.requests.add(id, .drain, now)
         case .withdraw(let id): self.requests.remove(id)
         case .configured(let peers): self.configure(peers)
         case .stored(let ticket):
             self.store.stored(ticket)
-            self.isBorn = true
-            for peer in self.linked.values.sorted(by: { $0.name < $1.name }) { self.link(peer, hasMissedWords: true, now, &rng) }
+            self.isStarted = true
+            for peer in self.linked.values.sorted(by: { $0.name < $1.name }) {
+                self.link(peer, hasMissedMessages: true, now, &rng)
+            }
             self.perform(self.assignments.leave(now), now, &rng)
-        case .timer, .dialRefused, .dataLinked, .received, .unbound, .ghost, .leave, .restart: break
+        case .timer, .dialRefused, .dataLinked, .received, .unbound, .staleSession, .leave, .restart: break
         }
     }
 
-    /// Others are to found the cluster than was said before. One that is founded changes by its voters alone.
+    /// Changes the bootstrap peers. After the bootstrap, only the voter set matters.
     private mutating func configure(_ peers: [PeerAddress]) {
         self.configuration.peers = peers
-        self.configuredFounders = self.configuration.founders
+        self.configuredBootstrapPeers = self.configuration.bootstrapPeers
     }
 
     private mutating func timer(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
@@ -221,17 +224,18 @@ package struct ClusterNode: Sendable {
         if let due = self.assignments.deadline, due <= now {
             self.perform(self.assignments.onTimer(self.context, leader: self.election.leader, now: now), now, &rng)
         }
-        if let founding = self.founding, founding.until <= now {
-            self.founding = nil
-            self.actions.append(.answered(id: founding.id, .refused("not every server that is linked agreed: see their logs")))
+        if let bootstrap = self.bootstrap, bootstrap.until <= now {
+            self.bootstrap = nil
+            self.actions.append(
+                .answered(id: bootstrap.id, .refused("not all linked servers agreed to the bootstrap: see their logs")))
         }
         self.spread(now)
         self.repeatRequests(now, &rng)
     }
 
-    // MARK: Telling
+    // MARK: Reporting
 
-    /// Says what is different from what was said last.
+    /// Reports changes of the leadership and the ports.
     private mutating func announce() {
         let leadership = self.leadership
         if leadership != self.announced {
@@ -245,7 +249,7 @@ package struct ClusterNode: Sendable {
         }
     }
 
-    /// Has the present state written; the ticket says when it is.
+    /// Requests a write of the current state, and returns the ticket that will confirm it.
     @discardableResult
     mutating func save() -> UInt64 {
         let mark = StoreQueue.Mark(

@@ -1,7 +1,7 @@
 import Support
 import TunnelWire
 
-/// What this server wants of the leader, whoever that is, until it is answered.
+/// This server's unanswered requests to the leader. They are retried across leader changes.
 struct PendingRequests: Sendable {
     private struct Entry: Sendable {
         var request: LeaderRequest
@@ -12,8 +12,7 @@ struct PendingRequests: Sendable {
 
     private var entries: [UInt64: Entry] = [:]
 
-    /// How long an answer is waited for.
-    static let patience = Duration.milliseconds(500)
+    static let retryInterval = Duration.milliseconds(500)
 
     var deadline: Instant? { self.entries.values.map(\.again).min() }
 
@@ -25,17 +24,17 @@ struct PendingRequests: Sendable {
     @discardableResult
     mutating func remove(_ id: UInt64) -> Bool { self.entries.removeValue(forKey: id) != nil }
 
-    /// There is no leader: each request has its next turn later.
+    /// There is no leader: reschedules the requests that are due.
     mutating func postpone(_ now: Instant) {
-        for (id, entry) in self.entries where entry.again <= now { self.entries[id]?.again = now + Self.patience }
+        for (id, entry) in self.entries where entry.again <= now { self.entries[id]?.again = now + Self.retryInterval }
     }
 
-    /// What to ask the leader of `term` now, oldest first: what it was not asked yet, and what it does not answer.
+    /// The requests to send to the leader of `term`, oldest first: those not yet sent in this term, and those that timed out.
     mutating func due(leader: ServerName, term: UInt64, now: Instant) -> [(UInt64, LeaderRequest)] {
         let due = self.entries.filter { $0.value.again <= now || $0.value.askedIn != term }.keys.sorted()
         for id in due {
             self.entries[id]?.askedIn = term
-            self.entries[id]?.again = now + Self.patience
+            self.entries[id]?.again = now + Self.retryInterval
         }
         return due.compactMap { id in self.entries[id].map { (id, $0.request) } }
     }

@@ -1,13 +1,13 @@
 import ClusterAPI
 import TunnelWire
 
-/// A port that a server picked while it ran alone: the leader gives it to the same exposure again.
+/// A dynamic port from when a server was standalone; the leader assigns it to the same exposure again.
 struct CarriedPort: Hashable, Sendable {
     var port: UInt16
     var holder: GrantHolder
 }
 
-/// What clients' registrations and reservations say of mapped ports, anywhere in the cluster.
+/// An index of the ports in all registrations and reservations of the cluster.
 struct PortClaims: Sendable {
     private struct Entry: Hashable, Sendable {
         var owner: ServerName
@@ -20,11 +20,11 @@ struct PortClaims: Sendable {
         var carried: [CarriedPort] = []
     }
 
-    /// How many registrations and reservations name each port: the leader gives them to nobody else.
+    /// How many registrations and reservations name each fixed port. The leader never assigns these.
     private(set) var ports: [UInt16: Int] = [:]
-    /// How many registrations have an exposure whose port the leader picks: it takes none of these ports back.
+    /// How many registrations have each exposure with a dynamic port. The leader does not reclaim these ports.
     private(set) var picked: [GrantHolder: Int] = [:]
-    /// How many servers know of each port that was picked before there was this cluster.
+    /// How many servers know of each dynamic port that predates this cluster.
     private(set) var carried: [CarriedPort: Int] = [:]
     private var claims: [Entry: Claim] = [:]
 

@@ -36,7 +36,7 @@ struct StoreQueue: Sendable {
 
     func isStored(_ ticket: UInt64) -> Bool { ticket <= self.done }
 
-    /// What is said again and again while the disk does not answer waits once.
+    /// A step that is repeated while the disk is slow is queued only once.
     mutating func wait(for ticket: UInt64, term: UInt64, _ step: Step) {
         guard !self.waiting.contains(where: { $0.ticket == ticket && $0.term == term && $0.step == step }) else { return }
         self.waiting.append((ticket, term, step))

@@ -3,7 +3,7 @@ import NIOCore
 import TunnelWire
 
 extension StoredState {
-    /// The record as bytes; what guards it against damage is added by whoever writes it.
+    /// The encoded record; `ClusterFile` adds the checksum.
     package func encoded() -> ByteBuffer {
         var buffer = ByteBuffer()
         buffer.writeInteger(self.generation)
@@ -25,9 +25,9 @@ extension StoredState {
         self.ballot = try Ballot(reading: &buffer)
         self.settled = try Ballot(reading: &buffer)
         self.state = try AssignmentState(reading: &buffer)
-        guard buffer.readableBytes == 0 else { throw WireError(.malformed, "\(buffer.readableBytes) bytes too many") }
+        guard buffer.readableBytes == 0 else { throw WireError(.malformed, "\(buffer.readableBytes) trailing bytes") }
         guard self.ballot.term <= self.term, self.settled <= self.ballot else {
-            throw WireError(.malformed, "a ballot of a term that has not begun")
+            throw WireError(.malformed, "the ballot is ahead of the term, or behind the committed ballot")
         }
     }
 }

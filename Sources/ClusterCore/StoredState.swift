@@ -1,17 +1,17 @@
 import ClusterAPI
 import TunnelWire
 
-/// What a server keeps on disk of its part in the cluster, as one record: it is written whole.
+/// A server's persistent cluster state, written as one record.
 package struct StoredState: Equatable, Sendable {
-    /// How many lives the server has had.
+    /// How often the server has started.
     package var generation: UInt64
     package var term: UInt64
-    /// Who has this server's vote in `term`.
+    /// This server's vote in `term`.
     package var votedFor: Voter?
     package var state: AssignmentState
     /// The write that made `state`.
     package var ballot: Ballot
-    /// Up to where a quorum had it, as far as was known.
+    /// The highest ballot known to be committed.
     package var settled: Ballot
 
     package init(
@@ -29,7 +29,7 @@ package struct StoredState: Equatable, Sendable {
     package var cluster: WireID? { self.state.cluster }
     package var voters: VoterSet { self.state.voters }
 
-    /// The same for a server that has another name now; nil if there are other voters, who know it by its old one.
+    /// This state under a new server name; nil if there are other voters, which know the server by its old name.
     package func renamed(_ before: Voter, to name: ServerName) -> StoredState? {
         guard self.voters.voters.allSatisfy({ $0 == before }), self.votedFor == nil || self.votedFor == before else { return nil }
         let voter = Voter(name: name, id: before.id)

@@ -6,13 +6,13 @@ import Support
 import Synchronization
 import TunnelWire
 
-/// Writes a server's cluster state beside its event loop, in order, one record at a time. Each record is the whole state: of
-/// those that wait, only the newest is written.
+/// Writes the cluster state off the event loop, in order and one record at a time. Each record is the whole state, so only the
+/// newest queued one is written.
 final class ClusterDisk: Sendable {
     private struct Waiting {
         var next: (state: StoredState, ticket: UInt64)?
         var isBusy = false
-        /// Since when the disk owes an answer.
+        /// When the oldest unfinished write began.
         var since: Instant?
     }
 
@@ -25,9 +25,8 @@ final class ClusterDisk: Sendable {
     private let failed: @Sendable (IdentityProblem) -> Void
 
     /// - Parameters:
-    ///   - stored: told the ticket of what is on disk; it covers all before.
-    ///   - failed: told each time that the state cannot be written. It is tried again every second, and nothing is promised
-    ///     meanwhile.
+    ///   - stored: gets the ticket of the record that is on disk, which covers all earlier ones.
+    ///   - failed: called for each failed write. The write is retried every second, and no ticket is confirmed meanwhile.
     init(
         file: ClusterFile, id: WireID, stored: @escaping @Sendable (UInt64) -> Void,
         failed: @escaping @Sendable (IdentityProblem) -> Void
@@ -48,10 +47,10 @@ final class ClusterDisk: Sendable {
         if !isBusy { self.queue.async { self.work() } }
     }
 
-    /// For how long the disk has not answered.
+    /// How long the current write has been pending.
     func delay(now: Instant) -> Duration { self.waiting.withLock { $0.since.map { now - $0 } } ?? .zero }
 
-    /// Calls `body` behind what is being written.
+    /// Calls `body` after the write in progress.
     func whenIdle(_ body: @escaping @Sendable () -> Void) { self.queue.async(execute: body) }
 
     private func work() {
@@ -67,7 +66,7 @@ final class ClusterDisk: Sendable {
         }
     }
 
-    /// The disk holds what it held or what it was to hold, and nobody was told which: both will do, as after a crash.
+    /// The file holds either the old or the new state. Neither was confirmed, so both are safe, as after a crash.
     private func tryAgain(_ unwritten: (state: StoredState, ticket: UInt64)) {
         self.waiting.withLock { $0.next = $0.next ?? unwritten }
         self.queue.asyncAfter(deadline: .now() + .seconds(1)) { self.work() }

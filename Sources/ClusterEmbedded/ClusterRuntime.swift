@@ -27,24 +27,22 @@ final class ClusterRuntime {
     private var timer: Scheduled<Void>?
     private var timerAt: Instant?
     private var lastID = ClusterRuntime.ownIDs + UInt64.random(in: 0..<1 << 62)
-    /// Operators' wishes that are not answered yet.
-    private var wishes: [UInt64: EventLoopPromise<RequestOutcome>] = [:]
+    /// Pending requests for cluster commands and drain turns.
+    private var requests: [UInt64: EventLoopPromise<RequestOutcome>] = [:]
     /// What the admin API shows.
     private(set) var currentView = ClusterView()
     private var statistics = ClusterStatistics()
     private var isDiskLate = false
     private var isStopped = false
 
-    /// Ids of requests from here on are the runtime's own; those of others lie below.
+    /// The runtime's own request ids start here; those of `ClusterInput` are lower.
     private static let ownIDs: UInt64 = 1 << 63
-    /// After this long without an answer an operator hears of the disk.
-    private static let diskPatience = Duration.seconds(5)
-    /// How long an operator's wish waits for a leader.
-    private static let wishPatience = TimeAmount.seconds(15)
+    /// A write that is pending for this long is logged as an error.
+    private static let slowDiskThreshold = Duration.seconds(5)
+    /// How long an operator's request waits for a leader.
+    private static let requestTimeout = TimeAmount.seconds(15)
 
-    /// - Parameters:
-    ///   - stored: what the life before has left.
-    ///   - file: where it is kept.
+    /// - Parameter stored: the state that the previous run left in `file`.
     init(
         configuration: ClusterConfiguration, stored: StoredState?, file: ClusterFile, links: ControlLinks,
         eventLoop: any EventLoop, logger: Logger
@@ -61,18 +59,18 @@ final class ClusterRuntime {
         bound.value.runtime = self
     }
 
-    /// Calls `body` behind what is being written.
+    /// Calls `body` after the write in progress.
     func whenDiskIsIdle(_ body: @escaping @Sendable () -> Void) {
         guard let disk = self.disk else { return body() }
         disk.whenIdle(body)
     }
 
-    /// Lets the disk's thread speak of the runtime without keeping it.
+    /// Lets the disk thread refer to the runtime without retaining it.
     private final class WeakRuntime {
         weak var runtime: ClusterRuntime?
     }
 
-    /// Begins: what was assigned is known at once, the rest follows.
+    /// Reports the stored assignments before it returns; everything else follows asynchronously.
     func start() {
         self.links.onEvent = { [weak self] in self?.handle($0) }
         self.handle(.timer)
@@ -95,8 +93,8 @@ final class ClusterRuntime {
         self.isStopped = true
         self.timer?.cancel()
         self.links.stop()
-        for promise in self.wishes.values { promise.fail(ClusterError.stopped) }
-        self.wishes = [:]
+        for promise in self.requests.values { promise.fail(ClusterError.stopped) }
+        self.requests = [:]
     }
 
     // MARK: Events
@@ -108,7 +106,7 @@ final class ClusterRuntime {
         case .withdrawRequest(let id): self.handle(.withdraw(id: id))
         case .unbound(let port, let token): self.handle(ClusterEvent.unbound(port, token: token))
         case .staleSession(let client, let instance, let owner):
-            self.handle(ClusterEvent.ghost(client: client, instance: instance, owner: owner))
+            self.handle(ClusterEvent.staleSession(client: client, instance: instance, owner: owner))
         case .dataLinked(let name): self.handle(ClusterEvent.dataLinked(name))
         case .received(let message, let name): self.received(message, from: name)
         }
@@ -117,7 +115,7 @@ final class ClusterRuntime {
     func handle(_ event: ClusterEvent) {
         guard !self.isStopped else { return }
         self.pending.append(event)
-        // What an action brings about may come back here; the loop below goes on with it.
+        // An action may re-enter this method; the loop below then handles the new event.
         guard !self.isHandling else { return }
         self.isHandling = true
         while let next = self.pending.popFirst() {
@@ -132,7 +130,7 @@ final class ClusterRuntime {
         switch action {
         case .send(let message, let name): self.send(message, to: name)
         case .store(let state, let ticket): self.disk?.write(state, ticket: ticket)
-        case .dial(let name): self.links.hurry(name)
+        case .dial(let name): self.links.dialNow(name)
         case .memberChanged(let member):
             self.note(member)
             if member.name != self.node.configuration.name { self.links.learn(member) }
@@ -145,7 +143,7 @@ final class ClusterRuntime {
             self.note(leadership)
             self.onUpdate(.leadershipChanged(leadership))
         case .answered(let id, let outcome):
-            if let promise = self.wishes.removeValue(forKey: id) {
+            if let promise = self.requests.removeValue(forKey: id) {
                 promise.succeed(outcome)
             } else {
                 self.onUpdate(.answered(id: id, outcome))
@@ -166,7 +164,7 @@ final class ClusterRuntime {
             message = .registry(.delta(delta.prepared(forPeerKnowingRoutes: self.links.supportsRouting(name))))
         }
         message.write(into: &buffer)
-        switch message.lane {
+        switch message.channel {
         case .control: self.links.send(buffer, to: name)
         case .data: self.onUpdate(.send(buffer, to: name))
         }
@@ -201,7 +199,7 @@ final class ClusterRuntime {
 
     // MARK: Operators
 
-    /// Has something done by whoever leads; fails when no leader answers in time.
+    /// Sends a request to the current leader; fails if no leader answers in time.
     func ask(_ event: (_ id: UInt64) -> ClusterEvent) -> EventLoopFuture<RequestOutcome> {
         let promise = self.eventLoop.makePromise(of: RequestOutcome.self)
         guard !self.isStopped else {
@@ -210,17 +208,17 @@ final class ClusterRuntime {
         }
         self.lastID += 1
         let id = self.lastID
-        self.wishes[id] = promise
+        self.requests[id] = promise
         self.handle(event(id))
-        self.eventLoop.assumeIsolated().scheduleTask(in: Self.wishPatience) { [weak self] in
-            guard let self, let promise = self.wishes.removeValue(forKey: id) else { return }
+        self.eventLoop.assumeIsolated().scheduleTask(in: Self.requestTimeout) { [weak self] in
+            guard let self, let promise = self.requests.removeValue(forKey: id) else { return }
             self.handle(.withdraw(id: id))
             promise.fail(ClusterError.noLeader)
         }
         return promise.futureResult
     }
 
-    // MARK: Showing
+    // MARK: Logging and statistics
 
     private func note(_ member: MemberView) {
         self.currentView.members = self.node.members
@@ -239,7 +237,7 @@ final class ClusterRuntime {
         self.currentView.leadership = leadership
         if before?.leader != leadership.leader { self.statistics.leaderChanges += 1 }
         guard before?.leader != leadership.leader || before?.role != leadership.role else { return }
-        // A single server leads itself; nobody wants to know.
+        // A single server is always its own leader, which is not worth a notice.
         self.logger.log(
             level: self.node.configuration.peers.isEmpty ? .debug : .notice, "leadership changed",
             metadata: .event(.leaderChanged).merging([
@@ -251,20 +249,20 @@ final class ClusterRuntime {
         let delay = self.disk?.delay(now: BootClock.now) ?? .zero
         if self.isDiskLate, delay == .zero {
             self.isDiskLate = false
-            self.logger.notice("cluster state is written again")
-        } else if delay >= Self.diskPatience {
-            self.complain("the disk has not answered for \(delay.inSeconds) s")
+            self.logger.notice("cluster state can be written again")
+        } else if delay >= Self.slowDiskThreshold {
+            self.logDiskFailure("a write has been pending for \(delay.inSeconds) s")
         }
     }
 
-    private func diskFailed(_ problem: IdentityProblem) { self.complain("\(problem)") }
+    private func diskFailed(_ problem: IdentityProblem) { self.logDiskFailure("\(problem)") }
 
-    /// No stream needs the disk; what needs it waits.
-    private func complain(_ reason: String) {
+    /// Not fatal: streams do not need the disk, and votes and assignments wait for it.
+    private func logDiskFailure(_ reason: String) {
         guard !self.isDiskLate else { return }
         self.isDiskLate = true
         self.logger.error(
-            "cluster state cannot be written: this server gives no votes and no ports until it can; streams go on",
+            "cluster state cannot be written: this server neither votes nor assigns ports until it can; streams are not affected",
             metadata: .event(.stateNotWritten).with("reason", reason))
     }
 
@@ -277,7 +275,7 @@ final class ClusterRuntime {
         self.onStatistics(self.statistics)
     }
 
-    /// Round trips change all the time; they are looked at once a second.
+    /// Round-trip times change constantly, so they are sampled once a second.
     private func refreshView() {
         guard !self.isStopped else { return }
         let trips = Dictionary(

@@ -8,9 +8,9 @@ import TunnelWire
 
 /// The control links of a server with its peers, dialled and accepted. Bound to the event loop of the control plane.
 ///
-/// Two links between a pair are normal, one dialled by each; the cluster hears of the first and of the last.
+/// A pair normally has two links, one dialled by each side. The cluster is told when the first is up and when the last is down.
 final class ControlLinks: ControlHost, PeerLinkOwner {
-    private struct Standing {
+    private struct ActiveLink {
         var link: PeerLink
         var since: Instant
         /// Where it was dialled; nil for an accepted one.
@@ -20,32 +20,31 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     private let eventLoop: any EventLoop
     private let logger: Logger
     private let dialer: () -> PeerDialer
-    /// What the cluster has to know.
     var onEvent: ((ClusterEvent) -> Void)?
     private var dials = ControlDials()
-    private var standing: [ServerName: [Standing]] = [:]
-    /// The worst that is known of how links with a peer ended, until the last one has.
+    private var active: [ServerName: [ActiveLink]] = [:]
+    /// The worst ending among a peer's links, kept until its last link has ended.
     private var endings: [ServerName: LinkEnding] = [:]
     /// The peers whose last HELLO had the routing capability. Kept when a link ends: their data sessions may go on.
     private var routingPeers: Set<ServerName> = []
     private var rng = SystemRandomNumberGenerator()
     private var timer: Scheduled<Void>?
     private var isStopped = false
-    private let complaints = Complaints<PeerAddress>()
-    private let refusals = Complaints<ServerName>()
+    private let dialLog = LogOnce<PeerAddress>()
+    private let refusalLog = LogOnce<ServerName>()
 
-    /// - Parameter dialer: asked for each dial, so that new secrets and a cluster founded meanwhile count.
+    /// - Parameter dialer: called for each dial, so that new secrets and a new cluster id take effect.
     init(eventLoop: any EventLoop, logger: Logger, dialer: @escaping () -> PeerDialer) {
         self.eventLoop = eventLoop
         self.logger = logger
         self.dialer = dialer
     }
 
-    // MARK: Whom to dial
+    // MARK: Dialling
 
     func configure(_ addresses: [PeerAddress]) { self.change { $0.configure(addresses, now: $1) } }
 
-    /// Where nobody who belongs to the cluster has answered yet, and why.
+    /// The configured addresses at which no member has answered yet, with the reason.
     var unanswered: [(address: PeerAddress, problem: String)] { self.dials.unanswered }
 
     func learn(_ member: MemberView) {
@@ -58,10 +57,10 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         }
     }
 
-    /// Its address is dialled no more, unless the configuration says so.
+    /// Stops dialling a member, unless its address is configured.
     func forget(_ name: ServerName) { self.change { $0.forget(name, now: $1) } }
 
-    func hurry(_ name: ServerName) { self.change { $0.hurry(name, now: $1) } }
+    func dialNow(_ name: ServerName) { self.change { $0.dialNow(name, now: $1) } }
 
     private func change(_ body: (inout ControlDials, Instant) -> Void) {
         body(&self.dials, BootClock.now)
@@ -79,52 +78,52 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         guard !self.isStopped else { return }
         for address in self.dials.due(now: BootClock.now) {
             self.dialer().control(
-                host: address.host, port: Int(address.port), vet: { [weak self] in self?.objection(to: $0) },
+                host: address.host, port: Int(address.port), vet: { [weak self] in self?.rejection(to: $0) },
                 completion: { [weak self] in self?.dialed(address, $0) })
         }
         self.plan()
     }
 
     /// One dialled link to each peer is enough.
-    private func objection(to peer: Hello) -> Close? {
-        let has = self.standing[peer.name]?.contains { $0.address != nil && $0.link.peer.instance == peer.instance } ?? false
-        return has ? Close(.superseded, "there is a control link already") : self.imposture(of: peer)
+    private func rejection(to peer: Hello) -> Close? {
+        let has = self.active[peer.name]?.contains { $0.address != nil && $0.link.peer.instance == peer.instance } ?? false
+        return has ? Close(.superseded, "a control link already exists") : self.nameConflict(of: peer)
     }
 
-    /// Why a server is not the one that its name belongs to: another state directory is linked under it. A server that lost its
-    /// disk is let in as soon as the links of its process before are gone.
-    private func imposture(of peer: Hello) -> Close? {
-        let isTaken = self.standing[peer.name]?.contains { $0.link.peer.installation != peer.installation } ?? false
-        return isTaken ? Close(.forbidden, "two servers are called \(peer.name): give each a name of its own") : nil
+    /// Rejects a server whose name is already linked with another state directory. A server that lost its disk is accepted as
+    /// soon as the links of its previous process are gone.
+    private func nameConflict(of peer: Hello) -> Close? {
+        let isTaken = self.active[peer.name]?.contains { $0.link.peer.installation != peer.installation } ?? false
+        return isTaken ? Close(.forbidden, "two servers are called \(peer.name): give each its own server.name") : nil
     }
 
     private func dialed(_ address: PeerAddress, _ result: Result<PeerLink, HandshakeError>) {
         let now = BootClock.now
         switch result {
         case .success(let link):
-            guard !self.isStopped else { return link.close(Close(.shutdown, "the server stops")) }
-            if let objection = self.objection(to: link.peer) {
-                link.close(objection)
+            guard !self.isStopped else { return link.close(Close(.shutdown, "the server is stopping")) }
+            if let rejection = self.rejection(to: link.peer) {
+                link.close(rejection)
                 self.dials.superfluous(address, peer: link.peer.name, now: now)
             } else {
                 self.dials.linked(address, to: link.peer.name)
-                self.complaints.reset(address)
-                self.add(Standing(link: link, since: now, address: address))
+                self.dialLog.reset(address)
+                self.add(ActiveLink(link: link, since: now, address: address))
             }
         case .failure(let error):
             if error.failure == .unwanted {
                 self.dials.superfluous(address, peer: nil, now: now)
             } else {
                 self.dials.failed(address, error.detail, now: now, rng: &self.rng)
-                self.complain(address, error.failure.rawValue, error.detail)
+                self.logDialFailure(address, error.failure.rawValue, error.detail)
                 if error.isConnectionRefused, let name = self.dials.peer(at: address) { self.onEvent?(.dialRefused(name)) }
             }
         }
         self.plan()
     }
 
-    private func complain(_ address: PeerAddress, _ cause: String, _ reason: String) {
-        guard self.complaints.admit(address, cause) else { return }
+    private func logDialFailure(_ address: PeerAddress, _ cause: String, _ reason: String) {
+        guard self.dialLog.admit(address, cause) else { return }
         self.logger.warning(
             "cannot reach peer",
             metadata: ["address": "\(address.host):\(address.port)", "cause": "\(cause)", "reason": "\(reason)"])
@@ -133,40 +132,40 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     // MARK: Links
 
     func control(link: PeerLink, from peer: AuthenticatedPeer) {
-        guard !self.isStopped else { return link.close(Close(.shutdown, "the server stops")) }
-        if let objection = self.imposture(of: link.peer) {
-            self.refuse(link, objection)
+        guard !self.isStopped else { return link.close(Close(.shutdown, "the server is stopping")) }
+        if let rejection = self.nameConflict(of: link.peer) {
+            self.refuse(link, rejection)
             return
         }
         // A peer that dials again has lost its old link, even if this end has not noticed.
         let older =
-            self.standing[link.peer.name]?.filter { $0.address == nil && $0.link.peer.instance == link.peer.instance } ?? []
-        self.add(Standing(link: link, since: BootClock.now, address: nil))
+            self.active[link.peer.name]?.filter { $0.address == nil && $0.link.peer.instance == link.peer.instance } ?? []
+        self.add(ActiveLink(link: link, since: BootClock.now, address: nil))
         for old in older { self.drop(old, Close(.superseded, "a newer control link of the same server")) }
     }
 
-    private func refuse(_ link: PeerLink, _ objection: Close) {
-        if self.refusals.admit(link.peer.name, objection.reason) {
+    private func refuse(_ link: PeerLink, _ rejection: Close) {
+        if self.refusalLog.admit(link.peer.name, rejection.reason) {
             self.logger.warning(
                 "peer is refused",
                 metadata: [
-                    "peer": "\(link.peer.name)", "address": "\(link.remoteAddress)", "reason": "\(objection.reason)",
+                    "peer": "\(link.peer.name)", "address": "\(link.remoteAddress)", "reason": "\(rejection.reason)",
                 ])
         }
-        link.close(objection)
+        link.close(rejection)
     }
 
-    private func add(_ new: Standing) {
+    private func add(_ new: ActiveLink) {
         let peer = new.link.peer
         if peer.supportsRouting { self.routingPeers.insert(peer.name) } else { self.routingPeers.remove(peer.name) }
-        // Links of an earlier process of that name are links to nobody.
-        for old in self.standing[peer.name] ?? [] where old.link.peer.instance != peer.instance {
+        // Links to an earlier process of this server are stale.
+        for old in self.active[peer.name] ?? [] where old.link.peer.instance != peer.instance {
             self.endings[peer.name] = .broken
             self.drop(old, Close(.superseded, "another process of this server is linked"))
         }
-        let isFirst = self.standing[peer.name, default: []].isEmpty
-        self.standing[peer.name, default: []].append(new)
-        // How an earlier link ended says nothing about the end of those that stand.
+        let isFirst = self.active[peer.name, default: []].isEmpty
+        self.active[peer.name, default: []].append(new)
+        // How an earlier link ended says nothing about the current ones.
         self.endings[peer.name] = nil
         if isFirst {
             self.logger.info("peer is linked", metadata: ["peer": "\(peer.name)", "address": "\(new.link.remoteAddress)"])
@@ -175,7 +174,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         new.link.start(self)
     }
 
-    private func drop(_ old: Standing, _ close: Close) {
+    private func drop(_ old: ActiveLink, _ close: Close) {
         old.link.close(close)
         self.removed(old.link, as: .announced)
     }
@@ -193,9 +192,9 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
 
     func link(_ link: PeerLink, ended end: PeerLinkEnd) {
         if case .announced(let close) = end, close.code == .forbidden,
-            let address = self.standing[link.peer.name]?.first(where: { $0.link === link })?.address
+            let address = self.active[link.peer.name]?.first(where: { $0.link === link })?.address
         {
-            self.complain(address, "forbidden", close.reason)
+            self.logDialFailure(address, "forbidden", close.reason)
         }
         let ending: LinkEnding =
             switch end {
@@ -208,8 +207,8 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
 
     private func removed(_ link: PeerLink, as ending: LinkEnding) {
         let name = link.peer.name
-        guard let index = self.standing[name]?.firstIndex(where: { $0.link === link }),
-            let old = self.standing[name]?.remove(at: index)
+        guard let index = self.active[name]?.firstIndex(where: { $0.link === link }),
+            let old = self.active[name]?.remove(at: index)
         else { return }
         let now = BootClock.now
         if let address = old.address {
@@ -217,18 +216,19 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
             self.plan()
         }
         if ending == .broken || self.endings[name] == nil { self.endings[name] = ending }
-        guard self.standing[name]?.isEmpty ?? true else { return }
-        self.standing[name] = nil
+        guard self.active[name]?.isEmpty ?? true else { return }
+        self.active[name] = nil
         let worst = self.endings.removeValue(forKey: name) ?? ending
-        self.logger.info("peer is not linked any more", metadata: ["peer": "\(name)", "ending": "\(worst)"])
+        self.logger.info("peer is no longer linked", metadata: ["peer": "\(name)", "ending": "\(worst)"])
         self.onEvent?(.unlinked(name, worst))
     }
 
     // MARK: Sending
 
-    /// By a link that takes the message now; dropped when there is none. One that has gone silent takes messages too, and loses them.
+    /// Sends on a link that can take the message now, or drops it. Silent links are tried last: they accept messages but may lose
+    /// them.
     func send(_ message: ByteBuffer, to name: ServerName) {
-        let links = (self.standing[name] ?? []).map(\.link)
+        let links = (self.active[name] ?? []).map(\.link)
         for link in links where !link.isLate && link.send(message) { return }
         for link in links where link.isLate && link.send(message) { return }
     }
@@ -236,21 +236,21 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     func supportsRouting(_ name: ServerName) -> Bool { self.routingPeers.contains(name) }
 
     /// Smoothed; nil while there is no link or no measurement.
-    func roundTrip(_ name: ServerName) -> Duration? { self.standing[name]?.compactMap(\.link.roundTrip).min() }
+    func roundTrip(_ name: ServerName) -> Duration? { self.active[name]?.compactMap(\.link.roundTrip).min() }
 
-    /// Says good-bye to all and dials no more.
+    /// Closes all links and stops dialling.
     func stop() {
         self.isStopped = true
         self.timer?.cancel()
-        for name in self.standing.keys.sorted() {
-            for standing in self.standing[name] ?? [] { standing.link.close(Close(.shutdown, "the server stops")) }
+        for name in self.active.keys.sorted() {
+            for active in self.active[name] ?? [] { active.link.close(Close(.shutdown, "the server is stopping")) }
         }
-        self.standing = [:]
+        self.active = [:]
     }
 }
 
-/// Complains about somebody once for each reason, until all is well again.
-private final class Complaints<Key: Hashable> {
+/// Limits logging to once for each key and reason, until the key is reset.
+private final class LogOnce<Key: Hashable> {
     private var said: [Key: Set<String>] = [:]
 
     func admit(_ key: Key, _ reason: String) -> Bool { self.said[key, default: []].insert(reason).inserted }

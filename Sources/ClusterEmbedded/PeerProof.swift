@@ -4,8 +4,8 @@ import Synchronization
 import TunnelTransport
 import TunnelWire
 
-/// What this server proves to its peers when it dials them; new secrets and the id of a cluster that was founded count from
-/// the next dial on.
+/// The identity and credentials with which this server dials its peers. New secrets and a new cluster id apply from the next
+/// dial.
 package final class PeerProof: Sendable {
     private struct State {
         var party: LocalParty

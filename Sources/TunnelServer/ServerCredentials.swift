@@ -4,23 +4,21 @@ import Identity
 import Settings
 import TunnelTransport
 
-/// The secrets and certificates of a server, read from where the configuration says.
+/// A server's secrets and certificates, loaded from the configured sources.
 struct ServerCredentials {
     let links: LinkCredentials
     let certificate: ServerCertificate
     let ring: TokenRing
-    /// By which clients' certificates are accepted; nil without `client_ca`.
+    /// Verifies client certificates; nil without `client_ca`.
     let trust: CertificateTrust?
-    /// What this server shows its peers; nil without a cluster.
+    /// What this server presents to its peers; nil without a cluster.
     let peer: DialerCredential?
     /// For dialling peers.
     let peerTLS: TLSContext
-    /// When the certificates end by which it is believed and believes others.
+    /// When its own certificate and the CA expire.
     let expiries: [CertificateExpiry]
 
-    /// - Parameters:
-    ///   - surroundings: the process's environment and files.
-    ///   - now: the date for a certificate that has to be made.
+    /// - Parameter now: the issue date, if a self-signed certificate has to be created.
     static func load(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date) throws -> ServerCredentials {
         let certificate = try Self.certificate(settings, configEnvironment, now: now)
         let secrets = try Secrets(settings, configEnvironment, own: certificate)
@@ -36,7 +34,7 @@ struct ServerCredentials {
     }
 
     /// Throws what `load` would throw, and writes nothing.
-    static func examine(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
+    static func validate(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
         _ = try Secrets(settings, configEnvironment, own: nil)
         if settings.tls?.certificate != nil {
             let certificate = try Self.certificate(settings, configEnvironment, now: Date())
@@ -58,13 +56,13 @@ struct ServerCredentials {
     }
 }
 
-/// What a server believes others by: tokens, the cluster's secrets, an authority.
+/// What a server authenticates clients and peers with: tokens, cluster secrets and a CA.
 private struct Secrets {
     let ring: TokenRing
     let trust: CertificateTrust?
     let peers: PeerCredentials?
     let peer: DialerCredential?
-    /// Whether peers show certificates of `trust`.
+    /// Whether peers authenticate with certificates that `trust` verifies.
     let usesCertificates: Bool
 
     init(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, own: ServerCertificate?) throws {
@@ -72,7 +70,7 @@ private struct Secrets {
             guard let path = tls.clientCA else { return nil }
             guard let file = try StateFile.read(path, as: .open) else {
                 throw StartupError(
-                    "server.tls.client_ca: \(path) does not exist; make one with gotunnelctl pki init", .configuration)
+                    "server.tls.client_ca: \(path) does not exist; create one with gotunnelctl pki init", .configuration)
             }
             return try CertificateTrust(file, rules: tls.rules, own: own)
         }
@@ -93,7 +91,7 @@ private struct Secrets {
                 try StartupError.naming("server.cluster.secret") { try Token(try source.read(in: configEnvironment).reveal()) }
             } ?? []
         self.ring = try TokenRing(entries, for: .clientToken, distinctFrom: others, using: &rng)
-        // Peers show certificates of the same authority, if there is one and no secret.
+        // With a CA and no cluster secret, peers present certificates of that CA.
         let usesCertificates = settings.cluster != nil && others.isEmpty && trust != nil
         self.peers = try settings.cluster.map { _ in
             try PeerCredentials(

@@ -117,9 +117,10 @@ final class ServerLoop {
         let isDue = self.shared.relief.withLock { $0.look(at: pressure, loop: self.index, largest: most?.bytes ?? 0) }
         guard let most, isDue, MemoryRelief.isHoarder(most.bytes, limit: budget.limit, rules) else { return }
         self.shared.logger.warning(
-            "memory_budget is nearly used up, and one client holds much of it: its session is ended",
+            "memory_budget is nearly exhausted; ending the session of the client that holds the most",
             metadata: most.session.logMetadata.merging(["held_bytes": "\(most.bytes)", "limit": "\(budget.limit)"]) { $1 })
-        most.session.driver.end(.closedHere(.busy, "this session held \(most.bytes) bytes, which the server needs for others"))
+        most.session.driver.end(
+            .closedHere(.busy, "this session held \(most.bytes) bytes, and the server's memory budget is nearly exhausted"))
     }
 
     /// Resets the connections that a failed target leaves unanswered while a healthy one exists: a kubelet would wait 45 s on
@@ -139,7 +140,7 @@ final class ServerLoop {
             }
             guard count > 0 else { continue }
             self.shared.logger.warning(
-                "connections that an unhealthy target does not answer are reset",
+                "resetting unanswered connections to an unhealthy target",
                 metadata: ["service": "\(name)", "streams": "\(count)"])
         }
     }
@@ -173,7 +174,7 @@ final class ServerLoop {
     }
 
     func stop() {
-        let end = SessionEnd.closedHere(.shutdown, "the server stops")
+        let end = SessionEnd.closedHere(.shutdown, "the server is stopping")
         self.egress.stop()
         for session in self.sessions.all { session.driver.end(end) }
         self.relay.stop(end)

@@ -2,7 +2,7 @@
 import Glibc
 #endif
 
-/// The time of day, for people and for what outlives the process.
+/// Wall-clock time, for display and for state that outlives the process.
 enum WallClock {
     /// Since 1970, UTC.
     static var milliseconds: UInt64 {

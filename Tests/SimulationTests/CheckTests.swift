@@ -27,11 +27,11 @@ struct CheckTests {
     @Test("Two leaders of one term are noticed; one that says it twice is not")
     func leaders() {
         var check = LeaderCheck()
-        #expect(check.leads(0, life: 1, name: "s0", term: 4) == nil)
-        #expect(check.leads(0, life: 1, name: "s0", term: 4) == nil)
-        #expect(check.leads(1, life: 1, name: "s1", term: 5) == nil)
-        #expect(check.leads(1, life: 1, name: "s1", term: 4) != nil)
-        #expect(check.leads(1, life: 2, name: "s1", term: 5) != nil)
+        #expect(check.leads(0, incarnation: 1, name: "s0", term: 4) == nil)
+        #expect(check.leads(0, incarnation: 1, name: "s0", term: 4) == nil)
+        #expect(check.leads(1, incarnation: 1, name: "s1", term: 5) == nil)
+        #expect(check.leads(1, incarnation: 1, name: "s1", term: 4) != nil)
+        #expect(check.leads(1, incarnation: 2, name: "s1", term: 5) != nil)
     }
 
     @Test("Two votes in one term are noticed, its own vote included")
@@ -163,8 +163,8 @@ struct CheckTests {
                     exposures: []))
         }
         var check = RegistryCheck(count: 2)
-        check.started(0, life: 1)
-        check.started(1, life: 1)
+        check.started(0, incarnation: 1)
+        check.started(1, incarnation: 1)
         check.set(0, key, record(1))
         #expect(check.changed(0, key, record(1), seenBy: "s1", 1) == nil)
         #expect(check.changed(0, key, record(2), seenBy: "s1", 1) != nil)

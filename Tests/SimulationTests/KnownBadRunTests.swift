@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import Simulation
 
-/// Runs that broke earlier designs of this kind, played move by move.
+/// Known failure modes of such protocols, played step by step.
 @Suite("Known bad runs")
 struct KnownBadRunTests {
     private static let installation = WireID(high: 7, low: 7)
@@ -54,7 +54,7 @@ struct KnownBadRunTests {
         #expect(world.violations.map(\.text) == [])
     }
 
-    @Test("What a quorum has not acknowledged is told to nobody, not even to who asks a second time")
+    @Test("An uncommitted port is not reported, not even for a repeated request")
     func unacknowledged() throws {
         var (world, leader, followers) = try self.cluster()
         let cut = world.isolate(leader)
@@ -65,7 +65,7 @@ struct KnownBadRunTests {
         world.run(for: .milliseconds(300))
         #expect(world.answers[first] == nil)
         #expect(world.answers[second] == nil)
-        // The others go on without it, and give the first port to somebody else.
+        // The others continue without it, and assign the first port to another client.
         let isReached2 = world.run(upTo: .seconds(20)) { $0.leader.map(followers.contains) ?? false }
         #expect(isReached2)
         let other = PortRequest(client: "other", installation: WireID(high: 8, low: 8), exposure: "kubelet")
@@ -136,7 +136,7 @@ struct KnownBadRunTests {
             return reply
         }
         #expect(replies.count == 2)
-        // With its new id it is nobody whose vote the candidate counts, and it does not give the old one's.
+        // The candidate does not count its new id, and it does not vote under the old one.
         for reply in replies { #expect(!reply.isGranted || !stored.voters.contains(reply.voter)) }
         #expect(world.violations.map(\.text) == [])
     }

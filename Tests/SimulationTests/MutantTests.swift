@@ -4,7 +4,7 @@ import Testing
 
 @testable import Simulation
 
-/// A few of the faults that `make mutants` puts into the code, those that are noticed at once.
+/// The mutants of `make mutants` that are caught at once.
 @Suite("Faults in the code")
 struct MutantTests {
     @Test("are noticed", arguments: [ClusterMutant.skipFsync, .answerEarly, .quorumOfLiveView])

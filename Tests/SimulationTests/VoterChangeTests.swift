@@ -17,10 +17,10 @@ struct VoterChangeTests {
     @Test("A leader that was elected by a voter set which never came into force overwrites nothing")
     func uncommittedSet() throws {
         var world = World(.scripted(nodes: 5))
-        let isFounded = world.run(upTo: .seconds(10)) { $0.leader != nil }
-        #expect(isFounded)
+        let isBootstrapped = world.run(upTo: .seconds(10)) { $0.leader != nil }
+        #expect(isBootstrapped)
         world.run(for: .seconds(1))
-        // Four voters; the fifth is to be added again by a leader that reaches nobody else.
+        // Four voters; the fifth is being added again by a leader that reaches no other server.
         let old = try #require(world.leader)
         let fifth = try #require((0..<5).last { $0 != old })
         let rest = (0..<5).filter { $0 != old && $0 != fifth }

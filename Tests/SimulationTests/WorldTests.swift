@@ -18,8 +18,8 @@ struct WorldTests {
         world.places[place].node?.members.first { $0.name == name }?.state != .alive
     }
 
-    @Test("Servers found a cluster and know each other")
-    func founding() {
+    @Test("Servers bootstrap a cluster and know each other")
+    func bootstrap() {
         var world = self.world()
         world.run(for: .seconds(2))
         for place in 0..<3 {
@@ -106,7 +106,7 @@ struct WorldTests {
         #expect(disk.durable == nil)
         let first = disk.finish()
         #expect(first?.ticket == 1)
-        #expect(first?.goesOn == true)
+        #expect(first?.continues == true)
         #expect(disk.durable?.term == 1)
         // The second was overtaken while it waited.
         #expect(disk.writing?.ticket == 3)

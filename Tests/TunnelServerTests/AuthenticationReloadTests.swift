@@ -3,7 +3,7 @@ import Testing
 
 @testable import TunnelServer
 
-/// A reload after which clients are to prove themselves in another way: none is shut out before the restart.
+/// A reload that changes the authentication method locks no client out before the restart.
 @Suite struct AuthenticationReloadTests {
     private static let tokens = "allow_weak_token: true, tokens: [{id: a, token: weak}]"
     private static let others = "tokens: [{id: b, token_file: /b}]"
@@ -24,7 +24,7 @@ import Testing
         #expect(merged.allowWeakToken == running.allowWeakToken)
     }
 
-    /// Whoever holds the last token is shut out at once, too.
+    /// Removing the last token also takes effect at once.
     @Test(arguments: ["\(others), \(authority)", authority]) func tokensBesideTheSameAuthorityChangeAtOnce(after: String) throws {
         let running = try self.settings("\(Self.tokens), \(Self.authority)")
         let wanted = try self.settings(after)

@@ -6,7 +6,7 @@ import Synchronization
 import Systemd
 import Testing
 
-/// What a daemon, server or client, says of certificates that end.
+/// What a daemon logs about expiring certificates.
 @Suite struct CertificateWatchTests {
     private final class Collector: JournalSink {
         private let entries = Mutex<[JournalEntry]>([])

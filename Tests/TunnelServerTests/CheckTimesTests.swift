@@ -4,7 +4,7 @@ import Testing
 @testable import TunnelServer
 
 @Suite struct CheckTimesTests {
-    /// A reload that asks for more checks is not to wait for the last of the few.
+    /// A reload that shortens the interval takes effect without waiting for the old one.
     @Test func aShorterIntervalCountsAtOnce() {
         var service = ServiceSettings(name: "apiserver", targets: [])
         service.health.interval = .seconds(300)

@@ -1,14 +1,14 @@
 import ClusterAPI
 import ClusterCore
-import ClusterEmbedded
 import Foundation
 import Identity
 import Testing
 import TunnelWire
 
+@testable import ClusterEmbedded
 @testable import TunnelServer
 
-/// The state file as a disk, a careless hand or another server may leave it. What cannot be read is never written over.
+/// Damaged and foreign state files. An unreadable file is never overwritten.
 @Suite final class ClusterFileTests {
     private let directory: String
     private let file: ClusterFile
@@ -36,7 +36,7 @@ import TunnelWire
         try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: self.file.path)
     }
 
-    /// What a load complains of; nil if it does not.
+    /// The error of a load; nil if it succeeds.
     private func problem(with file: ClusterFile? = nil) -> String? {
         do throws(IdentityProblem) {
             _ = try (file ?? self.file).load()
@@ -87,7 +87,7 @@ import TunnelWire
         #expect(self.problem(with: renamed)?.contains("under the name a, and server.name is b") == true)
     }
 
-    /// The name of a host may change, and that of a server with it. Other voters would know it by its old one.
+    /// A server's name may change with its host name, but other voters would know it by the old one.
     @Test func aServerAloneMayHaveAnotherName() throws {
         let before = Voter(name: "a", id: self.voter)
         let after = Voter(name: "b", id: self.voter)
@@ -107,7 +107,7 @@ import TunnelWire
         try self.replace(Data("gotunnel cluster state 2\nwhatever this version writes, it is long enough to be one".utf8))
         #expect(self.problem()?.contains("was written by another version (format 2)") == true)
         try self.replace(Data("something else".utf8))
-        #expect(self.problem()?.contains("does not begin as such a file does") == true)
+        #expect(self.problem()?.contains("has an invalid header") == true)
     }
 
     @Test func othersMayNotReadIt() throws {

@@ -8,7 +8,7 @@ import TunnelWire
 
 @testable import TunnelServer
 
-/// What a start makes of the state directory.
+/// How a start treats the state directory.
 @Suite final class ClusterPlanTests {
     private static let peers =
         "cluster: {advertise: \"a:1\", peers: [\"a:1\", \"b:1\"], secrets: [\(String(repeating: "0f1e2d3c", count: 8))]}"
@@ -28,7 +28,7 @@ import TunnelWire
             settings, installation: self.installation, instance: self.installation, software: "", using: &rng)
     }
 
-    /// Leaves the state of a cluster of one that has picked a port.
+    /// Writes the state of a cluster of one that has assigned a dynamic port.
     private func run(_ plan: ClusterPlan, generation: UInt64 = 1) throws {
         let ballot = Ballot(term: 1, sequence: 1)
         var stored = StoredState(generation: generation, term: 1, ballot: ballot, settled: ballot)

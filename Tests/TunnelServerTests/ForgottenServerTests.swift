@@ -4,6 +4,7 @@ import Support
 import Testing
 import TunnelWire
 
+@testable import ClusterEmbedded
 @testable import TunnelServer
 
 /// A server that is gone for good leaves nothing behind.
@@ -33,7 +34,7 @@ import TunnelWire
         #expect(directory.advertised.isEmpty)
     }
 
-    /// Also when it is being dialled at that moment, which takes long where nobody answers.
+    /// Also during a dial, which takes long if the address does not answer.
     @Test mutating func itIsDialledNoMore() {
         self.dials.learn("b", [self.address], now: self.start)
         #expect(self.dials.due(now: self.start) == [self.address])

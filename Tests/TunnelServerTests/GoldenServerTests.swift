@@ -1,5 +1,4 @@
 import ClusterCore
-import ClusterEmbedded
 import Daemon
 import Foundation
 import NIOCore
@@ -7,6 +6,7 @@ import Testing
 import TunnelTransport
 import TunnelWire
 
+@testable import ClusterEmbedded
 @testable import TunnelServer
 
 /// What a released server leaves behind is read completely and written again in a form that the release can read.
@@ -42,7 +42,7 @@ import TunnelWire
             case .client:
                 try self.expectRoundTrip(FrozenClient.self, record)
                 connections += try input.readDriver().connections.count
-            case .inbound, .lane:
+            case .inbound, .outbound:
                 try self.expectRoundTrip(FrozenPeer.self, record)
                 connections += try input.readDriver().connections.count
                 _ = try input.readGossipChannel()
@@ -50,7 +50,7 @@ import TunnelWire
             default: Issue.record("a record of kind 0x\(record.kind) was left over")
             }
         }
-        #expect(kinds.isSuperset(of: [.header, .client, .inbound, .lane]))
+        #expect(kinds.isSuperset(of: [.header, .client, .inbound, .outbound]))
         #expect(connections >= 3, "a forward, a mapped port and a relayed stream were open")
     }
 

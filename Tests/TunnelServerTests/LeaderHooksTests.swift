@@ -5,8 +5,8 @@ import Testing
 @testable import TunnelServer
 
 @Suite struct LeaderHooksTests {
-    /// The lead was won, lost, won and lost while the first command ran: the second is out of date, whether or not there is a command for
-    /// having lost it.
+    /// Leadership was won, lost, won and lost while the first hook ran. The second is obsolete, whether or not there is an
+    /// `on_follower` hook.
     @Test func whatIsOutOfDateDoesNotRun() async throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "hooks-\(UInt64.random(in: 0...(.max)))")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
@@ -22,7 +22,7 @@ import Testing
         hooks.run(.leader, term: 7)
         hooks.run(.follower, term: 8)
         try Data().write(to: URL(filePath: end))
-        await hooks.toEnd()
+        await hooks.waitUntilIdle()
         #expect(try String(contentsOfFile: terms, encoding: .utf8) == "5\n")
     }
 }

@@ -3,7 +3,7 @@ import TunnelSession
 
 @testable import TunnelServer
 
-/// Which client has to go when memory runs out, and when none has to.
+/// Which session is ended when memory runs out, and when none is.
 @Suite struct MemoryReliefTests {
     private func isHoarder(_ megabytes: Int, of limit: Int = 512) -> Bool {
         MemoryRelief.isHoarder(megabytes << 20, limit: limit << 20, SessionConfiguration())
@@ -16,13 +16,13 @@ import TunnelSession
         #expect(!self.isHoarder(32, of: 16))
     }
 
-    /// Each loop sees its own clients; the largest of all goes, whoever looks first.
+    /// Each loop sees only its own clients; the largest overall is chosen, whichever loop samples first.
     @Test func theLargestOfAllLoopsGoes() {
         var relief = MemoryRelief()
         let looks = (1...7).flatMap { _ in
             [relief.look(at: .exhausted, loop: 1, largest: 70), relief.look(at: .exhausted, loop: 0, largest: 300)]
         }
-        // In the fifth second; another five are for whoever is next.
+        // In the fifth second; the next client gets another five.
         #expect(looks.indices.filter { looks[$0] } == [9])
     }
 

@@ -85,7 +85,7 @@ import TunnelWire
         #expect(self.b.table.holder(of: 20_001) == nil && self.b.table.takeChanged() == [20_001])
     }
 
-    @Test mutating func givingUpAPortCancelsNobodyElsesReservation() {
+    @Test mutating func givingUpAPortKeepsOtherClientsReservations() {
         self.reserveForW1()
         self.b.register("w2", [20_001], at: 30)
         self.b.register("w2", [], at: 40)

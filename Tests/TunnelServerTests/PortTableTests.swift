@@ -9,7 +9,7 @@ import TunnelWire
     private var table = PortTable()
     private let start = Instant(nanoseconds: 1_000_000_000)
 
-    /// A registration as `server` tells of it: `kubelet` on a port, claimed at some time.
+    /// A registration on `server`: `kubelet` on a fixed port, with its claim time.
     private mutating func claim(
         _ port: UInt16, by client: String, at server: String = "a", since time: UInt64 = 10, isHealthy: Bool = true
     ) {
@@ -46,7 +46,7 @@ import TunnelWire
         #expect(self.table.holder(of: 20_001) == self.holder("w3"))
     }
 
-    /// Every server has to come to the same, in whichever order it hears of the claims.
+    /// Every server must reach the same result, whatever the order of the claims.
     @Test mutating func ofTwoClaimsAtTheSameTimeTheLesserNameWins() {
         self.claim(20_001, by: "w2", at: "a")
         self.claim(20_001, by: "w1", at: "b")
@@ -75,7 +75,7 @@ import TunnelWire
         #expect(self.table.firmHolder(of: 20_001) == self.holder("w1") && self.table.nextLingerEnd == nil)
     }
 
-    /// It is there and does not name the port any more: it has given it up, at once.
+    /// A connected client that no longer names the port releases it at once.
     @Test mutating func aPortThatIsNamedNoLongerIsFree() {
         self.claim(20_001, by: "w1")
         _ = self.table.takeChanged()
@@ -85,9 +85,9 @@ import TunnelWire
     }
 
     /// A client names all of its ports again whenever one of its targets is up or down.
-    @Test mutating func onlyPortsWithNewsCountAsChanged() {
+    @Test mutating func onlyPortsThatDifferCountAsChanged() {
         let source = PortTable.Source(server: "a", client: "w1")
-        let news = [[true, true, true], [true, true, true], [true, false, true]].map { health in
+        let changes = [[true, true, true], [true, true, true], [true, false, true]].map { health in
             let exposures = health.enumerated().map { index, isHealthy in
                 ExposureRecord(name: "e\(index)", port: .fixed(UInt16(20_001 + index), claimedAt: 10), isHealthy: isHealthy)
             }
@@ -97,7 +97,7 @@ import TunnelWire
             self.table.set(source, record, now: self.start, time: 100)
             return self.table.takeChanged()
         }
-        #expect(news == [[20_001, 20_002, 20_003], [], [20_002]])
+        #expect(changes == [[20_001, 20_002, 20_003], [], [20_002]])
     }
 
     @Test mutating func itListensWhileOneTargetIsUp() {
@@ -114,7 +114,7 @@ import TunnelWire
         #expect(self.table.assignedPort(of: self.holder("w2")) == 20_001)
     }
 
-    /// What a server heard of stays true for it: an older message cannot bring an older holder back.
+    /// An older assignment cannot bring back an earlier holder.
     @Test mutating func aLowerTokenIsRefused() {
         self.table.assign([self.grant(20_001, to: "w1", 2, 5)])
         self.table.assign([self.grant(20_001, to: "w2", 2, 4)])

@@ -9,7 +9,7 @@ import Testing
         func note(_ step: Int) { self.done.withLock { $0.append(step) } }
     }
 
-    /// The first waits for a name server, say, when the file is mended and read again.
+    /// The first reload waits, for example for DNS, while the file is fixed and reloaded again.
     @Test func theLastOneAskedForHasTheLastWord() async throws {
         let turns = ReloadTurns()
         let steps = Steps()
@@ -28,7 +28,7 @@ import Testing
             steps.note(2)
             return ["two"]
         }
-        // Whoever asked first waits no longer; what was begun is still done first.
+        // The first caller has given up, but its reload still finishes first.
         first.cancel()
         opening.finish()
         #expect(try await second == ["two"])

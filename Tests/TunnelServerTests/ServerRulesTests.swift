@@ -10,7 +10,7 @@ import Testing
         let configEnvironment = ConfigEnvironment(environment: [:], hostName: "controller-1", userID: 0, files: SystemFiles())
         let text = "server: {token: weak, allow_weak_token: true, limits: {streams_per_client: 20, bandwidth_per_client: 1MiB}}"
         let settings = try #require(SettingsLoader.check(text: text, name: "server.yaml", in: configEnvironment).server)
-        let rules = try ServerRules(settings)
+        let rules = ServerRules(settings)
         #expect(rules.session.streams == 20 && rules.session.bandwidth == 1 << 20)
         #expect(rules.peerSession.streams > 100_000 && rules.peerSession.bandwidth == 0)
     }
@@ -31,6 +31,6 @@ import Testing
         let ports = settings.protectedPorts(localHosts: Set([HostPort("192.0.2.1:1")?.host].compactMap { $0 }))
         let own = Set(ports.keys).subtracting(AccessPolicy.kubernetesPorts.keys)
         #expect(own.sorted() == [5001, 5002, 5003, 5004, 5005, 17_000, 17_080])
-        #expect(try !ServerRules(settings).policy.mayExpose(name: "web", port: .fixed(5001), client: "w1").isAllowed)
+        #expect(!ServerRules(settings).policy.mayExpose(name: "web", port: .fixed(5001), client: "w1").isAllowed)
     }
 }

@@ -81,6 +81,6 @@ import TunnelWire
         #expect(StreamRouter.delivery(to: "w", in: .prohibited("no")) == .refuse(Refusal(.forbidden, "no")))
         #expect(
             StreamRouter.delivery(to: "w", in: .unreachable)
-                == .refuse(Refusal(.notHere, "client w is not linked with this server")))
+                == .refuse(Refusal(.notHere, "client w is not linked to this server")))
     }
 }

@@ -2,7 +2,7 @@ import ClusterAPI
 import TunnelWire
 
 extension AssignmentState {
-    /// One step further. `ballot` is that of the write that the change belongs to.
+    /// - Parameter ballot: of the write that contains the change.
     mutating func apply(_ change: AssignmentChange, ballot: Ballot, mutation: Mutation) {
         switch change {
         case .grant(let port, let grant):
@@ -20,7 +20,7 @@ extension AssignmentState {
             self.retired.subtract(voters.voters.map(\.name))
             self.voters = voters
         case .forget(let name): self.retired.remove(name)
-        case .found(let cluster, let voters):
+        case .bootstrap(let cluster, let voters):
             self.cluster = cluster
             self.voters = voters
         }

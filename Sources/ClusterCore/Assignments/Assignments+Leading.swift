@@ -7,21 +7,21 @@ extension Assignments {
 
     // MARK: Winning and losing
 
-    /// This server leads `context.term` now. It takes over the highest state among those who voted for it.
-    /// - Parameter cluster: the cluster's id, if the state that is found has none: it is founded then.
+    /// This server has won `context.term`. It adopts the highest state among the voters that elected it.
+    /// - Parameter cluster: the id with which to bootstrap the cluster if that state has none.
     package mutating func won(
         _ grants: [VoteGrant], cluster: WireID, _ context: AssignmentsContext, now: Instant
     ) -> [AssignmentsAction] {
         self.leading = LeadingAssignments(
-            term: context.term, phase: .idle, givesUpAt: now + self.configuration.patience,
+            term: context.term, phase: .idle, givesUpAt: now + self.configuration.commitTimeout,
             sweepAt: now + self.configuration.sweep)
         self.leading?.electors = grants.map(\.voter)
         let highest = max(self.ballot, grants.map(\.ballot).max() ?? self.ballot)
         let holders = grants.filter { $0.ballot == highest && $0.voter != self.own }.map(\.voter)
         guard highest > self.ballot, !self.mutation(.skipFetch) else {
-            let isFounded = self.state.voters.epoch > 0
-            let founding = AssignmentChange.found(cluster, VoterSet(epoch: 1, voters: grants.map(\.voter)))
-            return self.begin(isFounded ? [] : [founding], answers: [], at: Ballot(term: context.term, sequence: 0))
+            let isBootstrapped = self.state.voters.epoch > 0
+            let bootstrap = AssignmentChange.bootstrap(cluster, VoterSet(epoch: 1, voters: grants.map(\.voter)))
+            return self.begin(isBootstrapped ? [] : [bootstrap], answers: [], at: Ballot(term: context.term, sequence: 0))
         }
         return self.fetch(highest, from: holders, turn: 0, context, now)
     }
@@ -43,9 +43,9 @@ extension Assignments {
         else { return [] }
         self.state = state
         self.ballot = ballot
-        // Elected by a set of voters that never came into force: those of the latest state have to have elected it.
+        // The electors may belong to a voter set that was never committed. They must be a quorum of the latest state's voters.
         let electors = self.leading?.electors ?? []
-        guard electors.count(where: { state.voters.contains($0) }) >= state.voters.quorum else { return [.keep, .abdicate] }
+        guard electors.count(where: { state.voters.contains($0) }) >= state.voters.quorum else { return [.keep, .stepDown] }
         return self.begin([], answers: [], at: Ballot(term: context.term, sequence: 0))
     }
 
@@ -99,7 +99,7 @@ extension Assignments {
         self.leading?.givesUpAt = nil
         var actions: [AssignmentsAction] = self.answers(of: write) + [.keep, .settled, .wantRound]
         if isFirst { actions.append(.serving) }
-        guard self.state.voters.contains(self.own) else { return actions + [.abdicate] }
+        guard self.state.voters.contains(self.own) else { return actions + [.stepDown] }
         actions += self.leave(now)
         return actions + self.proceed(context, now)
     }
@@ -108,7 +108,7 @@ extension Assignments {
         write.answers.map { .send(.answer(id: $0.id, $0.2), to: $0.to) }
     }
 
-    /// Brings a server up to date that holds an older state, or another.
+    /// Catches up a server whose state is older or has diverged.
     private mutating func help(_ name: ServerName, holding ballot: Ballot, _ now: Instant) -> [AssignmentsAction] {
         switch self.leading?.phase {
         case nil, .fetching: return []
@@ -123,13 +123,13 @@ extension Assignments {
         return [.send(.install(ballot: self.ballot, self.state), to: name)]
     }
 
-    /// A server answered a heartbeat and told what it holds, on disk or not.
+    /// A server has answered a heartbeat with the ballot of its state, which may not be on disk yet.
     package mutating func heard(
         _ name: ServerName, ballot: Ballot, _ context: AssignmentsContext, now: Instant
     ) -> [AssignmentsAction] {
         guard let leading = self.leading, leading.term == context.term else { return [] }
         if ballot < self.ballot { return self.help(name, holding: ballot, now) }
-        // It holds the write, but has not said that it is on disk: the answer may have been lost.
+        // It has the write but has not acknowledged it: the acknowledgement may have been lost.
         guard case .writing(let write) = leading.phase, let voter = self.state.voters.voter(named: name),
             leading.stored[voter].map({ $0 < write.ballot }) ?? true
         else { return [] }
@@ -141,9 +141,9 @@ extension Assignments {
     mutating func leaderTimer(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
         guard let leading = self.leading else { return [] }
         if let end = leading.givesUpAt, now >= end {
-            // Nobody could take over from the only voter: it waits for its disk.
-            guard self.state.voters.voters == [self.own] else { return [.abdicate] }
-            self.leading?.givesUpAt = now + self.configuration.patience
+            // No other server could take over from the only voter, so it keeps waiting for its disk.
+            guard self.state.voters.voters == [self.own] else { return [.stepDown] }
+            self.leading?.givesUpAt = now + self.configuration.commitTimeout
         }
         if case .fetching(let ballot, let holders, let turn, let at) = leading.phase, now >= at {
             return self.fetch(ballot, from: holders, turn: turn + 1, context, now)
@@ -153,16 +153,16 @@ extension Assignments {
         return self.sweep(context, now)
     }
 
-    /// Takes back the ports whose registration has been gone for long.
+    /// Reclaims the ports that have had no registration for the retention period.
     private mutating func sweep(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
-        // While no quorum writes, what was found before is waiting still.
+        // Without a quorum, the ports that earlier sweeps found are still queued.
         var known: Set<UInt16> = []
-        for case .end(let port, _) in self.leading?.chores ?? [] { known.insert(port) }
+        for case .end(let port, _) in self.leading?.cleanups ?? [] { known.insert(port) }
         for (port, grant) in self.state.grants.sorted(by: { $0.key < $1.key }) where !grant.isEnding && !known.contains(port) {
             if context.isRegistered(grant) {
                 self.leading?.unusedSince[port] = nil
             } else if let since = self.leading?.unusedSince[port] {
-                if now - since >= self.configuration.retention { self.leading?.chores.append(.end(port, token: grant.token)) }
+                if now - since >= self.configuration.retention { self.leading?.cleanups.append(.end(port, token: grant.token)) }
             } else {
                 self.leading?.unusedSince[port] = now
             }

@@ -16,23 +16,23 @@ extension Assignments {
         return self.proceed(context, now)
     }
 
-    /// A quorum has answered this round of heartbeats: this server still leads.
+    /// A quorum has acknowledged this heartbeat round, so this server is still the leader.
     package mutating func confirmed(round: UInt64, _ context: AssignmentsContext, now: Instant) -> [AssignmentsAction] {
         self.leading?.confirmedRound = round
         return self.proceed(context, now)
     }
 
-    /// Answers what can be answered from what a quorum has, and puts the rest into the next write.
+    /// Answers the requests that the committed state satisfies, and batches the rest into the next write.
     mutating func proceed(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
-        // One that came back is not gone, also when its link breaks later.
+        // A server that has returned no longer counts as gone, even if its link breaks later.
         self.leading?.gone.subtract(context.reachable ?? [])
         guard var leading = self.leading, leading.isServing, case .idle = leading.phase,
-            !leading.waiters.isEmpty || !leading.chores.isEmpty
+            !leading.waiters.isEmpty || !leading.cleanups.isEmpty
         else { return [] }
         var work = Batch(state: self.state, ballot: Ballot(term: leading.term, sequence: self.ballot.sequence + 1))
         work.mutation = self.mutation
-        for chore in leading.chores.prefix(AssignmentsMessage.changeLimit) { work.add(chore) }
-        leading.chores.removeFirst(min(AssignmentsMessage.changeLimit, leading.chores.count))
+        for cleanup in leading.cleanups.prefix(AssignmentsMessage.changeLimit) { work.add(cleanup) }
+        leading.cleanups.removeFirst(min(AssignmentsMessage.changeLimit, leading.cleanups.count))
         var waiting: [LeadingAssignments.Waiter] = []
         for var waiter in leading.waiters {
             if work.isFull || !self.handle(&waiter, leading.confirmedRound, context, now, &work) { waiting.append(waiter) }
@@ -61,7 +61,7 @@ extension Assignments {
         _ request: PortRequest, _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64,
         _ context: AssignmentsContext, _ now: Instant, _ work: inout Batch
     ) -> Bool {
-        // What it is to be told is looked up when it may be told, not for every request that comes meanwhile.
+        // Skip the look-up until the round is confirmed, instead of repeating it for every request that arrives meanwhile.
         if let round = waiter.round, round > confirmed { return false }
         if let (port, grant) = work.grant(of: request) {
             guard work.isUntouched(port) else { return false }
@@ -77,15 +77,16 @@ extension Assignments {
             work.grant(port, request, to: waiter)
             return true
         }
-        if self.takesBack(for: request, isAtLimit: isAtLimit, context, now, &work) { return false }
+        if self.reclaim(for: request, isAtLimit: isAtLimit, context, now, &work) { return false }
         let reason =
             isAtLimit
-            ? "a client may have \(AssignmentsConfiguration.portsPerClient) picked ports: give the others a remote_port of their own"
-            : "no mapped port is free in the range that \(request.client) may have"
+            ? "a client may have at most \(AssignmentsConfiguration.portsPerClient) dynamic ports: give the others a fixed remote_port"
+            : "no mapped port is free in the range allowed for \(request.client)"
         return self.tell(.refused(reason), &waiter, confirmed, context, &work)
     }
 
-    /// What is there may be told only by a leader that a quorum still followed after it was asked.
+    /// Answers from the existing state, but only once a quorum has confirmed the leadership after the request arrived (Raft's
+    /// ReadIndex).
     private func tell(
         _ outcome: RequestOutcome, _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64, _ context: AssignmentsContext,
         _ work: inout Batch
@@ -99,8 +100,8 @@ extension Assignments {
         return false
     }
 
-    /// The port that the exposure had before there was this cluster, else the free port that has rested longest; those never given
-    /// come first.
+    /// The port that the exposure had before this cluster existed; otherwise a port that was never assigned; otherwise the one
+    /// that has been free for longest.
     private func freePort(for request: PortRequest, _ context: AssignmentsContext, _ work: Batch) -> UInt16? {
         func isFree(_ port: UInt16) -> Bool {
             work.state.grants[port] == nil && context.claimed[port] == nil && request.allows(port)
@@ -125,18 +126,18 @@ extension Assignments {
         _ command: ClusterCommand, _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64,
         _ context: AssignmentsContext, _ work: inout Batch
     ) -> Bool {
-        // One voter in each write, so that the quorums of the old and the new set always share a server.
+        // One voter change per write, so that the quorums of the old and the new set always intersect.
         guard !work.changesVoters else { return false }
         let voters = self.state.voters
         switch command {
         case .addVoter(let name):
             guard let id = context.voter(at: name) else {
-                work.answer(waiter, .refused("no server called \(name) is linked with the leader: start it, then add it"))
+                work.answer(waiter, .refused("no server called \(name) is linked to the leader: start it, then add it"))
                 return true
             }
             if let known = voters.voter(named: name) {
                 if known.id == id { return self.tell(.done, &waiter, confirmed, context, &work) }
-                // It lost its disk: the voter that it was goes first. The request stays and adds it with the next write.
+                // It lost its disk: remove its old voter id first. The request stays queued, and the next write adds the new id.
                 work.add(.voters(VoterSet(epoch: voters.epoch + 1, voters: voters.voters.filter { $0 != known })))
                 return false
             }
@@ -145,7 +146,7 @@ extension Assignments {
         case .removeVoter(let name):
             guard let known = voters.voter(named: name) else {
                 let isKnown = work.state.retired.contains(name) || context.servers[name] != nil
-                return self.tell(isKnown ? .done : Self.stranger(name), &waiter, confirmed, context, &work)
+                return self.tell(isKnown ? .done : Self.unknownVoter(name), &waiter, confirmed, context, &work)
             }
             guard voters.voters.count > 1 else {
                 let reason = "\(name) is the only voter: add another before you remove it"
@@ -161,33 +162,35 @@ extension Assignments {
             work.add(.voters(rest))
             work.answerLater(waiter, .done)
         case .forgetVoter(let name): return self.forget(name, &waiter, confirmed, context, &work)
-        case .found: work.answer(waiter, .refused("this server belongs to a cluster already"))
-        case .transfer: work.answer(waiter, .refused("a transfer is no matter of the assignments"))
+        case .bootstrap: work.answer(waiter, .refused("this server already belongs to a cluster"))
+        case .transfer: work.answer(waiter, .refused("a leadership transfer is not an assignment change"))
         }
         return true
     }
 
-    /// Nobody waits any longer for a server that was removed before. One that is up may listen on ports yet.
+    /// Stops waiting for a removed voter when ports are reclaimed. A reachable one is kept: it may still listen on ports.
     private func forget(
         _ name: ServerName, _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64, _ context: AssignmentsContext,
         _ work: inout Batch
     ) -> Bool {
         guard self.state.voters.voter(named: name) == nil else {
-            let reason = "\(name) has a vote again: say it once more to remove it"
+            let reason = "\(name) is a voter again: repeat the command to remove it"
             return self.tell(.refused(reason), &waiter, confirmed, context, &work)
         }
         guard work.state.retired.contains(name), context.reachable?.contains(name) != true else {
             let isKnown = work.state.retired.contains(name) || context.servers[name] != nil
-            return self.tell(isKnown ? .done : Self.stranger(name), &waiter, confirmed, context, &work)
+            return self.tell(isKnown ? .done : Self.unknownVoter(name), &waiter, confirmed, context, &work)
         }
         work.add(.forget(name))
         work.answerLater(waiter, .done)
         return true
     }
 
-    private static func stranger(_ name: ServerName) -> RequestOutcome { .refused("no server called \(name) has or had a vote") }
+    private static func unknownVoter(_ name: ServerName) -> RequestOutcome {
+        .refused("no server called \(name) is or was a voter")
+    }
 
-    // MARK: Ports that are taken back
+    // MARK: Reclaiming ports
 
     mutating func unbound(
         _ port: UInt16, _ token: Ballot, by name: ServerName, _ context: AssignmentsContext, _ now: Instant
@@ -196,11 +199,11 @@ extension Assignments {
             (grant.isEnding && grant.token == token) || self.mutation(.releaseWithoutToken)
         else { return [] }
         self.leading?.left[port, default: []].insert(name)
-        let hasEverybody = self.leading.map { self.listeners(context).isSubset(of: $0.left[port] ?? []) } ?? false
-        guard hasEverybody || self.mutation(.reuseEarly) else { return [] }
+        let isUnboundEverywhere = self.leading.map { self.listeners(context).isSubset(of: $0.left[port] ?? []) } ?? false
+        guard isUnboundEverywhere || self.mutation(.reuseEarly) else { return [] }
         let change = AssignmentChange.free(port, token: token)
         self.leading?.left[port] = nil
-        if self.leading?.chores.contains(change) == false { self.leading?.chores.append(change) }
+        if self.leading?.cleanups.contains(change) == false { self.leading?.cleanups.append(change) }
         return self.proceed(context, now)
     }
 
@@ -215,20 +218,20 @@ extension Assignments {
     }
 }
 
-/// The next write while it is put together.
+/// The next write while it is being assembled.
 struct Batch {
     /// With the changes so far.
     private(set) var state: AssignmentState
     let ballot: Ballot
     private(set) var changes: [AssignmentChange] = []
-    /// What can be told at once.
+    /// Answers that can be sent at once.
     private(set) var answers: [AssignmentsAction] = []
-    /// What is told when the write is committed.
+    /// Answers that are sent when the write is committed.
     private(set) var later: [(ServerName, UInt64, RequestOutcome)] = []
     var wantsRound = false
-    /// Ports that somebody asked for who has them: their registration is on its way here.
+    /// Ports that their holder has requested again: its registration is still on the way to this server.
     var used: Set<UInt16> = []
-    /// Ports that are being taken back for somebody who waits.
+    /// Ports that are being reclaimed for a waiting request.
     var awaited: Set<UInt16> = []
     private(set) var changesVoters = false
     private var touched: Set<UInt16> = []
@@ -250,7 +253,7 @@ struct Batch {
         return (port, grant)
     }
 
-    /// How many ports a client has, those that it does not use included.
+    /// The number of a client's ports, including unused ones.
     func count(of client: String) -> Int { self.state.grants.values.count { $0.client == client } }
 
     var isFull: Bool { self.changes.count >= AssignmentsMessage.changeLimit }
@@ -265,7 +268,7 @@ struct Batch {
             self.touched.insert(port)
             self.ports[GrantHolder(grant)] = port
         case .end(let port, _), .free(let port, _): self.touched.insert(port)
-        case .voters, .found: self.changesVoters = true
+        case .voters, .bootstrap: self.changesVoters = true
         case .forget: break
         }
     }

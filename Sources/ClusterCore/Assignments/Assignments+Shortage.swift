@@ -4,10 +4,10 @@ import TunnelWire
 
 /// When no port is free.
 extension Assignments {
-    /// Whether a port is on its way to a request that there is none for: one that is being taken back already, or the one whose
-    /// client has been away for longest, which is taken back now.
-    /// - Parameter isAtLimit: the client has as many as it may have: only one of its own makes room.
-    func takesBack(
+    /// Finds a port to reclaim for a request: one that is already being reclaimed, or else the one whose client has been away for
+    /// longest. Returns whether the request should wait for it.
+    /// - Parameter isAtLimit: the client has reached its limit, so only one of its own ports can make room.
+    func reclaim(
         for request: PortRequest, isAtLimit: Bool, _ context: AssignmentsContext, _ now: Instant, _ work: inout Batch
     ) -> Bool {
         // A server that is down keeps its ports until it is back, and that may take days.
@@ -33,9 +33,9 @@ extension Assignments {
         _ now: Instant,
         _ work: Batch
     ) -> UInt16? {
-        // Of a client that has just come back, a request may be here before the registration that says what else it uses.
+        // A returning client's request may arrive before the registration that lists the other ports that it uses.
         guard context.registered[GrantHolder(client: request.client, exposure: request.exposure)] != nil else { return nil }
-        // What it does not register beside that, it has given up; others may be on their way.
+        // A registered client has given up the ports that it does not list; other clients may still be reconnecting.
         let grace = isAtLimit ? self.configuration.sweep : self.configuration.grace
         let unused = (self.leading?.unusedSince ?? [:]).filter { port, since in
             guard let grant = grants[port], now - since >= grace else { return false }
@@ -44,9 +44,9 @@ extension Assignments {
         return unused.min { ($0.value, $0.key) < ($1.value, $1.key) }?.key
     }
 
-    /// Whoever may listen on a port: it is free when all of them have left it.
+    /// The servers that may be listening on a port. It is free once all of them have unbound it.
     func listeners(_ context: AssignmentsContext) -> Set<ServerName> {
-        // One that is back has to be asked again.
+        // A server that has returned must confirm again.
         let gone = (self.leading?.gone ?? []).subtracting(context.reachable ?? [])
         return Set(context.servers.keys).subtracting(gone).union(self.state.voters.voters.map(\.name)).union(self.state.retired)
     }

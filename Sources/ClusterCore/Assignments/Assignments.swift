@@ -2,33 +2,34 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// The state that the voters agree on, replicated as a state and not as a log: every server holds a copy, the leader writes
-/// to all and serves what a quorum has on disk.
+/// The state that the voters agree on, replicated as a whole and not as a log: every server holds a copy, and the leader writes
+/// to all of them and serves what a quorum has on disk.
 ///
-/// What makes it safe is that any two quorums share a voter: the winner of an election fetches the highest state among its
-/// quorum, so nothing that an earlier quorum acknowledged is lost; and a voter refuses whoever's term is over.
+/// Safety rests on quorum intersection. The winner of an election fetches the highest state among its quorum, so nothing that an
+/// earlier quorum acknowledged is lost; and a voter rejects writes of an earlier term.
 package struct Assignments: Sendable {
     package let own: Voter
     package let configuration: AssignmentsConfiguration
-    /// The newest state that this server holds; perhaps no quorum has it.
+    /// The newest state that this server holds; it may be uncommitted.
     package internal(set) var state: AssignmentState
     package internal(set) var ballot: Ballot
-    /// The newest state of which this server knows that a quorum has it.
+    /// The newest state that this server knows to be committed.
     package internal(set) var settled: AssignmentState
     package internal(set) var settledBallot: Ballot
-    /// Whether `settled` may be acted on. A voter is waited for before a port goes to somebody else, so what it finds on its disk
-    /// holds. Of any other server the voters may know nothing: it listens on nothing until it has heard what holds now.
+    /// Whether `settled` may be acted on. A port is reassigned only after every voter has unbound it, so a voter can trust its
+    /// stored state. The voters may not know of any other server, so that one listens on nothing until it has seen the current
+    /// state.
     private(set) var isCurrent: Bool
-    /// What this server does as the leader.
+    /// Nil unless this server is the leader.
     var leading: LeadingAssignments?
-    /// Ports that this server has been asked to leave, with the grant's token; true: it has left.
+    /// The ports that this server has been asked to unbind, with the grant's token and whether it has done so.
     private var leaving: [UInt16: (token: Ballot, hasLeft: Bool)] = [:]
     private var repeatAt: Instant?
     let mutation: Mutation
 
     /// - Parameters:
     ///   - state: as kept on disk, with its ballot.
-    ///   - settledBallot: up to where a quorum had it, as far as was known then.
+    ///   - settledBallot: the highest ballot that was known to be committed when it was stored.
     package init(
         own: Voter, configuration: AssignmentsConfiguration, state: AssignmentState, ballot: Ballot, settledBallot: Ballot,
         mutation: Mutation = Mutation(nil)
@@ -43,11 +44,11 @@ package struct Assignments: Sendable {
         self.mutation = mutation
         guard settledBallot < ballot else { return }
         self.settled.grants = state.grants.filter { $0.value.token <= settledBallot }
-        // The latest voter set may never have come into force.
+        // The latest voter set may never have been committed.
         self.settled.voters = VoterSet(epoch: 0, voters: [])
     }
 
-    /// The mapped ports that were given out.
+    /// The assigned ports that this server may listen on.
     package var ports: [MappedPort] {
         guard self.isCurrent else { return [] }
         return self.settled.grants.sorted { $0.key < $1.key }.filter { !$0.value.isEnding }.map { $0.value.mapped(to: $0.key) }
@@ -57,7 +58,7 @@ package struct Assignments: Sendable {
 
     // MARK: As any server
 
-    /// - Parameter from: who says so; of writes, the leader of their term.
+    /// - Parameter name: the sender; for a write, the leader of its term.
     package mutating func received(
         _ message: AssignmentsMessage, from name: ServerName, _ context: AssignmentsContext, now: Instant
     ) -> [AssignmentsAction] {
@@ -88,7 +89,7 @@ package struct Assignments: Sendable {
         guard base == self.ballot || self.mutation(.ignoreBase), ballot > self.ballot else {
             return self.report(to: name, context)
         }
-        // A leader begins a write when the one before is committed.
+        // A leader starts a write only after the previous one is committed.
         if base.term == context.term, base == self.ballot { self.settle(at: base) }
         for change in changes { self.state.apply(change, ballot: ballot, mutation: self.mutation) }
         self.ballot = ballot
@@ -105,23 +106,23 @@ package struct Assignments: Sendable {
         return self.report(to: name, context)
     }
 
-    /// Says what is on disk here, when it is.
+    /// Acknowledges the current ballot once it is on disk.
     private func report(to name: ServerName, _ context: AssignmentsContext) -> [AssignmentsAction] {
         [.persist, .send(.written(term: context.term, self.own, ballot: self.ballot), to: name)]
     }
 
-    /// The leader of this server's term says up to where a quorum has its state.
+    /// The leader of the current term has announced its committed ballot.
     package mutating func heard(committed: Ballot, _ context: AssignmentsContext, now: Instant) -> [AssignmentsAction] {
-        // A state of an earlier term may be on a branch that the leader's does not continue.
+        // A state of an earlier term may have diverged from the leader's.
         guard committed.term == context.term, self.ballot.term == context.term, committed >= self.ballot,
             self.settledBallot < self.ballot || (!self.isCurrent && committed == self.ballot)
         else { return [] }
-        // Behind the leader, it may know of grants that are over meanwhile.
+        // A server that lags behind the leader may hold grants that have since ended.
         self.settle(at: self.ballot, isLatest: committed == self.ballot)
         return [.keep, .settled] + self.leave(now)
     }
 
-    /// - Parameter isLatest: nothing later was settled when this was said.
+    /// - Parameter isLatest: the leader had committed nothing newer when it sent this.
     mutating func settle(at ballot: Ballot, isLatest: Bool = true) {
         guard ballot == self.ballot, ballot >= self.settledBallot else { return }
         if isLatest { self.isCurrent = true }
@@ -129,7 +130,7 @@ package struct Assignments: Sendable {
         self.settledBallot = ballot
     }
 
-    // MARK: Ports that are taken back
+    // MARK: Reclaiming ports
 
     /// Asks for listeners to be closed, once for each grant that ends.
     mutating func leave(_ now: Instant) -> [AssignmentsAction] {
@@ -143,7 +144,7 @@ package struct Assignments: Sendable {
         return actions
     }
 
-    /// This server listens no longer on a port.
+    /// This server has unbound a port.
     package mutating func left(
         _ port: UInt16, token: Ballot, leader: ServerName?, now: Instant
     ) -> [AssignmentsAction] {
@@ -152,16 +153,16 @@ package struct Assignments: Sendable {
         return self.repeatLeft(leader, now)
     }
 
-    /// Tells the leader, again and again until the grant is gone: it may be another leader meanwhile.
+    /// Repeats the confirmation until the grant is gone, because the leader may change meanwhile.
     private mutating func repeatLeft(_ leader: ServerName?, _ now: Instant) -> [AssignmentsAction] {
         let left = self.leaving.filter { $0.value.hasLeft }.sorted { $0.key < $1.key }
         self.repeatAt = left.isEmpty ? nil : now + .seconds(1)
         guard let leader else { return [] }
-        let words = left.prefix(AssignmentsMessage.changeLimit).map {
+        let confirmations = left.prefix(AssignmentsMessage.changeLimit).map {
             AssignmentsAction.send(.unbound($0.key, token: $0.value.token), to: leader)
         }
-        // On disk first: what this server has forgotten after a crash it would listen on again.
-        return words.isEmpty ? [] : [.persist] + words
+        // Persist first: after a crash this server would otherwise listen on the port again.
+        return confirmations.isEmpty ? [] : [.persist] + confirmations
     }
 
     // MARK: Time

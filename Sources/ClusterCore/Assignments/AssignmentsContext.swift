@@ -2,21 +2,21 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What the assignments need to know of the rest of the server when something happens.
+/// What the assignments need to know about the rest of the server to handle an event.
 package struct AssignmentsContext: Sendable {
     /// This server's term.
     package var term: UInt64
-    /// The number of a round of heartbeats that begins after this moment.
+    /// The number of the next heartbeat round.
     package var nextRound: UInt64
     /// Every server that may listen on mapped ports, this one included, with its voter id where that is known.
     package var servers: [ServerName: WireID?]
     /// Those of them that this server can reach, itself included; nil: all.
     package var reachable: Set<ServerName>?
-    /// Ports that clients' configurations claim or that are reserved for them, and how often.
+    /// The fixed ports that clients claim or have reserved, with reference counts.
     package var claimed: [UInt16: Int]
-    /// Exposures that are registered somewhere and want a port of the leader's, and how often.
+    /// The registered exposures that want a dynamic port, with reference counts.
     package var registered: [GrantHolder: Int]
-    /// Ports that are kept for the exposures that had them before there was this cluster.
+    /// Ports kept for the exposures that had them before this cluster existed.
     var carried: [CarriedPort: Int] = [:]
 
     /// The voter id of a server that can be reached.
@@ -39,53 +39,54 @@ package struct AssignmentsContext: Sendable {
     }
 }
 
-/// What is fixed for the life of the process.
+/// Settings that are fixed for the lifetime of the process.
 package struct AssignmentsConfiguration: Sendable {
-    /// The ports that the leader gives out.
+    /// The range of dynamic ports.
     package var ports: [ClosedRange<UInt16>]
-    /// A port outlives its registration by so long.
+    /// How long a port outlives its registration.
     package var retention: Duration
-    /// A leader that has not committed its first state after so long gives up.
-    package var patience: Duration
+    /// A leader that has not committed its first state within this time steps down.
+    package var commitTimeout: Duration
 
-    package init(ports: [ClosedRange<UInt16>], retention: Duration = .seconds(24 * 3_600), patience: Duration = .seconds(2)) {
+    package init(ports: [ClosedRange<UInt16>], retention: Duration = .seconds(24 * 3_600), commitTimeout: Duration = .seconds(2))
+    {
         self.ports = ports
         self.retention = retention
-        self.patience = patience
+        self.commitTimeout = commitTimeout
     }
 
-    /// How long an answer of one server is waited for before it is asked again.
+    /// The timeout of one fetch, after which the next holder is asked.
     var retry: Duration { .milliseconds(300) }
-    /// Between two whole states sent to the same server.
+    /// The minimum interval between two full states sent to the same server.
     var installSpacing: Duration { .seconds(1) }
     /// How often the leader looks for ports whose registration is gone.
     var sweep: Duration { min(self.retention / 24, .seconds(60)) }
-    /// So long a port is kept for a client that is away even when others have none.
+    /// How long an absent client keeps its port even when no other port is free.
     var grace: Duration { self.sweep * 10 }
-    /// So many ports a client may have.
+    /// The maximum number of dynamic ports for one client.
     static let portsPerClient = 64
 }
 
-/// What the assignments want done, in this order.
+/// The outputs of `Assignments`, to be performed in order.
 package enum AssignmentsAction: Equatable, Sendable {
-    /// A server may be told something by itself, too.
+    /// The recipient may be this server itself.
     case send(AssignmentsMessage, to: ServerName)
-    /// To every server that can be reached but this one.
+    /// To every other reachable server.
     case broadcast(AssignmentsMessage)
-    /// What comes behind this in the list waits until the present state is on disk.
+    /// The actions after this one wait until the current state is on disk.
     case persist
-    /// The present state is to be written to disk; nothing waits for it.
+    /// Write the current state to disk without waiting for it.
     case keep
     /// This server has its own write on disk: call `ownStored`.
     case ownStored(Ballot)
-    /// A round of heartbeats is to begin soon.
+    /// Start a heartbeat round soon.
     case wantRound
-    /// The state that a quorum has is another now.
+    /// The committed state has changed.
     case settled
     /// This server has committed in its term and answers requests.
     case serving
-    /// This server must not lead any longer.
-    case abdicate
+    /// This server must step down.
+    case stepDown
     /// Stop listening on a port.
     case unbind(UInt16, token: Ballot)
 }

@@ -1,6 +1,6 @@
 import TunnelWire
 
-/// Whose a picked port is: a client that lost its disk has the port that it had.
+/// The holder of a dynamic port. It omits the installation, so that a client that lost its disk keeps its port.
 package struct GrantHolder: Hashable, Sendable {
     package var client: String
     package var exposure: String

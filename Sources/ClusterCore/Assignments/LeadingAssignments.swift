@@ -2,13 +2,13 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What a leader keeps in mind about the assignments, from winning its term to losing it.
+/// The leader's volatile state for one term.
 struct LeadingAssignments: Sendable {
     /// ```
     /// fetching → writing ⇄ idle
     /// ```
     enum Phase: Sendable {
-        /// Asks those who hold the highest state for it, one after the other. Can transition to: writing.
+        /// Fetches the highest state from its holders, one after the other. Can transition to: writing.
         case fetching(ballot: Ballot, from: [Voter], turn: Int, askAgainAt: Instant)
         /// Waits until a quorum has the write on disk. Can transition to: idle.
         case writing(Write)
@@ -16,12 +16,12 @@ struct LeadingAssignments: Sendable {
         case idle
     }
 
-    /// A write on its way; there is never a second one.
+    /// The write in flight; there is at most one.
     struct Write: Sendable {
         var base: Ballot
         var ballot: Ballot
         var changes: [AssignmentChange]
-        /// Who is told what when it is committed.
+        /// The answers to send when it is committed.
         var answers: [(to: ServerName, id: UInt64, RequestOutcome)]
 
         var message: AssignmentsMessage { .write(base: self.base, ballot: self.ballot, changes: self.changes) }
@@ -32,32 +32,32 @@ struct LeadingAssignments: Sendable {
         var asker: ServerName
         var id: UInt64
         var request: LeaderRequest
-        /// It may be answered from what is there once a quorum has answered this round; nil: not looked at yet.
+        /// The round that a quorum must confirm before it is answered from the existing state; nil until it is first examined.
         var round: UInt64?
     }
 
-    /// A leader forgets older requests beyond so many: their askers repeat them.
+    /// Beyond this many, the oldest requests are dropped; their senders retry.
     static let waiterLimit = 4_096
 
     let term: UInt64
-    /// Who voted for this leader.
+    /// The voters that elected this leader.
     var electors: [Voter] = []
     var phase: Phase
-    /// When it gives up if its first state is not committed; nil when it is.
+    /// When it steps down unless its first state is committed; nil once that is.
     var givesUpAt: Instant?
     var waiters: [Waiter] = []
     var confirmedRound: UInt64 = 0
     /// What each voter has on disk.
     var stored: [Voter: Ballot] = [:]
-    /// Changes that nobody asked for: ends and releases.
-    var chores: [AssignmentChange] = []
-    /// Servers of which an operator has said that they are gone for good.
+    /// Queued changes that belong to no request: ending and freeing grants.
+    var cleanups: [AssignmentChange] = []
+    /// Servers that an operator has declared permanently gone.
     var gone: Set<ServerName> = []
-    /// Who has left a port whose grant ends.
+    /// The servers that have unbound each port whose grant is ending.
     var left: [UInt16: Set<ServerName>] = [:]
     /// When a whole state was last sent to a server.
     var installedAt: [ServerName: Instant] = [:]
-    /// Since when nobody is registered for a port.
+    /// Since when each port has had no registration.
     var unusedSince: [UInt16: Instant] = [:]
     var sweepAt: Instant
 
@@ -70,7 +70,7 @@ struct LeadingAssignments: Sendable {
         return deadline
     }
 
-    /// Takes a request once, however often it is asked.
+    /// Queues a request unless it is a duplicate.
     mutating func add(_ waiter: Waiter) {
         guard !self.waiters.contains(where: { $0.asker == waiter.asker && $0.id == waiter.id }) else { return }
         if self.waiters.count >= Self.waiterLimit { self.waiters.removeFirst() }

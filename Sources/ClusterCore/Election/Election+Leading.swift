@@ -4,13 +4,13 @@ import TunnelWire
 extension Election {
     // MARK: As leader
 
-    /// Sends the next round, or gives up when no quorum answers.
+    /// Sends the next heartbeat round, or steps down if the lease has expired.
     mutating func lead(
         _ rounds: LeaderRounds, _ electorate: Electorate, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
-        // Nobody can have been elected without the only voter, however late it looks at its clock.
+        // No other leader can be elected without the only voter, however late its timer fires.
         guard now < rounds.confirmedSince + self.configuration.lease || electorate.isOnlyVoter(self.own) else {
-            return self.abdicate(now: now, rng: &rng)
+            return self.stepDown(now: now, rng: &rng)
         }
         var rounds = rounds
         let round = rounds.begin(now: now)
@@ -24,12 +24,12 @@ extension Election {
             + (isConfirmed ? [.confirmed(round: rounds.confirmed)] : [])
     }
 
-    /// `committed` is put in by whoever sends it: this machine does not know what is committed.
+    /// The caller fills in `committed`, which the election does not know.
     private func heartbeat(_ round: UInt64, _ electorate: Electorate) -> LeaderHeartbeat {
         LeaderHeartbeat(term: self.term, leader: self.own, cluster: electorate.cluster, round: round, committed: .zero)
     }
 
-    /// Has a round sent soon; `confirmed` tells when a quorum has answered it. Nil when this server does not lead.
+    /// Schedules a round soon; `confirmed` reports when a quorum has acknowledged it. Nil unless this server is the leader.
     package mutating func wantRound(now: Instant) -> UInt64? {
         guard case .leading(var rounds) = self.role else { return nil }
         let round = rounds.want()
@@ -38,18 +38,17 @@ extension Election {
         return round
     }
 
-    /// The number that the next round will have, whoever asks for it.
     package var nextRound: UInt64 {
         if case .leading(let rounds) = self.role { rounds.last + 1 } else { 0 }
     }
 
-    /// Until when no other leader can have been elected, but for servers whose link to this one broke; nil: not leading.
+    /// Until then no other leader can be elected, except by servers whose link to this one broke. Nil without a lease.
     package var leaseEnds: Instant? {
         guard case .leading(let rounds) = self.role, rounds.confirmed > 0 else { return nil }
         return rounds.confirmedSince + self.configuration.lease
     }
 
-    /// Hands the lead over to a voter that can be reached.
+    /// Transfers leadership to a reachable voter.
     package func transfer(to name: ServerName) -> [ElectionAction] {
         self.isLeading ? [.send(.timeoutNow(term: self.term), to: name)] : []
     }
@@ -75,7 +74,7 @@ extension Election {
         guard heartbeat.term >= self.term else {
             return [.send(.heartbeatReply(self.reply(heartbeat.round, electorate)), to: name)]
         }
-        // Two leaders of one term would be a fault of ours; the one that was first stays.
+        // Two leaders in one term would be a bug; this one keeps its role.
         if heartbeat.term == self.term, self.isLeading { return [] }
         var actions = self.adopt(term: heartbeat.term, leader: heartbeat.leader.name, now, &rng)
         self.stickyUntil = now + self.configuration.timeout
@@ -102,8 +101,8 @@ extension Election {
         case .heartbeat(let heartbeat): self.received(heartbeat, from: name, electorate, now, &rng)
         case .heartbeatReply(let reply): self.received(reply, from: name, electorate, now, &rng)
         case .timeoutNow(let term):
-            if term == self.term, !self.isLeading, electorate.includes(self.own), electorate.isFounded {
-                self.stand(electorate, isTransfer: true, now, &rng)
+            if term == self.term, !self.isLeading, electorate.includes(self.own), electorate.isBootstrapped {
+                self.campaign(electorate, isTransfer: true, now, &rng)
             } else {
                 []
             }

@@ -4,39 +4,39 @@ import TunnelWire
 extension Election {
     // MARK: As a candidate
 
-    /// Asks whether it would be elected: nothing is promised, so a server that merely lost its links disturbs nobody.
+    /// PreVote changes no term and no vote, so a server that has merely lost its links disrupts no one.
     mutating func prevote(
         _ electorate: Electorate, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
-        self.timerAt = now + randomSpan(self.configuration.patience..<self.configuration.patience * 2, using: &rng)
+        self.timerAt = now + randomSpan(self.configuration.voteTimeout..<self.configuration.voteTimeout * 2, using: &rng)
         guard electorate.includes(self.own) else {
             self.role = .follower(leader: nil)
             self.wait(now, &rng)
             return []
         }
         self.role = .prevoting(grants: [self.own])
-        if electorate.isEnough([self.own]) { return self.stand(electorate, isTransfer: false, now, &rng) }
+        if electorate.isEnough([self.own]) { return self.campaign(electorate, isTransfer: false, now, &rng) }
         return [.broadcast(.voteRequest(self.request(electorate, isPrevote: true)))]
     }
 
-    /// Stands soon, whoever may be patient.
-    package mutating func hurry(
+    /// Starts a PreVote now, without waiting for the election timeout.
+    package mutating func campaignNow(
         _ electorate: Electorate, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         self.isLeading ? [] : self.prevote(electorate, now, &rng)
     }
 
-    /// Stands for the next term. Its own vote counts when it is on disk.
-    mutating func stand(
+    /// Becomes a candidate for the next term. Its own vote counts once it is on disk.
+    mutating func campaign(
         _ electorate: Electorate, isTransfer: Bool, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
         self.beginTerm()
-        self.role = .standing(grants: [], isTransfer: isTransfer)
-        // The voters' disks may take longer than the wait: they get twice the time after each try in vain. A further term would have them
-        // begin again.
-        let patience = self.configuration.patience * (1 << min(self.tries, 3))
+        self.role = .candidate(grants: [], isTransfer: isTransfer)
+        // The voters' disks may be slower than the timeout, and a new term would restart their writes. So the timeout doubles
+        // after each failed attempt.
+        let voteTimeout = self.configuration.voteTimeout * (1 << min(self.tries, 3))
         self.tries += 1
-        self.timerAt = now + randomSpan(patience..<patience * 2, using: &rng)
+        self.timerAt = now + randomSpan(voteTimeout..<voteTimeout * 2, using: &rng)
         let request = self.request(electorate, isPrevote: false, isTransfer: isTransfer)
         return [.persist, .ownVoteStored, .broadcast(.voteRequest(request))]
     }
@@ -45,7 +45,7 @@ extension Election {
         VoteRequest(
             term: isPrevote ? self.term + 1 : self.term, candidate: self.own, cluster: electorate.cluster,
             epoch: electorate.voters.epoch, isPrevote: isPrevote, isTransfer: isTransfer,
-            founders: electorate.founders?.digest ?? 0)
+            bootstrapPeers: electorate.bootstrapPeers?.digest ?? 0)
     }
 
     package mutating func ownVoteStored(_ electorate: Electorate, now: Instant) -> [ElectionAction] {
@@ -53,13 +53,13 @@ extension Election {
     }
 
     private mutating func count(_ grant: VoteGrant, _ electorate: Electorate, _ now: Instant) -> [ElectionAction] {
-        guard case .standing(var grants, let isTransfer) = self.role, !grants.contains(where: { $0.voter == grant.voter }) else {
+        guard case .candidate(var grants, let isTransfer) = self.role, !grants.contains(where: { $0.voter == grant.voter }) else {
             return []
         }
         grants.append(grant)
-        // Its own vote is among those that make it leader: a quorum that has it on disk.
+        // The quorum must include its own vote, which shows that the term is on its disk.
         guard grants.contains(where: { $0.voter == self.own }), electorate.isEnough(grants.map(\.voter)) else {
-            self.role = .standing(grants: grants, isTransfer: isTransfer)
+            self.role = .candidate(grants: grants, isTransfer: isTransfer)
             return []
         }
         self.role = .leading(LeaderRounds(now: now))
@@ -81,7 +81,7 @@ extension Election {
             }
             grants.append(reply.voter)
             self.role = .prevoting(grants: grants)
-            return electorate.isEnough(grants) ? self.stand(electorate, isTransfer: false, now, &rng) : []
+            return electorate.isEnough(grants) ? self.campaign(electorate, isTransfer: false, now, &rng) : []
         }
         guard reply.term == self.term else { return [] }
         return self.count(VoteGrant(voter: reply.voter, ballot: reply.ballot), electorate, now)
@@ -130,25 +130,25 @@ extension Election {
         return actions + [.send(.voteReply(reply), to: name)]
     }
 
-    /// Not while a leader was heard of lately, nor shortly after boot: before, this server may have promised its patience to
-    /// one. And never a stranger.
+    /// Ignores candidates of another cluster. Also ignores all candidates shortly after a heartbeat, and shortly after a start:
+    /// the previous process may have acknowledged a lease that is still running.
     private func mayHear(_ request: VoteRequest, _ electorate: Electorate, _ now: Instant) -> Bool {
         guard request.cluster == electorate.cluster || request.cluster == nil || electorate.cluster == nil else { return false }
         if request.isTransfer { return true }
         if case .leading(let rounds) = self.role { return now >= rounds.confirmedSince + self.configuration.timeout }
-        return now >= self.stickyUntil || (electorate.isFounded && electorate.voters.voters == [self.own])
+        return now >= self.stickyUntil || (electorate.isBootstrapped && electorate.voters.voters == [self.own])
     }
 
-    /// Whether the candidate counts by a voter set that is not known to be over, or founds what this server wants founded.
+    /// Whether the candidate's voter set is not known to be superseded or, for a bootstrap, its peers match this server's.
     ///
-    /// A set that is later but perhaps never came into force is no reason to refuse: it could keep a majority without a leader.
-    /// Nor does it matter whether this server knows itself as a voter, since the candidate counts those that it knows. The
-    /// winner makes sure that the voters of the latest state have elected it.
+    /// A later voter set that may be uncommitted is no reason to refuse: that could leave a majority without a leader. Nor does
+    /// it matter whether this server considers itself a voter, because the candidate counts only those that it knows. The winner
+    /// verifies that a quorum of the latest state's voters elected it.
     private func agrees(with request: VoteRequest, _ electorate: Electorate) -> Bool {
         guard request.epoch == 0 else { return request.epoch >= electorate.settledEpoch }
-        guard !electorate.isFounded, electorate.includes(self.own) else { return false }
-        // The same founders, unless an operator decided them.
-        return request.founders == 0 || request.founders == electorate.founders?.digest
+        guard !electorate.isBootstrapped, electorate.includes(self.own) else { return false }
+        // The bootstrap peers must match, unless an operator requested the bootstrap.
+        return request.bootstrapPeers == 0 || request.bootstrapPeers == electorate.bootstrapPeers?.digest
     }
 
     private func refusal(_ request: VoteRequest, _ electorate: Electorate) -> VoteReply {

@@ -2,27 +2,27 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What an `Election` wants done, in this order.
+/// The outputs of an `Election`, to be performed in order.
 package enum ElectionAction: Equatable, Sendable {
     case send(ElectionMessage, to: ServerName)
-    /// To every server that can be reached.
+    /// To every reachable server.
     case broadcast(ElectionMessage)
-    /// Term and vote have changed: what comes behind this in the list waits until they are on disk, and is dropped if the term
-    /// is another by then.
+    /// The term or vote has changed. The actions after this one wait until both are on disk, and are dropped if the term has
+    /// changed by then.
     case persist
     /// This server's own vote is on disk: call `ownVoteStored`.
     case ownVoteStored
-    /// This server leads its term.
+    /// This server has become the leader.
     case won(grants: [VoteGrant])
-    /// It does not any more.
+    /// This server is no longer the leader.
     case lost
-    /// A quorum has acknowledged this round of heartbeats, and all before.
+    /// A quorum has acknowledged this heartbeat round and all earlier ones.
     case confirmed(round: UInt64)
-    /// A server that can be reached holds a state of this ballot.
+    /// A reachable server holds the state of this ballot.
     case heard(ServerName, ballot: Ballot)
 }
 
-/// A vote for this server, and what state the voter holds.
+/// A vote for this server, with the ballot of the voter's state.
 package struct VoteGrant: Equatable, Sendable {
     package var voter: Voter
     package var ballot: Ballot
@@ -32,16 +32,16 @@ package struct VoteGrant: Equatable, Sendable {
 /// no log, so a vote does not depend on what the candidate holds: the winner fetches the latest state from its voters.
 package struct Election: Sendable {
     /// ```
-    /// follower → prevoting → standing → leading → follower
+    /// follower → prevoting → candidate → leading → follower
     ///    ↑___________|___________|
     /// ```
     enum Role: Equatable, Sendable {
-        /// Can transition to: prevoting, standing (when the leader hands over).
+        /// Can transition to: prevoting, candidate (on a leadership transfer).
         case follower(leader: ServerName?)
-        /// Asks whether it would be elected. Can transition to: follower, standing.
+        /// Asks whether it would be elected. Can transition to: follower, candidate.
         case prevoting(grants: [Voter])
         /// Can transition to: follower, leading, prevoting.
-        case standing(grants: [VoteGrant], isTransfer: Bool)
+        case candidate(grants: [VoteGrant], isTransfer: Bool)
         /// Can transition to: follower.
         case leading(LeaderRounds)
     }
@@ -51,16 +51,15 @@ package struct Election: Sendable {
     package private(set) var term: UInt64
     package private(set) var votedFor: Voter?
     var role = Role.follower(leader: nil)
-    /// No vote against the leader, or shortly after boot, before this.
+    /// No vote is granted before this time, which follows a heartbeat or the start by one election timeout.
     var stickyUntil: Instant
-    /// When something is due, whatever the role.
+    /// The next deadline, in any role.
     var timerAt: Instant
-    /// How often in a row this server has stood in vain.
+    /// The number of consecutive failed candidacies.
     var tries = 0
     let mutation: Mutation
 
-    /// - Parameters:
-    ///   - term: the one kept on disk; so is `votedFor`.
+    /// `term` and `votedFor` are the values on disk.
     package init(
         own: Voter, term: UInt64, votedFor: Voter?, configuration: ElectionConfiguration, mutation: Mutation = Mutation(nil),
         now: Instant, rng: inout some RandomNumberGenerator
@@ -80,19 +79,19 @@ package struct Election: Sendable {
         if case .leading = self.role { true } else { false }
     }
 
-    package var isStanding: Bool {
+    package var isCandidate: Bool {
         switch self.role {
-        case .prevoting, .standing: true
+        case .prevoting, .candidate: true
         case .follower, .leading: false
         }
     }
 
-    /// Who leads the present term, as far as this server has heard.
+    /// The leader of the current term, if known.
     package var leader: ServerName? {
         switch self.role {
         case .follower(let leader): leader
         case .leading: self.own.name
-        case .prevoting, .standing: nil
+        case .prevoting, .candidate: nil
         }
     }
 
@@ -104,22 +103,22 @@ package struct Election: Sendable {
         guard now >= self.timerAt else { return [] }
         switch self.role {
         case .leading(let rounds): return self.lead(rounds, electorate, now, &rng)
-        case .standing(let grants, _) where !grants.contains(where: { $0.voter == self.own }):
-            // The disk has not written its own vote yet. A further term would have it write once more, and never be done.
-            self.timerAt = now + randomSpan(self.configuration.patience..<self.configuration.patience * 2, using: &rng)
+        case .candidate(let grants, _) where !grants.contains(where: { $0.voter == self.own }):
+            // Its own vote is not on disk yet. A new term would need another write, and a slow disk would never catch up.
+            self.timerAt = now + randomSpan(self.configuration.voteTimeout..<self.configuration.voteTimeout * 2, using: &rng)
             return []
-        case .follower, .prevoting, .standing: return self.prevote(electorate, now, &rng)
+        case .follower, .prevoting, .candidate: return self.prevote(electorate, now, &rng)
         }
     }
 
-    /// Waits for a leader from now on.
+    /// Restarts the election timeout.
     mutating func wait(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.timerAt = now + randomSpan(self.configuration.timeout..<self.configuration.timeout * 2, using: &rng)
     }
 
     // MARK: Terms
 
-    /// Follows a higher term; what this server did in its own is over.
+    /// Moves to a higher term, or accepts the leader of the current one.
     mutating func adopt(
         term: UInt64, leader: ServerName?, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
@@ -134,7 +133,7 @@ package struct Election: Sendable {
         return (wasLeading ? [.lost] : []) + (isNew ? [.persist] : [])
     }
 
-    /// Somebody acts in a term, its leader where that is known.
+    /// Another server has sent a message of this term; `leader` is that term's leader, if known.
     package mutating func heard(
         term: UInt64, leader: ServerName?, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ElectionAction] {
@@ -142,14 +141,14 @@ package struct Election: Sendable {
         return self.adopt(term: term, leader: leader, now, &rng)
     }
 
-    /// No elections take a cluster so far ahead of a server that was away. Such a term is a fault of whoever says it: followed, it
-    /// would be on every disk, and leave no room for a next one.
-    func isCredible(_ term: UInt64) -> Bool { term <= self.term || term - self.term <= Self.longestLeap }
+    /// No sequence of elections takes a cluster this far ahead, so such a term is a bug in the sender. Adopting it would store it
+    /// on every disk and could leave no room for a next term.
+    func isCredible(_ term: UInt64) -> Bool { term <= self.term || term - self.term <= Self.maximumTermJump }
 
-    static let longestLeap = UInt64(1) << 32
+    static let maximumTermJump = UInt64(1) << 32
 
     /// Stops leading, for example because the first state could not be committed.
-    package mutating func abdicate(now: Instant, rng: inout some RandomNumberGenerator) -> [ElectionAction] {
+    package mutating func stepDown(now: Instant, rng: inout some RandomNumberGenerator) -> [ElectionAction] {
         guard self.isLeading else { return [] }
         self.role = .follower(leader: nil)
         self.wait(now, &rng)
@@ -165,13 +164,14 @@ package struct Election: Sendable {
 
     // MARK: Links
 
-    /// The last link to a server is gone. If it led, and did not merely fall silent, its place is free at once.
+    /// The last link to a server has ended. If that was the leader and the link did not merely time out, an election starts at
+    /// once.
     package mutating func unlinked(
         _ name: ServerName, _ ending: LinkEnding, now: Instant, rng: inout some RandomNumberGenerator
     ) {
         guard ending != .silent, case .follower(leader: name) = self.role else { return }
         self.role = .follower(leader: nil)
         self.stickyUntil = now
-        self.timerAt = now + randomSpan(.zero..<self.configuration.upgrades, using: &rng)
+        self.timerAt = now + randomSpan(.zero..<self.configuration.failoverDelay, using: &rng)
     }
 }

@@ -1,10 +1,10 @@
 import Support
 
-/// The spans of time of an election, all derived from E.
+/// The election's timeouts, all derived from the election timeout E.
 package struct ElectionConfiguration: Sendable {
-    /// E: without a leader for so long, and up to as long again, a server stands for election.
+    /// E: a server starts an election after a random time between E and 2E without a leader.
     package var timeout: Duration
-    /// No other server can ever link to this one, so nobody waits for its heartbeats.
+    /// No other server can ever link to this one, so its heartbeats have no recipient.
     package var isAlone: Bool
 
     package init(timeout: Duration = .seconds(1), isAlone: Bool = false) {
@@ -12,22 +12,21 @@ package struct ElectionConfiguration: Sendable {
         self.isAlone = isAlone
     }
 
-    /// Between two heartbeats of a leader.
     var heartbeatInterval: Duration { self.timeout / 5 }
-    /// The same for a server that is alone. Rounds that are asked for do not wait for it.
+    /// The heartbeat interval of a standalone server. Requested rounds do not wait for it.
     var loneInterval: Duration { self.timeout * 10 }
-    /// A round of heartbeats that a quorum answered keeps the lead for so long, counted from when it was sent. Shorter than E
-    /// by what two clocks may differ that run 10 % wrong, one fast and one slow.
+    /// How long an acknowledged heartbeat round secures the leadership, counted from when it was sent. Shorter than E to tolerate
+    /// two clocks that drift by 10 % in opposite directions.
     package var lease: Duration { self.timeout * 8 / 10 }
-    /// Rounds that are asked for are at least so far apart.
+    /// The minimum interval between requested rounds.
     var roundSpacing: Duration { .milliseconds(2) }
-    /// When the leader is known to be gone: the longest that a server waits before it stands, so that not all do at once.
-    var upgrades: Duration { self.timeout * 15 / 100 }
-    /// How long a candidate waits for votes before it tries again, and up to twice that.
-    var patience: Duration { self.timeout * 15 / 100 }
+    /// The longest random delay before an election when the leader is known to be gone; it avoids split votes.
+    var failoverDelay: Duration { self.timeout * 15 / 100 }
+    /// A candidate retries after a random time between this and twice this.
+    var voteTimeout: Duration { self.timeout * 15 / 100 }
 }
 
-/// A span drawn evenly from `range`; whole nanoseconds.
+/// A duration drawn uniformly from `range`, in whole nanoseconds.
 func randomSpan(_ range: Range<Duration>, using rng: inout some RandomNumberGenerator) -> Duration {
     let low = range.lowerBound.wholeNanoseconds
     let high = range.upperBound.wholeNanoseconds

@@ -1,37 +1,37 @@
 import ClusterAPI
 import TunnelWire
 
-/// Whose votes count, as the server knows it at present.
+/// The voters whose votes count, as far as this server knows.
 package struct Electorate: Sendable {
-    /// The latest voters; of epoch 0 while the cluster is not founded.
+    /// The latest voter set; its epoch is 0 before the bootstrap.
     package var voters: VoterSet
-    /// The epoch of the latest voter set of which this server knows that it came into force; 0: it knows of none.
+    /// The epoch of the latest voter set known to be committed; 0 if there is none.
     package var settledEpoch: UInt64
     package var cluster: WireID?
     /// The ballot of the state that this server holds.
     package var ballot: Ballot
-    /// Who has to agree to the founding; nil on a server that does not take part in it.
-    package var founders: Founders?
+    /// The servers that must agree to the bootstrap; nil on a server that takes no part in it.
+    package var bootstrapPeers: BootstrapPeers?
     private let mutation: Mutation
 
     package init(
-        voters: VoterSet, settledEpoch: UInt64, cluster: WireID?, ballot: Ballot, founders: Founders?,
+        voters: VoterSet, settledEpoch: UInt64, cluster: WireID?, ballot: Ballot, bootstrapPeers: BootstrapPeers?,
         mutation: Mutation = Mutation(nil)
     ) {
         self.voters = voters
         self.settledEpoch = settledEpoch
         self.cluster = cluster
         self.ballot = ballot
-        self.founders = founders
+        self.bootstrapPeers = bootstrapPeers
         self.mutation = mutation
     }
 
-    /// The servers that found a cluster: before there is a voter set, each and every one has to agree, so that no two
-    /// foundings succeed.
-    package struct Founders: Equatable, Sendable {
+    /// The servers that bootstrap a cluster. Before there is a voter set they must agree unanimously, so that two bootstraps
+    /// cannot both succeed.
+    package struct BootstrapPeers: Equatable, Sendable {
         /// How many there are, this server included.
         package var count: Int
-        /// The same on all servers whose configuration names the same peers; 0: an operator's wish.
+        /// Equal on all servers that are configured with the same peers; 0 for a bootstrap that an operator requested.
         package var digest: UInt64
 
         package init(count: Int, digest: UInt64) {
@@ -40,26 +40,24 @@ package struct Electorate: Sendable {
         }
     }
 
-    var isFounded: Bool { self.voters.epoch > 0 }
+    var isBootstrapped: Bool { self.voters.epoch > 0 }
 
-    /// Whether this voter has a voice.
+    /// Whether this voter's vote counts.
     func includes(_ voter: Voter) -> Bool {
-        guard self.isFounded else { return self.founders != nil }
+        guard self.isBootstrapped else { return self.bootstrapPeers != nil }
         if self.mutation(.voteWithoutDisk) { return self.voters.voter(named: voter.name) != nil }
         return self.voters.contains(voter)
     }
 
-    /// Whether there is no other voter.
     func isOnlyVoter(_ voter: Voter) -> Bool { self.voters.voters == [voter] }
 
-    /// How many voters have to agree.
     var quorum: Int { self.mutation(.leadAlone) ? 1 : self.voters.quorum }
 
-    /// Whether those are enough to lead.
+    /// Whether these votes win an election.
     func isEnough(_ grants: some Collection<Voter>) -> Bool {
-        guard self.isFounded else {
-            // A founder that voted, lost its disk and voted again is still one.
-            return self.founders.map { Set(grants.map(\.name)).count >= $0.count } ?? false
+        guard self.isBootstrapped else {
+            // Count names: a peer that voted, lost its disk and voted again counts once.
+            return self.bootstrapPeers.map { Set(grants.map(\.name)).count >= $0.count } ?? false
         }
         return grants.count { self.includes($0) } >= self.quorum
     }

@@ -2,18 +2,18 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// The heartbeats of a leader in its term, and which of them a quorum has answered.
+/// A leader's heartbeat rounds in its term, and which of them a quorum has acknowledged.
 struct LeaderRounds: Equatable, Sendable {
     /// The last one that was sent; 0: none yet.
     private(set) var last: UInt64 = 0
     private(set) var lastSentAt: Instant
     /// The last one that a quorum has answered.
     private(set) var confirmed: UInt64 = 0
-    /// When that one was sent; before the first, when the lead was won.
+    /// When that round was sent; before the first, when the election was won.
     private(set) var confirmedSince: Instant
-    /// A round beyond `last` that somebody waits for.
+    /// A requested round, if it is beyond `last`.
     private(set) var wanted: UInt64 = 0
-    /// Those not confirmed yet, by number.
+    /// The send times of the unconfirmed rounds.
     private var sentAt: [UInt64: Instant] = [:]
     private var answered: [Voter: UInt64] = [:]
 
@@ -44,7 +44,7 @@ struct LeaderRounds: Equatable, Sendable {
         return self.settle(own, electorate)
     }
 
-    /// The highest round that a quorum has answered; the leader itself has answered all.
+    /// Advances `confirmed` to the highest round that a quorum has acknowledged. The leader counts for all its rounds.
     mutating func settle(_ own: Voter, _ electorate: Electorate) -> Bool {
         var rounds = electorate.voters.voters.map { $0 == own ? self.last : self.answered[$0] ?? 0 }
         rounds.sort(by: >)

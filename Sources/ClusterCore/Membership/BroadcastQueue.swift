@@ -1,6 +1,6 @@
 import TunnelWire
 
-/// Of whom there is news, and how often it is still to be passed on with other messages.
+/// The members whose updates are piggybacked on other messages, each with its remaining transmissions.
 struct BroadcastQueue: Sendable {
     private struct Entry {
         var name: ServerName
@@ -12,7 +12,7 @@ struct BroadcastQueue: Sendable {
 
     var isEmpty: Bool { self.entries.isEmpty }
 
-    /// About three times as often as it takes for a rumour to reach `members`.
+    /// About three times the number of gossip rounds needed to reach `members` servers.
     static func repetitions(members: Int) -> Int { 3 * (Int.bitWidth - members.leadingZeroBitCount) }
 
     mutating func put(_ name: ServerName, times: Int) {

@@ -1,44 +1,44 @@
 import Support
 import TunnelWire
 
-/// What this server is finding out about one member.
+/// The ongoing failure detection for one member.
 struct Inquiry: Sendable {
     var probe: Probe?
     var suspicion: Suspicion?
-    var evidence: Evidence?
+    var crashCheck: CrashCheck?
 
-    var isEmpty: Bool { self.probe == nil && self.suspicion == nil && self.evidence == nil }
+    var isEmpty: Bool { self.probe == nil && self.suspicion == nil && self.crashCheck == nil }
 
     var deadline: Instant? {
         var deadline = Instant.earlier(self.probe?.indirectAt, self.probe?.deadline)
         deadline = Instant.earlier(deadline, self.suspicion?.deadline)
-        return Instant.earlier(deadline, self.evidence?.windowEnd)
+        return Instant.earlier(deadline, self.crashCheck?.windowEnd)
     }
 }
 
 /// A ping that waits for its answer.
 struct Probe: Sendable {
     var sequence: UInt64
-    /// When others are asked to ping as well; nil: they are asked.
+    /// When the indirect probes start; nil once they have.
     var indirectAt: Instant?
     var deadline: Instant
-    /// Who was asked, and when.
+    /// The members that were asked to probe indirectly.
     var helpers: [ServerName] = []
     var askedAt: Instant?
-    /// Who of them had no answer either, but said so: this server hears well.
+    /// The helpers that reported no answer, which shows that this server's own network works.
     var nacks: Set<ServerName> = []
 }
 
 /// The time that a suspected member has to refute.
 struct Suspicion: Sendable {
     var begun: Instant
-    /// This server has found it silent itself; otherwise it was told.
+    /// This server's own probe failed; otherwise it learned of the suspicion by gossip.
     var isOwn: Bool
-    /// The local health when it began.
+    /// The local health multiplier when it began.
     var multiplier: Int
     /// When the member is declared dead.
     var deadline: Instant
-    /// How long, and how often, it was put off because this server was late.
+    /// By how much and how often it was extended because this server was stalled.
     var postponement = Duration.zero
     var postponements = 0
 
@@ -49,7 +49,7 @@ struct Suspicion: Sendable {
         self.deadline = begun
     }
 
-    /// Counts from now on again.
+    /// Restarts the timeout from now.
     mutating func restart(now: Instant) {
         self.deadline = now + (self.deadline - self.begun - self.postponement)
         self.begun = now
@@ -61,7 +61,7 @@ struct Suspicion: Sendable {
         self.deadline = self.deadline + span
     }
 
-    /// How long a member has: from the longest span without anybody else who suspects it, quickly down to the shortest.
+    /// The suspicion timeout: the maximum without confirmations, falling quickly to the minimum with them.
     static func span(
         confirmations: Int, expected: Int, configuration: MembershipConfiguration
     ) -> Duration {
@@ -72,45 +72,44 @@ struct Suspicion: Sendable {
     }
 }
 
-/// A member's link broke, or nobody listens at its address: it is probably gone.
-struct Evidence: Sendable {
-    /// Of the requests to the helpers.
+/// A member's link broke or a dial to it was refused, so it has probably crashed.
+struct CrashCheck: Sendable {
+    /// The sequence number of the requests to the helpers.
     var sequence: UInt64
-    /// So long the helpers have to reach it; nil: that time is over.
+    /// The deadline for the helpers to reach it; nil once it has passed.
     var windowEnd: Instant?
-    /// Dialled again since, and refused.
+    /// A further dial was refused.
     var isRefused = false
-    /// Who was asked to reach it.
+    /// The members that were asked to probe it.
     var helpers: [ServerName]
-    /// Who of them could not.
+    /// The helpers that could not reach it.
     var unreachable: Set<ServerName> = []
 
-    /// Nobody reaches it: it is dead.
-    var isProof: Bool {
+    /// Its port is closed and no helper reaches it: it is dead.
+    var isConclusive: Bool {
         self.isRefused && (self.windowEnd == nil || self.helpers.allSatisfy(self.unreachable.contains))
     }
 }
 
-/// A ping for another who had no answer.
+/// A ping on behalf of another member whose own got no answer.
 struct IndirectProbe: Sendable {
     var requester: ServerName
-    /// The requester's.
     var requestSequence: UInt64
     var target: ServerName
-    /// Of the ping.
+    /// The sequence number of this server's ping.
     var sequence: UInt64
     var deadline: Instant
 }
 
-/// How well this server keeps its own time (Lifeguard): one that is itself late gives others more time.
+/// Lifeguard's local health: a server that is itself slow gives others more time.
 struct LocalHealth: Sendable {
-    /// 0: well.
+    /// 0 is healthy.
     private(set) var score = 0
     private var worsenedAt: Instant?
 
     func multiplier(limit: Int) -> Int { min(1 + self.score, limit) }
 
-    /// Once in `spacing` at most: one hiccup shows in many ways.
+    /// At most once per `spacing`, because one stall has many symptoms.
     mutating func worsen(now: Instant, spacing: Duration, limit: Int) {
         if let last = self.worsenedAt, now < last + spacing { return }
         self.worsenedAt = now

@@ -2,29 +2,28 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What is known of one member: the highest of all that was said of it.
+/// The state of one member: the highest of all updates about it.
 ///
-/// What is said of a member is totally ordered, and merging takes the higher of two; so it does not matter in which order,
-/// or how often, news arrive.
+/// Updates are totally ordered and a merge takes the higher one, so their order and repetition do not matter.
 struct MemberRecord: Equatable, Sendable {
     var name: ServerName
     var incarnation: Incarnation
     var state: MemberView.State
-    /// Who had no answer from it, while it is suspect: sorted, the first `Limits.suspecters`.
+    /// While it is suspect, the servers that got no answer from it: sorted, at most `Limits.suspecters`.
     var suspecters: [ServerName] = []
     /// Dead or left: when it is forgotten. Restarting: when it has to be back.
     var until: Instant?
     var addresses: [PeerAddress]
     var id: WireID
     var instance: WireID
-    // This server's own affairs, which take no part in merging.
+    // Local state, not merged.
 
-    /// When it last told the member what is said of it.
+    /// When this server last sent the member its own record.
     var toldAt: Instant?
-    /// When it last heard the member itself.
+    /// When this server last received a message from the member.
     var heardAt: Instant?
 
-    /// A member that is well.
+    /// A live member.
     init(name: ServerName, addresses: [PeerAddress], id: WireID, instance: WireID, incarnation: Incarnation) {
         self.name = name
         self.incarnation = incarnation
@@ -56,7 +55,7 @@ struct MemberRecord: Equatable, Sendable {
         }
     }
 
-    /// As others are told of it at this moment.
+    /// The record as it is gossiped at `now`.
     func update(now: Instant) -> MemberUpdate {
         let span = UInt32(clamping: self.until.map { max(0, ($0 - now).wholeMilliseconds) } ?? 0)
         let status: MemberUpdate.Status =
@@ -79,13 +78,13 @@ struct MemberRecord: Equatable, Sendable {
     /// It is dead or has left: only a later incarnation brings it back.
     var isGone: Bool { self.state == .dead || self.state == .left }
 
-    /// It asked for patience.
-    func isExcused(now: Instant) -> Bool {
+    /// It has announced a restart whose deadline has not passed.
+    func isRestartPending(now: Instant) -> Bool {
         guard self.state == .restarting, let until = self.until else { return false }
         return now < until
     }
 
-    /// Takes over what is higher, and joins what is equal. True: that was news worth passing on.
+    /// Adopts a higher record, or combines an equal one. Returns whether there is a change to gossip.
     mutating func merge(_ other: MemberRecord) -> Bool {
         switch Self.order(self, other) {
         case .orderedBefore:
@@ -94,7 +93,7 @@ struct MemberRecord: Equatable, Sendable {
             (self.toldAt, self.heardAt) = (toldAt, heardAt)
             return true
         case .equal:
-            // Of two memories of one end the shorter one holds, or no member would ever be forgotten by all.
+            // The earlier expiry wins, or a dead member would never be forgotten by all servers.
             self.until = Instant.earlier(self.until, other.until)
             return self.suspect(by: other.suspecters)
         case .orderedAfter:
@@ -102,7 +101,7 @@ struct MemberRecord: Equatable, Sendable {
         }
     }
 
-    /// These suspect it too. True: that was new.
+    /// Adds suspecters. Returns whether that changed the record.
     mutating func suspect(by names: [ServerName]) -> Bool {
         let joined = Self.bounded(self.suspecters + names)
         guard joined != self.suspecters else { return false }
@@ -116,8 +115,8 @@ struct MemberRecord: Equatable, Sendable {
 extension MemberRecord {
     enum Order { case orderedBefore, equal, orderedAfter }
 
-    /// A later generation overrides all; within one, good-bye is final, then the higher counter holds, then the worse news.
-    /// Two lives with the same generation are told apart in some order that all agree on, until the living one raises its own.
+    /// A later generation overrides everything. Within one, `left` is final, then the higher counter wins, then the worse state.
+    /// Two processes with the same generation are ordered arbitrarily but consistently, until the live one raises its generation.
     static func order(_ left: MemberRecord, _ right: MemberRecord) -> Order {
         let keys = zip(left.weights, right.weights)
         for (one, other) in keys where one != other { return one < other ? .orderedBefore : .orderedAfter }
@@ -128,14 +127,14 @@ extension MemberRecord {
 
     private var weights: [UInt64] {
         [
-            self.incarnation.generation, self.state == .left ? 1 : 0, self.incarnation.counter, Self.badness(self.state),
+            self.incarnation.generation, self.state == .left ? 1 : 0, self.incarnation.counter, Self.severity(self.state),
             self.instance.high, self.instance.low, self.id.high, self.id.low,
         ]
     }
 
     private var addressText: String { self.addresses.map { "\($0.host) \($0.port)" }.joined(separator: ",") }
 
-    static func badness(_ state: MemberView.State) -> UInt64 {
+    static func severity(_ state: MemberView.State) -> UInt64 {
         switch state {
         case .alive: 0
         case .restarting: 1

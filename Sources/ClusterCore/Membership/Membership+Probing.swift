@@ -1,7 +1,7 @@
 import Support
 import TunnelWire
 
-/// Asking members whether they are there, directly and through others.
+/// Direct and indirect probes.
 extension Membership {
     /// Every probe interval.
     mutating func tick(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
@@ -33,7 +33,7 @@ extension Membership {
         for name in forgotten {
             self.records[name] = nil
             self.inquiries[name] = nil
-            self.news.remove(name)
+            self.broadcasts.remove(name)
             self.actions.append(.forgotten(name))
         }
         self.names.removeAll { self.records[$0] == nil }
@@ -43,7 +43,7 @@ extension Membership {
         guard !self.names.isEmpty else { return }
         var wanted = max(1, min(self.names.count, self.configuration.probeBudget / self.names.count))
         var looked = 0
-        // Who is met twice, at the end of one round and in the next, is probed once.
+        // A member that comes up twice, at the end of one round and in the next, is probed once.
         while wanted > 0, looked < 2 * self.names.count {
             if self.round.isEmpty { self.round = self.names.shuffled(using: &rng) }
             looked += 1
@@ -55,9 +55,9 @@ extension Membership {
 
     private func mayBeProbed(_ name: ServerName, _ now: Instant) -> Bool {
         guard let record = self.records[name], self.inquiries[name]?.probe == nil else { return false }
-        // A dead one that has a link may have come back without having heard that it is thought dead.
+        // A dead member with a link may have returned without knowing that it was declared dead.
         if record.isGone { return record.state == .dead && self.links.contains(name) }
-        return !record.isExcused(now: now)
+        return !record.isRestartPending(now: now)
     }
 
     mutating func beginProbe(of name: ServerName, _ now: Instant) {
@@ -69,17 +69,17 @@ extension Membership {
             deadline: now + self.configuration.probeTimeout * self.multiplier)
         self.inquiries[name, default: Inquiry()].probe = probe
         if hasLink {
-            self.send(.ping(sequence: probe.sequence, updates: self.newsFor(name, now)), to: name)
+            self.send(.ping(sequence: probe.sequence, updates: self.piggyback(name, now)), to: name)
         } else {
             self.askHelpers(about: name, now)
         }
     }
 
-    /// Does what is due for one member.
-    mutating func pursue(_ name: ServerName, _ now: Instant) {
-        if let end = self.inquiries[name]?.evidence?.windowEnd, end <= now {
-            self.inquiries[name]?.evidence?.windowEnd = nil
-            self.weighEvidence(of: name, now)
+    /// Handles the expired deadlines of one member.
+    mutating func handleDeadlines(_ name: ServerName, _ now: Instant) {
+        if let end = self.inquiries[name]?.crashCheck?.windowEnd, end <= now {
+            self.inquiries[name]?.crashCheck?.windowEnd = nil
+            self.evaluateCrashCheck(of: name, now)
         }
         if let suspicion = self.inquiries[name]?.suspicion, suspicion.deadline <= now {
             self.endSuspicion(suspicion, of: name, now)
@@ -93,8 +93,8 @@ extension Membership {
         }
     }
 
-    /// None of the helpers said in time that it had no answer either, although one of them talks to this server: what is
-    /// heard here is heard late. Helpers that say nothing at all may be gone themselves.
+    /// Whether no helper sent a nack in time although one of them is alive, which suggests that this server receives late.
+    /// Helpers that are completely silent may have failed themselves.
     private func isLate(_ probe: Probe) -> Bool {
         guard probe.nacks.isEmpty, let asked = probe.askedAt else { return false }
         return probe.helpers.contains { name in
@@ -111,7 +111,7 @@ extension Membership {
         self.inquiries[name]?.probe?.helpers = helpers
         self.inquiries[name]?.probe?.askedAt = now
         for helper in helpers {
-            self.send(.pingRequest(sequence: probe.sequence, target: name, updates: self.newsFor(helper, now)), to: helper)
+            self.send(.pingRequest(sequence: probe.sequence, target: name, updates: self.piggyback(helper, now)), to: helper)
         }
     }
 
@@ -120,20 +120,20 @@ extension Membership {
     mutating func answer(_ message: MembershipMessage, from peer: ServerName, _ now: Instant) {
         switch message {
         case .ping(let sequence, _):
-            self.send(.ack(sequence: sequence, updates: self.newsFor(peer, now)), to: peer)
+            self.send(.ack(sequence: sequence, updates: self.piggyback(peer, now)), to: peer)
         case .ack(let sequence, _):
-            self.finishErrands(to: peer, sequence: sequence, now)
+            self.finishIndirectProbes(to: peer, sequence: sequence, now)
         case .pingRequest(let sequence, let target, _):
-            self.runErrand(for: peer, sequence: sequence, target: target, now)
+            self.startIndirectProbe(for: peer, sequence: sequence, target: target, now)
         case .indirectAck(let sequence, let target, _):
             guard let inquiry = self.inquiries[target] else { return }
-            guard inquiry.probe?.sequence == sequence || inquiry.evidence?.sequence == sequence else { return }
+            guard inquiry.probe?.sequence == sequence || inquiry.crashCheck?.sequence == sequence else { return }
             self.reached(target, now)
         case .indirectNack(let sequence, let target, _, _):
             if self.inquiries[target]?.probe?.sequence == sequence { self.inquiries[target]?.probe?.nacks.insert(peer) }
-            if self.inquiries[target]?.evidence?.sequence == sequence {
-                self.inquiries[target]?.evidence?.unreachable.insert(peer)
-                self.weighEvidence(of: target, now)
+            if self.inquiries[target]?.crashCheck?.sequence == sequence {
+                self.inquiries[target]?.crashCheck?.unreachable.insert(peer)
+                self.evaluateCrashCheck(of: target, now)
             }
         case .gossip: break
         case .sync(_, let wantsAnswer):
@@ -142,59 +142,63 @@ extension Membership {
         }
     }
 
-    // MARK: Errands
+    // MARK: Probing for other members
 
-    /// So many pings for others at a time.
-    private static var errandLimit: Int { 512 }
+    /// The maximum number of concurrent probes for other members.
+    private static var indirectProbeLimit: Int { 512 }
 
-    private mutating func runErrand(for peer: ServerName, sequence: UInt64, target: ServerName, _ now: Instant) {
+    private mutating func startIndirectProbe(for peer: ServerName, sequence: UInt64, target: ServerName, _ now: Instant) {
         if target == self.me.name {
-            return self.send(.indirectAck(sequence: sequence, target: target, updates: self.newsFor(peer, now)), to: peer)
+            return self.send(.indirectAck(sequence: sequence, target: target, updates: self.piggyback(peer, now)), to: peer)
         }
-        guard self.links.contains(target), self.errands.count < Self.errandLimit else {
+        guard self.links.contains(target), self.pendingProbes.count < Self.indirectProbeLimit else {
             let hasLink = self.links.contains(target)
             let nack = MembershipMessage.indirectNack(
-                sequence: sequence, target: target, hasLink: hasLink, updates: self.newsFor(peer, now))
+                sequence: sequence, target: target, hasLink: hasLink, updates: self.piggyback(peer, now))
             return self.send(nack, to: peer)
         }
         self.lastSequence += 1
-        self.errands.append(
+        self.pendingProbes.append(
             IndirectProbe(
                 requester: peer, requestSequence: sequence, target: target, sequence: self.lastSequence,
-                deadline: now + self.configuration.errandTimeout))
-        self.send(.ping(sequence: self.lastSequence, updates: self.newsFor(target, now)), to: target)
+                deadline: now + self.configuration.indirectProbeTimeout))
+        self.send(.ping(sequence: self.lastSequence, updates: self.piggyback(target, now)), to: target)
     }
 
-    private mutating func finishErrands(to target: ServerName, sequence: UInt64, _ now: Instant) {
-        let done = self.takeErrands { $0.target == target && $0.sequence == sequence }
-        for errand in done {
-            let updates = self.newsFor(errand.requester, now)
-            self.send(.indirectAck(sequence: errand.requestSequence, target: target, updates: updates), to: errand.requester)
+    private mutating func finishIndirectProbes(to target: ServerName, sequence: UInt64, _ now: Instant) {
+        let done = self.takeIndirectProbes { $0.target == target && $0.sequence == sequence }
+        for indirectProbe in done {
+            let updates = self.piggyback(indirectProbe.requester, now)
+            self.send(
+                .indirectAck(sequence: indirectProbe.requestSequence, target: target, updates: updates),
+                to: indirectProbe.requester)
         }
     }
 
     /// The link to `target` is gone.
-    mutating func refuseErrands(to target: ServerName, _ now: Instant) {
-        self.takeErrands { $0.requester == target }
-        self.giveUp(self.takeErrands { $0.target == target }, hasLink: false, now)
+    mutating func failIndirectProbes(to target: ServerName, _ now: Instant) {
+        self.takeIndirectProbes { $0.requester == target }
+        self.giveUp(self.takeIndirectProbes { $0.target == target }, hasLink: false, now)
     }
 
-    mutating func endErrands(_ now: Instant) { self.giveUp(self.takeErrands { $0.deadline <= now }, hasLink: true, now) }
+    mutating func expireIndirectProbes(_ now: Instant) {
+        self.giveUp(self.takeIndirectProbes { $0.deadline <= now }, hasLink: true, now)
+    }
 
-    private mutating func giveUp(_ errands: [IndirectProbe], hasLink: Bool, _ now: Instant) {
-        for errand in errands {
+    private mutating func giveUp(_ pendingProbes: [IndirectProbe], hasLink: Bool, _ now: Instant) {
+        for indirectProbe in pendingProbes {
             let nack = MembershipMessage.indirectNack(
-                sequence: errand.requestSequence, target: errand.target, hasLink: hasLink,
-                updates: self.newsFor(errand.requester, now))
-            self.send(nack, to: errand.requester)
+                sequence: indirectProbe.requestSequence, target: indirectProbe.target, hasLink: hasLink,
+                updates: self.piggyback(indirectProbe.requester, now))
+            self.send(nack, to: indirectProbe.requester)
         }
     }
 
     @discardableResult
-    private mutating func takeErrands(where isMeant: (IndirectProbe) -> Bool) -> [IndirectProbe] {
-        guard !self.errands.isEmpty else { return [] }
-        let taken = self.errands.filter(isMeant)
-        if !taken.isEmpty { self.errands.removeAll(where: isMeant) }
+    private mutating func takeIndirectProbes(where isMeant: (IndirectProbe) -> Bool) -> [IndirectProbe] {
+        guard !self.pendingProbes.isEmpty else { return [] }
+        let taken = self.pendingProbes.filter(isMeant)
+        if !taken.isEmpty { self.pendingProbes.removeAll(where: isMeant) }
         return taken
     }
 }

@@ -1,7 +1,7 @@
 import Support
 import TunnelWire
 
-/// What silence and broken links say of a member, and what speaks for it.
+/// Suspecting members, clearing them and declaring them dead.
 extension Membership {
     /// A member did not answer, directly or through others.
     mutating func failed(_ name: ServerName, _ now: Instant) {
@@ -19,25 +19,25 @@ extension Membership {
         self.broadcast(record.update(now: now), now)
     }
 
-    /// A member's link broke, or it was dialled in vain: the others are asked at once.
-    mutating func gatherEvidence(of name: ServerName, _ now: Instant) {
-        guard self.inquiries[name]?.evidence == nil else { return }
-        // An answer to an earlier request would say nothing of now.
+    /// A member's link broke or a dial to it was refused: starts indirect probes at once.
+    mutating func startCrashCheck(of name: ServerName, _ now: Instant) {
+        guard self.inquiries[name]?.crashCheck == nil else { return }
+        // An answer to an earlier probe would say nothing about its current state.
         self.inquiries[name]?.probe = nil
         self.failed(name, now)
         if self.inquiries[name]?.probe == nil { self.beginProbe(of: name, now) }
         guard let probe = self.inquiries[name]?.probe else { return }
-        self.inquiries[name]?.evidence = Evidence(
-            sequence: probe.sequence, windowEnd: now + self.configuration.evidenceWindow, helpers: probe.helpers)
+        self.inquiries[name]?.crashCheck = CrashCheck(
+            sequence: probe.sequence, windowEnd: now + self.configuration.crashCheckWindow, helpers: probe.helpers)
         self.actions.append(.dial(name))
     }
 
-    mutating func weighEvidence(of name: ServerName, _ now: Instant) {
-        guard self.inquiries[name]?.evidence?.isProof == true else { return }
-        self.convict(name, now)
+    mutating func evaluateCrashCheck(of name: ServerName, _ now: Instant) {
+        guard self.inquiries[name]?.crashCheck?.isConclusive == true else { return }
+        self.declareDead(name, now)
     }
 
-    private mutating func convict(_ name: ServerName, _ now: Instant) {
+    private mutating func declareDead(_ name: ServerName, _ now: Instant) {
         guard let before = self.records[name], !before.isGone else { return }
         var record = before
         record.state = .dead
@@ -49,14 +49,14 @@ extension Membership {
         if self.links.contains(name) { self.tell(name, now) }
     }
 
-    // MARK: Life
+    // MARK: Liveness
 
-    /// A member said something itself: it is there.
-    mutating func signOfLife(of name: ServerName, _ now: Instant) {
+    /// A message from the member itself shows that it is alive.
+    mutating func heardFrom(of name: ServerName, _ now: Instant) {
         self.reached(name, now)
         self.records[name]?.heardAt = now
         guard let record = self.records[name], record.state == .suspect || record.isGone else { return }
-        // Others suspect it, or take it for dead: it has to contradict.
+        // It is suspected or declared dead, so it has to refute.
         self.tell(name, now)
     }
 
@@ -65,8 +65,8 @@ extension Membership {
         guard let inquiry = self.inquiries[name] else { return }
         if inquiry.probe != nil { self.health.improve() }
         self.inquiries[name]?.probe = nil
-        self.inquiries[name]?.evidence = nil
-        // What others suspect, the member has to contradict; until then it has time again.
+        self.inquiries[name]?.crashCheck = nil
+        // Only the member can refute another server's suspicion; restart its timeout for that.
         self.inquiries[name]?.suspicion?.restart(now: now)
         if inquiry.suspicion?.isOwn == true, let before = self.records[name], before.state == .suspect {
             self.tell(name, now)
@@ -74,27 +74,27 @@ extension Membership {
             record.state = .alive
             record.suspecters = []
             self.replace(before, with: record, now)
-            // What this server said is not repeated by it.
-            self.news.remove(name)
+            // Stop gossiping this server's own suspicion.
+            self.broadcasts.remove(name)
         }
         self.dropIfIdle(name)
     }
 
     // MARK: Time
 
-    /// A suspected member has not contradicted in time.
+    /// A suspected member has not refuted in time.
     mutating func endSuspicion(_ suspicion: Suspicion, of name: ServerName, _ now: Instant) {
         let late = now - suspicion.deadline
-        guard late <= self.configuration.convictionTolerance || suspicion.postponements >= self.configuration.postponements else {
-            // This server slept; the contradiction may be waiting to be read.
+        guard late <= self.configuration.deadTimerTolerance || suspicion.postponements >= self.configuration.postponements else {
+            // This server was stalled; the refutation may be waiting in a socket.
             self.inquiries[name]?.suspicion?.postponements += 1
             self.inquiries[name]?.suspicion?.postpone(by: late + max(late, self.configuration.readingGrace))
             return
         }
-        self.convict(name, now)
+        self.declareDead(name, now)
     }
 
-    /// How long the suspected members have, by how many share the suspicion and how many there are that could.
+    /// Recomputes the suspicion deadlines from the actual and the possible number of confirmations.
     mutating func measureSuspicions(_ now: Instant) {
         guard self.inquiries.values.contains(where: { $0.suspicion != nil }) else { return }
         let others = self.records.values.reduce(0) { $0 + ($1.state == .alive ? 1 : 0) }
@@ -104,19 +104,19 @@ extension Membership {
             let span = Suspicion.span(
                 confirmations: max(0, record.suspecters.count - 1), expected: expected, configuration: self.configuration)
             let deadline = suspicion.begun + span * suspicion.multiplier + suspicion.postponement
-            // What became due by others' word is due now, not late.
+            // A deadline that confirmations have moved into the past must not count as a late timer.
             self.inquiries[name]?.suspicion?.deadline = max(deadline, now)
         }
     }
 
-    /// A timer that fires late tells that this server stood still or starves. What it could not hear meanwhile is not held
-    /// against anybody: running probes and suspicions get that time back, after a long sleep all of it.
+    /// A late timer shows that this server was paused or starved of CPU, which must not count against other members. Running
+    /// probes and suspicions are extended by the delay, or restarted after a long one.
     mutating func noticeLateness(_ now: Instant) {
         guard let planned = self.deadline, now - planned > self.configuration.latenessTolerance else { return }
         let late = now - planned
         self.worsenHealth(now)
         self.nextTick = max(self.nextTick, now)
-        for index in self.errands.indices { self.errands[index].deadline = self.errands[index].deadline + late }
+        for index in self.pendingProbes.indices { self.pendingProbes[index].deadline = self.pendingProbes[index].deadline + late }
         for name in self.inquiries.keys { self.giveTimeBack(to: name, late, now) }
     }
 
@@ -128,8 +128,8 @@ extension Membership {
             probe.deadline = isLong ? now + self.configuration.probeTimeout * self.multiplier : probe.deadline + late
             inquiry.probe = probe
         }
-        if let end = inquiry.evidence?.windowEnd {
-            inquiry.evidence?.windowEnd = isLong ? now + self.configuration.evidenceWindow : end + late
+        if let end = inquiry.crashCheck?.windowEnd {
+            inquiry.crashCheck?.windowEnd = isLong ? now + self.configuration.crashCheckWindow : end + late
         }
         if var suspicion = inquiry.suspicion, suspicion.postponements < self.configuration.postponements {
             suspicion.postponements += 1

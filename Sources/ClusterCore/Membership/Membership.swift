@@ -2,44 +2,43 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// Who belongs to the cluster and answers: SWIM with Lifeguard's ideas, as one server sees it.
+/// Cluster membership and failure detection on one server: SWIM with the Lifeguard extensions.
 ///
-/// `alive(n) < suspect(n) < alive(n+1)`, and `dead(n)` beats both at n: see `MemberRecord`. Members are probed in turn,
-/// directly and through others; one that does not answer is suspected, which it may refute, and declared dead when it does
-/// not. A broken link with nobody listening behind it is evidence that shortens all this. Sans-IO: an event goes in with the
-/// time, actions come out.
+/// `alive(n) < suspect(n) < alive(n+1)`, and `dead(n)` beats both at n: see `MemberRecord`. Members are probed in turn, directly
+/// and indirectly. One that does not answer is suspected, and declared dead unless it refutes in time. A broken link followed by
+/// a refused dial shortens this. Sans-IO: it takes an event and the time, and returns actions.
 package struct Membership: Sendable {
     let configuration: MembershipConfiguration
-    /// What this server says of itself.
+    /// This server's own record.
     var me: MemberRecord
-    /// The others.
+    /// The other members.
     var records: [ServerName: MemberRecord] = [:]
     /// Their names, sorted.
     var names: [ServerName] = []
     /// The peers with a control link.
     var links: Set<ServerName> = []
-    /// Those of them that have told on their present link whom they know.
+    /// The linked peers that have sent their member table on the current link.
     var synced: Set<ServerName> = []
 
     var inquiries: [ServerName: Inquiry] = [:]
-    var errands: [IndirectProbe] = []
-    var news = BroadcastQueue()
+    var pendingProbes: [IndirectProbe] = []
+    var broadcasts = BroadcastQueue()
     var health = LocalHealth()
-    /// Who is probed next: taken from the end, shuffled anew when it is empty.
+    /// The members still to probe in this round: taken from the end, reshuffled when empty.
     var round: [ServerName] = []
     var nextTick: Instant
     var nextSync: Instant
     var lastSequence: UInt64 = 0
-    /// Chooses among equals in turn; where it begins differs from server to server.
+    /// The round-robin position; its start differs between servers.
     var turn: Int
-    /// A probe failed, and those asked to help said nothing in time.
+    /// A probe failed and no helper sent a nack in time.
     var hasMissedNacks = false
-    /// Suspicions have to be measured anew: somebody's state changed.
+    /// A member's state has changed, so the suspicion deadlines must be recomputed.
     var mustMeasure = false
-    /// What the present event leads to.
+    /// The actions of the current event.
     var actions: [MembershipAction] = []
 
-    /// - Parameter incarnation: of this life: its generation is on disk and was never used before.
+    /// - Parameter incarnation: its generation must be on disk and never have been used before.
     package init(
         own name: ServerName, addresses: [PeerAddress], id: WireID, instance: WireID, incarnation: Incarnation,
         configuration: MembershipConfiguration = MembershipConfiguration(), now: Instant
@@ -51,7 +50,6 @@ package struct Membership: Sendable {
         self.turn = Int(instance.low % 1_021)
     }
 
-    /// This server's own incarnation.
     package var own: Incarnation { self.me.incarnation }
 
     /// All members by name, this server and the dead that are remembered included.
@@ -62,12 +60,12 @@ package struct Membership: Sendable {
         return views
     }
 
-    /// Nil for a name that was never heard of.
+    /// Nil for an unknown name.
     package func state(of name: ServerName) -> MemberView.State? {
         name == self.me.name ? self.me.state : self.records[name]?.state
     }
 
-    /// The peer has told on its present link whom it knows.
+    /// Whether the peer has sent its member table on the current link.
     package func hasSynced(with name: ServerName) -> Bool { self.synced.contains(name) }
 
     /// When `onTimer` is due; nil after `leave`.
@@ -75,42 +73,41 @@ package struct Membership: Sendable {
         guard self.me.state != .left else { return nil }
         var deadline: Instant? = self.nextTick
         for inquiry in self.inquiries.values { deadline = Instant.earlier(deadline, inquiry.deadline) }
-        for errand in self.errands { deadline = Instant.earlier(deadline, errand.deadline) }
+        for indirectProbe in self.pendingProbes { deadline = Instant.earlier(deadline, indirectProbe.deadline) }
         return deadline
     }
 
     // MARK: Events
 
-    /// The deadline has come.
     package mutating func onTimer(now: Instant, rng: inout some RandomNumberGenerator) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
-        self.endErrands(now)
-        for name in self.inquiries.keys.sorted() { self.pursue(name, now) }
+        self.expireIndirectProbes(now)
+        for name in self.inquiries.keys.sorted() { self.handleDeadlines(name, now) }
         if now >= self.nextTick { self.tick(now, &rng) }
         return self.end(now)
     }
 
-    /// A peer has said something on its control link.
+    /// Handles a message from a peer's control link.
     package mutating func received(
         _ message: MembershipMessage, from name: ServerName, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         guard name != self.me.name else { return [] }
-        guard self.begin(now) else { return self.answerAfterGoodBye(message, from: name, now) }
+        guard self.begin(now) else { return self.answerAfterLeaving(message, from: name, now) }
         for update in message.updates { self.hear(update, from: name, now) }
-        self.signOfLife(of: name, now)
+        self.heardFrom(of: name, now)
         self.answer(message, from: name, now)
         return self.end(now)
     }
 
     /// The first control link with a peer is up.
-    /// - Parameter hasMissedWords: what the peer said at the beginning was not heard here; it is asked to say it again.
+    /// - Parameter hasMissedMessages: the peer's first messages were dropped, so it is asked to resend its table.
     package mutating func linked(
-        _ peer: PeerIdentity, hasMissedWords: Bool = false, now: Instant, rng: inout some RandomNumberGenerator
+        _ peer: PeerIdentity, hasMissedMessages: Bool = false, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         guard peer.name != self.me.name, self.begin(now) else { return [] }
         self.links.insert(peer.name)
-        self.signOfLife(of: peer.name, now)
-        self.sendTable(to: peer.name, wantsAnswer: hasMissedWords, now)
+        self.heardFrom(of: peer.name, now)
+        self.sendTable(to: peer.name, wantsAnswer: hasMissedMessages, now)
         return self.end(now)
     }
 
@@ -121,45 +118,45 @@ package struct Membership: Sendable {
         self.links.remove(name)
         self.synced.remove(name)
         guard self.begin(now) else { return [] }
-        self.refuseErrands(to: name, now)
+        self.failIndirectProbes(to: name, now)
         if self.isInQuestion(name, now) {
             switch ending {
             case .announced: break
-            case .broken: self.gatherEvidence(of: name, now)
+            case .broken: self.startCrashCheck(of: name, now)
             case .silent: self.failed(name, now)
             }
         }
         return self.end(now)
     }
 
-    /// A member's address was dialled, and nobody listens there.
+    /// A dial to a member's address was refused.
     package mutating func dialRefused(
         _ name: ServerName, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
-        // With a link it is there, whatever its address says.
+        // A linked member is alive, even if its address refuses connections.
         if self.isInQuestion(name, now), !self.links.contains(name) {
-            if self.inquiries[name]?.evidence == nil {
-                self.gatherEvidence(of: name, now)
+            if self.inquiries[name]?.crashCheck == nil {
+                self.startCrashCheck(of: name, now)
             } else {
-                self.inquiries[name]?.evidence?.isRefused = true
-                self.weighEvidence(of: name, now)
+                self.inquiries[name]?.crashCheck?.isRefused = true
+                self.evaluateCrashCheck(of: name, now)
             }
         }
         return self.end(now)
     }
 
-    /// This server stops: it says good-bye to all. It probes nobody any more.
+    /// Tells all peers that this server is leaving, and stops probing.
     package mutating func leave(now: Instant) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
         self.me.state = .left
         self.me.until = now + self.configuration.memory
         self.inquiries = [:]
-        self.errands = []
+        self.pendingProbes = []
         return self.tellAll(now)
     }
 
-    /// This server will be back by then: nobody is to suspect it until that moment.
+    /// Announces a restart; peers do not suspect this server before `until`.
     package mutating func restarting(until: Instant, now: Instant) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
         self.me.state = .restarting
@@ -186,14 +183,14 @@ package struct Membership: Sendable {
         return self.actions
     }
 
-    /// Every link's peer hears what this server says of itself: it will not be there to repeat it.
+    /// Sends this server's record to every linked peer, because it will not be there to retransmit it.
     private mutating func tellAll(_ now: Instant) -> [MembershipAction] {
         self.actions.append(.changed(self.me.view))
         for name in self.links.sorted() { self.send(.gossip(updates: [self.me.update(now: now)]), to: name) }
         return self.end(now)
     }
 
-    private mutating func answerAfterGoodBye(
+    private mutating func answerAfterLeaving(
         _ message: MembershipMessage, from name: ServerName, _ now: Instant
     ) -> [MembershipAction] {
         guard case .ping(let sequence, _) = message else { return [] }

@@ -1,17 +1,17 @@
 import ClusterAPI
 import TunnelWire
 
-/// What a `Membership` wants done, in this order.
+/// The outputs of `Membership`, to be performed in order.
 package enum MembershipAction: Equatable, Sendable {
     /// Dropped if there is no control link to the member now.
     case send(MembershipMessage, to: ServerName)
-    /// What is known of a member (this server included) is new or different.
+    /// A member, possibly this server, is new or has changed.
     case changed(MemberView)
-    /// A member was gone for so long that nothing is known of it any more.
+    /// A member has been gone for so long that its record was dropped.
     case forgotten(ServerName)
-    /// Dial the member now, whatever the backoff says: its link broke, or nobody answered at its address.
+    /// Dial the member now, skipping the backoff: its link broke or a dial was refused.
     case dial(ServerName)
-    /// Others knew a later life of this server than it did itself, or another one with the same generation: its disk was
-    /// lost. This generation, higher than all heard of, is to be kept on disk, and what it owns published under it.
+    /// Peers know a later generation of this server, or another process with the same one, so its disk was lost. Persist this
+    /// generation, which is higher than any seen, and republish the registry entries under it.
     case raisedGeneration(UInt64)
 }

@@ -2,16 +2,16 @@ import ClusterAPI
 import NIOCore
 import TunnelWire
 
-/// S, what the voters agree on: the voters themselves and the mapped ports that were given out.
+/// The replicated state: the voters and the assigned ports.
 package struct AssignmentState: Equatable, Sendable {
-    /// Made when the cluster is founded; nil before.
+    /// Created at the bootstrap; nil before.
     package var cluster: WireID?
     package var voters: VoterSet
-    /// Servers that were voters: wherever they are, they listen on the ports of the state that they have, and a port is not
-    /// given to somebody else before they have left it.
+    /// Former voters. They may still listen on the ports of their last state, so a port is not reassigned before they have
+    /// unbound it.
     package var retired: Set<ServerName>
     package var grants: [UInt16: PortGrant]
-    /// When a port was last freed; the one that has rested longest is given out first.
+    /// When each port was last freed; the one that has been free for longest is assigned first.
     package var rested: [UInt16: Ballot]
 
     package init() {
@@ -60,14 +60,14 @@ package struct AssignmentState: Equatable, Sendable {
     }
 }
 
-/// One mapped port that was given out.
+/// One assigned port.
 package struct PortGrant: Equatable, Sendable {
     package var client: String
     package var installation: WireID
     package var exposure: String
-    /// The ballot of the write that gave it: the fencing token.
+    /// The ballot of the write that assigned it: the fencing token.
     package var token: Ballot
-    /// It is being taken back: every server stops listening on it first.
+    /// It is being reclaimed: every server has to unbind it first.
     package var isEnding: Bool
 
     package init(client: String, installation: WireID, exposure: String, token: Ballot, isEnding: Bool = false) {
@@ -103,13 +103,13 @@ package struct PortGrant: Equatable, Sendable {
 /// One step from a state to the next.
 package enum AssignmentChange: Equatable, Sendable {
     case grant(UInt16, PortGrant)
-    /// The grant of this token is being taken back.
+    /// Starts reclaiming the grant with this token.
     case end(UInt16, token: Ballot)
     /// Every server has stopped listening: the port is free. Names the token, so that a late one frees no later grant.
     case free(UInt16, token: Ballot)
     case voters(VoterSet)
-    case found(WireID, VoterSet)
-    /// A server that was a voter has the state of now, or is gone for good.
+    case bootstrap(WireID, VoterSet)
+    /// A former voter is permanently gone, and is no longer waited for.
     case forget(ServerName)
 
     package func write(into buffer: inout ByteBuffer) {
@@ -129,7 +129,7 @@ package enum AssignmentChange: Equatable, Sendable {
         case .voters(let voters):
             buffer.writeInteger(UInt8(4))
             voters.write(into: &buffer)
-        case .found(let cluster, let voters):
+        case .bootstrap(let cluster, let voters):
             buffer.writeInteger(UInt8(5))
             cluster.write(into: &buffer)
             voters.write(into: &buffer)
@@ -145,7 +145,7 @@ package enum AssignmentChange: Equatable, Sendable {
         case 2: self = .end(try buffer.readWire(UInt16.self, "port"), token: try Ballot(reading: &buffer))
         case 3: self = .free(try buffer.readWire(UInt16.self, "port"), token: try Ballot(reading: &buffer))
         case 4: self = .voters(try VoterSet(reading: &buffer))
-        case 5: self = .found(try WireID(reading: &buffer), try VoterSet(reading: &buffer))
+        case 5: self = .bootstrap(try WireID(reading: &buffer), try VoterSet(reading: &buffer))
         case 6: self = .forget(try buffer.readWireName("server"))
         case let kind: throw WireError(.malformed, "unknown kind of change \(kind)")
         }

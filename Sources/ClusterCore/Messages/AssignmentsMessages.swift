@@ -2,7 +2,7 @@ import ClusterAPI
 import NIOCore
 import TunnelWire
 
-/// What servers tell each other to agree on the assignments: a replicated state, not a log.
+/// The messages that replicate the assignments.
 package enum AssignmentsMessage: Equatable, Sendable {
     /// The winner of `term` asks a voter for the state it holds.
     case fetch(term: UInt64)
@@ -10,21 +10,21 @@ package enum AssignmentsMessage: Equatable, Sendable {
     case fetched(term: UInt64, ballot: Ballot, AssignmentState)
     /// The leader's next step: from the state of ballot `base` to that of `ballot`, whose term is the leader's.
     case write(base: Ballot, ballot: Ballot, changes: [AssignmentChange])
-    /// The leader's whole state, for a server whose own is another.
+    /// The leader's full state, for a server whose state has diverged or lags.
     case install(ballot: Ballot, AssignmentState)
     /// The sender has the state of `ballot` on disk.
     case written(term: UInt64, Voter, ballot: Ballot)
-    /// To the leader; `id` is the asker's. A leader that cannot answer says nothing: it is asked again.
+    /// To the leader; `id` is the sender's. A leader that cannot answer stays silent, and the sender retries.
     case request(id: UInt64, LeaderRequest)
     case answer(id: UInt64, RequestOutcome)
-    /// To the leader: the sender listens no longer on a port whose grant is being taken back.
+    /// To the leader: the sender has unbound a port that is being reclaimed.
     case unbound(UInt16, token: Ballot)
 
-    /// The most changes in one `write`.
+    /// The maximum number of changes in one `write`.
     package static let changeLimit = 64
 
     /// Whole states are large and can wait behind other data; the rest is small and urgent.
-    package var lane: ClusterChannel {
+    package var channel: ClusterChannel {
         switch self {
         case .fetched, .install: .data
         case .fetch, .write, .written, .request, .answer, .unbound: .control

@@ -1,7 +1,7 @@
 import NIOCore
 import TunnelWire
 
-/// What peers tell each other so that they act as one. Each machine of the cluster has messages of its own.
+/// A message between servers. Each of the cluster's state machines has its own kind.
 package enum ClusterMessage: Equatable, Sendable {
     case membership(MembershipMessage)
     case registry(RegistryMessage)
@@ -9,12 +9,11 @@ package enum ClusterMessage: Equatable, Sendable {
     case assignments(AssignmentsMessage)
     case duty(DutyMessage)
 
-    /// The way that it takes.
-    package var lane: ClusterChannel {
+    package var channel: ClusterChannel {
         switch self {
         case .membership, .election, .duty: .control
         case .registry: .data
-        case .assignments(let message): message.lane
+        case .assignments(let message): message.channel
         }
     }
 
@@ -48,12 +47,4 @@ package enum ClusterMessage: Equatable, Sendable {
         case let kind: throw WireError(.malformed, "unknown kind of cluster message \(kind)")
         }
     }
-}
-
-/// Which of the two ways between peers a message takes.
-package enum ClusterChannel: Sendable, Equatable {
-    /// The control link: small, urgent, lost when the link cannot take it at once.
-    case control
-    /// The data session: in order, replayed after a broken link, lost only with the session.
-    case data
 }

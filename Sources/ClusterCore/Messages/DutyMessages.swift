@@ -1,12 +1,12 @@
 import NIOCore
 import TunnelWire
 
-/// Small requests between servers that need no agreement: whoever gets one looks for itself whether it still makes sense.
+/// Small requests between servers that need no consensus: the receiver checks for itself whether they still apply.
 package enum DutyMessage: Equatable, Sendable {
     /// The sender has a session with another instance of this client, of the same installation: end the one with `instance`
     /// unless it answers.
     case challenge(client: String, instance: WireID)
-    /// From the leader: ask so many clients to prefer another server from now on.
+    /// From the leader: ask this many clients to prefer another server.
     case spread(count: UInt32, to: ServerName)
 
     package func write(into buffer: inout ByteBuffer) {

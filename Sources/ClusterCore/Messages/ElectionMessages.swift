@@ -59,20 +59,20 @@ package struct VoteRequest: Equatable, Sendable {
     /// The term that the candidate wants to lead.
     package var term: UInt64
     package var candidate: Voter
-    /// Of the candidate's cluster; nil while it is not founded.
+    /// The candidate's cluster id; nil before the bootstrap.
     package var cluster: WireID?
     /// The epoch of the voter set that the candidate counts by.
     package var epoch: UInt64
-    /// Nothing is promised and nothing written yet.
+    /// A PreVote changes and persists nothing.
     package var isPrevote: Bool
-    /// The leader itself wants the candidate to win.
+    /// The leader has asked the candidate to take over.
     package var isTransfer: Bool
-    /// What the candidate's configuration says of the founders; 0 where an operator founds the cluster.
-    package var founders: UInt64
+    /// The digest of the candidate's bootstrap peers; 0 if an operator requested the bootstrap.
+    package var bootstrapPeers: UInt64
 
     package init(
         term: UInt64, candidate: Voter, cluster: WireID?, epoch: UInt64, isPrevote: Bool, isTransfer: Bool = false,
-        founders: UInt64 = 0
+        bootstrapPeers: UInt64 = 0
     ) {
         self.term = term
         self.candidate = candidate
@@ -80,7 +80,7 @@ package struct VoteRequest: Equatable, Sendable {
         self.epoch = epoch
         self.isPrevote = isPrevote
         self.isTransfer = isTransfer
-        self.founders = founders
+        self.bootstrapPeers = bootstrapPeers
     }
 
     func write(into buffer: inout ByteBuffer) {
@@ -89,7 +89,7 @@ package struct VoteRequest: Equatable, Sendable {
         buffer.writeOptionalID(self.cluster)
         buffer.writeInteger(self.epoch)
         buffer.writeInteger(UInt8(self.isPrevote ? 1 : 0) | UInt8(self.isTransfer ? 2 : 0))
-        buffer.writeInteger(self.founders)
+        buffer.writeInteger(self.bootstrapPeers)
     }
 
     init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -100,7 +100,7 @@ package struct VoteRequest: Equatable, Sendable {
         let flags = try buffer.readWire(UInt8.self, "vote flags")
         self.isPrevote = flags & 1 != 0
         self.isTransfer = flags & 2 != 0
-        self.founders = try buffer.readWire(UInt64.self, "founders")
+        self.bootstrapPeers = try buffer.readWire(UInt64.self, "bootstrap digest")
     }
 }
 
@@ -139,14 +139,14 @@ package struct VoteReply: Equatable, Sendable {
     }
 }
 
-/// The leader shows that it is there, and asks whether it still leads.
+/// Asserts the leadership and renews its lease.
 package struct LeaderHeartbeat: Equatable, Sendable {
     package var term: UInt64
     package var leader: Voter
     package var cluster: WireID?
     /// Counts the leader's heartbeats in its term.
     package var round: UInt64
-    /// Up to where a quorum has the leader's state on disk; of an earlier term while the leader does not serve yet.
+    /// The leader's committed ballot; of an earlier term until the leader starts serving.
     package var committed: Ballot
 
     package init(term: UInt64, leader: Voter, cluster: WireID?, round: UInt64, committed: Ballot) {
@@ -179,7 +179,7 @@ package struct LeaderHeartbeatReply: Equatable, Sendable {
     package var term: UInt64
     package var voter: Voter
     package var round: UInt64
-    /// Of the state that the sender holds, on disk or not.
+    /// The ballot of the sender's state, which may not be on disk yet.
     package var ballot: Ballot
 
     package init(term: UInt64, voter: Voter, round: UInt64, ballot: Ballot) {

@@ -2,10 +2,10 @@ import ClusterAPI
 import NIOCore
 import TunnelWire
 
-/// What the leader is asked for.
+/// A request to the leader.
 package enum LeaderRequest: Equatable, Sendable {
     case port(PortRequest)
-    /// Never `found`, which is no matter of a leader.
+    /// Never `bootstrap`, which runs before there is a leader.
     case command(ClusterCommand)
     /// To drain, which one server may do at a time.
     case drain
@@ -24,7 +24,7 @@ package enum LeaderRequest: Equatable, Sendable {
         case .command(.transfer(let name)):
             buffer.writeInteger(UInt8(name == nil ? 5 : 4))
             if let name { buffer.writeWireName(name) }
-        case .command(.found): buffer.writeInteger(UInt8(6))
+        case .command(.bootstrap): buffer.writeInteger(UInt8(6))
         case .drain: buffer.writeInteger(UInt8(7))
         case .command(.forgetVoter(let name)):
             buffer.writeInteger(UInt8(8))
@@ -39,7 +39,7 @@ package enum LeaderRequest: Equatable, Sendable {
         case 3: self = .command(.removeVoter(try buffer.readWireName("server")))
         case 4: self = .command(.transfer(try buffer.readWireName("server")))
         case 5: self = .command(.transfer(nil))
-        case 6: self = .command(.found)
+        case 6: self = .command(.bootstrap)
         case 7: self = .drain
         case 8: self = .command(.forgetVoter(try buffer.readWireName("server")))
         case let kind: throw WireError(.malformed, "unknown kind of request \(kind)")

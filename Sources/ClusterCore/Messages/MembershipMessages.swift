@@ -11,22 +11,22 @@ extension Limits {
     package static let membershipUpdates = 128
     /// Names of those who suspect a member, in one update.
     package static let suspecters = 4
-    /// The largest generation or counter that is accepted: there is always a higher one.
+    /// The largest accepted generation or counter, which leaves room for a higher one.
     package static let incarnation = UInt64(1) << 62
 }
 
-/// What is said of one member: by itself, or by others who passed it on.
+/// A gossiped claim about one member.
 package struct MemberUpdate: Equatable, Sendable {
-    /// Spans of time are in milliseconds, counted from the moment of sending: the clocks of servers are not compared.
+    /// Durations are in milliseconds from the time of sending, so the servers' clocks are never compared.
     package enum Status: Equatable, Sendable {
         case alive
         /// These members had no answer from it; at most `Limits.suspecters`.
         case suspect(by: [ServerName])
         /// `forgetIn`: how long it is still remembered.
         case dead(forgetIn: UInt32)
-        /// It said good-bye.
+        /// It has announced its shutdown.
         case left(forgetIn: UInt32)
-        /// It said that it will be back within this span.
+        /// It has announced that it will be back within this time.
         case restarting(within: UInt32)
     }
 
@@ -35,9 +35,9 @@ package struct MemberUpdate: Equatable, Sendable {
     package var status: Status
     /// Where peers dial it; at most `Limits.peerAddresses`.
     package var addresses: [PeerAddress]
-    /// Of its state directory.
+    /// Its voter id.
     package var id: WireID
-    /// Of its process.
+    /// The id of its process.
     package var instance: WireID
 
     package init(
@@ -76,7 +76,7 @@ package struct MemberUpdate: Equatable, Sendable {
         self.name = try buffer.readWireName("member")
         self.incarnation = try Incarnation(reading: &buffer)
         guard max(self.incarnation.generation, self.incarnation.counter) <= Limits.incarnation else {
-            throw WireError(.malformed, "the incarnation of \(self.name) is beyond any that a server can reach")
+            throw WireError(.malformed, "the incarnation of \(self.name) is out of range")
         }
         self.id = try WireID(reading: &buffer)
         self.instance = try WireID(reading: &buffer)
@@ -125,24 +125,23 @@ extension MemberUpdate.Status {
     }
 }
 
-/// What peers tell each other about who belongs to the cluster and answers (SWIM). Each message carries news of members along.
+/// The SWIM messages. Each one piggybacks member updates.
 package enum MembershipMessage: Equatable, Sendable {
-    /// Are you there? The answer is an `ack` with the same sequence.
+    /// Answered by an `ack` with the same sequence number.
     case ping(sequence: UInt64, updates: [MemberUpdate])
     case ack(sequence: UInt64, updates: [MemberUpdate])
-    /// Ping `target` for me: it does not answer me.
+    /// Asks the receiver to ping `target`, which does not answer the sender.
     case pingRequest(sequence: UInt64, target: ServerName, updates: [MemberUpdate])
     /// `target` answered a ping that was sent because of this request.
     case indirectAck(sequence: UInt64, target: ServerName, updates: [MemberUpdate])
     /// `target` has not answered in time; the asker learns that its helper is well. `hasLink` is false when the helper has no
     /// link to the target itself.
     case indirectNack(sequence: UInt64, target: ServerName, hasLink: Bool, updates: [MemberUpdate])
-    /// News that cannot wait for the next probe.
+    /// Updates that cannot wait for the next probe.
     case gossip(updates: [MemberUpdate])
     /// All members that the sender knows, itself first, in as many messages as it takes.
     case sync(members: [MemberUpdate], wantsAnswer: Bool)
 
-    /// The members that it tells of.
     package var updates: [MemberUpdate] {
         switch self {
         case .ping(_, let updates), .ack(_, let updates), .pingRequest(_, _, let updates), .indirectAck(_, _, let updates),
@@ -211,7 +210,7 @@ package enum MembershipMessage: Equatable, Sendable {
         }
     }
 
-    /// Bytes that a list of updates may take: what is in front of it takes 266 at most.
+    /// The bytes available for updates; the header before them takes at most 266.
     package static let updateRoom = Limits.membershipMessage - 512
 
     /// As many updates, from the first on, as one message holds.

@@ -2,9 +2,9 @@ import TunnelWire
 
 /// The registry in a cluster where some servers predate records of routes and of reservations.
 ///
-/// Such a server rejects a delta that has one, so it is sent none. But it passes on what it has as if nothing were missing, and
-/// whoever believed that would never ask for the routes again. So it is believed only about its own entries; everybody hears the
-/// others' from their owners. No cluster-wide switch is needed, and a server can be downgraded at any time.
+/// Such a server rejects a delta that contains one, so it is sent none. But it forwards what it has as if nothing were missing,
+/// and a receiver that trusted this would never request the routes again. So it is trusted only for its own entries, and all
+/// others are fetched from their owners. No cluster-wide switch is needed, and a server can be downgraded at any time.
 extension RegistryDelta {
     /// The delta as it is sent to a peer.
     package func prepared(forPeerKnowingRoutes peerKnowsRoutes: Bool) -> RegistryDelta {

@@ -2,16 +2,16 @@ import ClusterAPI
 import NIOCore
 import TunnelWire
 
-/// What one server knows of another one's entries, or offers of its own.
+/// The versions that a server has of each owner's entries.
 package struct RegistryDigest: Equatable, Sendable {
-    /// How far the sender has come with one owner.
+    /// The sender's progress with one owner.
     package struct Owner: Equatable, Sendable {
         package var name: ServerName
         package var generation: UInt64
         /// The sender has every entry up to this version.
         package var version: UInt64
-        /// The sender's entries are those that the owner had at this version or later. Higher than `version` only in the
-        /// midst of a reset; whoever has collected tombstones above it has to start from nothing.
+        /// The sender's entries are those that the owner had at this version or later. Higher than `version` only during a reset;
+        /// a peer that has collected tombstones above it must start a new reset.
         package var asOf: UInt64
         /// Tombstones up to this version are collected.
         package var collected: UInt64
@@ -53,7 +53,7 @@ package struct RegistryDigest: Equatable, Sendable {
         }
     }
 
-    /// Sorted by name, each once. Owners beyond `RegistryLimits.owners` do not travel.
+    /// Sorted by name, without duplicates. Owners beyond `RegistryLimits.owners` are not sent.
     package var owners: [Owner]
     /// The receiver is to answer with its own digest if the sender knows something that it lacks.
     package var wantsDigest: Bool
@@ -89,7 +89,7 @@ package struct RegistryDigest: Equatable, Sendable {
     }
 }
 
-/// One entry on its way: without a record it is a tombstone.
+/// One entry in a delta; without a record it is a tombstone.
 package struct RegistryEntry: Equatable, Sendable {
     package var key: RegistryKey
     package var version: UInt64
@@ -101,14 +101,13 @@ package struct RegistryEntry: Equatable, Sendable {
         self.record = record
     }
 
-    /// The bytes of the entry as it travels.
     package func encoded() -> [UInt8] {
         var buffer = ByteBuffer()
         self.write(into: &buffer)
         return Array(buffer.readableBytesView)
     }
 
-    /// How many bytes that are.
+    /// The encoded size in bytes.
     package var size: Int {
         // Enough for most, so that it does not grow step by step.
         var buffer = ByteBufferAllocator().buffer(capacity: 512)
@@ -116,8 +115,7 @@ package struct RegistryEntry: Equatable, Sendable {
         return buffer.readableBytes
     }
 
-    /// The size of an entry that a peer would take: its names are valid, its record belongs to its key and is not too long.
-    /// Nil: a peer would not.
+    /// The encoded size, or nil if a peer would reject the entry: for an invalid name, a record of the wrong kind, or its length.
     package var sendableSize: Int? {
         guard self.record.map({ $0.kind == self.key.kind }) ?? true else { return nil }
         var buffer = ByteBuffer()
@@ -152,11 +150,11 @@ package struct RegistryDelta: Equatable, Sendable {
     package struct Part: Equatable, Sendable {
         package var owner: ServerName
         package var generation: UInt64
-        /// The part is of use to whoever has every entry up to here.
+        /// The part applies only if the receiver has every entry up to this version.
         package var base: UInt64
-        /// And who applied it has every entry up to here.
+        /// After applying it, the receiver has every entry up to this version.
         package var upTo: UInt64
-        /// What the sender had when it cut the part. Equal to `upTo`: there is no more.
+        /// The sender's version when it built the part; equal to `upTo` if nothing follows.
         package var asOf: UInt64
         package var collected: UInt64
         /// By rising version.
@@ -175,7 +173,7 @@ package struct RegistryDelta: Equatable, Sendable {
             self.entries = entries
         }
 
-        /// The part begins at nothing: it may take the place of all that its receiver had.
+        /// The part starts at version 0, so it may replace everything that the receiver has of this owner.
         package var isReset: Bool { self.base == 0 }
 
         /// The most bytes that a part takes besides its entries.
@@ -214,7 +212,7 @@ package struct RegistryDelta: Equatable, Sendable {
     }
 
     package var parts: [Part]
-    /// The sender had more to say than one answer may hold: ask again.
+    /// The answer was truncated; the receiver should ask again.
     package var hasMore: Bool
     /// The sender knows records of routes, so none is missing unless `omitsRoutes` says so.
     package var knowsRoutes = false
@@ -242,9 +240,9 @@ package struct RegistryDelta: Equatable, Sendable {
     }
 }
 
-/// What the registries of two servers say to each other.
+/// The messages of the registry's anti-entropy protocol.
 package enum RegistryMessage: Equatable, Sendable {
-    /// How far the sender has come with each owner. The answer: what it lacks.
+    /// The sender's version of each owner. The answer is the entries that it lacks.
     case digest(RegistryDigest)
     case delta(RegistryDelta)
 

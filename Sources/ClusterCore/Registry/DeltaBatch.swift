@@ -1,14 +1,14 @@
 import ClusterAPI
 import TunnelWire
 
-/// The answer to one digest while it is put together: at most so many messages of at most so many bytes.
+/// Builds the answer to one digest, limited in the number and size of its messages.
 struct DeltaBatch {
     private let limit: Int
     private let messages: Int
     private var done: [RegistryDelta] = []
     private var parts: [RegistryDelta.Part] = []
     private var room: Int
-    /// Something did not fit: whoever gets this has to ask again.
+    /// Something did not fit, so the receiver has to ask again.
     private(set) var isCut = false
 
     /// - Parameters:
@@ -41,7 +41,7 @@ struct DeltaBatch {
             part.entries.append(RegistryEntry(key: place.key, version: place.version, record: entry.record))
             part.upTo = place.version
         }
-        // What lies between the last entry and the owner's version was overtaken or collected.
+        // The versions between the last entry and the owner's version were superseded or collected.
         part.upTo = source.version
         self.parts.append(part)
     }

@@ -5,18 +5,18 @@ import TunnelWire
 
 /// The entries of one owner, as the owner itself or another server has them.
 ///
-/// Usually *settled* (`asOf` == `version`): every entry up to `version` is here, as the owner had it then; one that the owner
-/// changed later may be missing or the older one still, until the delta that brings the change.
-/// In the midst of a *reset* (`version` < `asOf`) only the entries up to `version` are confirmed; those that were here before
-/// stay visible until the reset has reached `asOf`, then whatever it did not confirm goes. A cut reset is therefore as good as
-/// a cut delta: it is continued from `version`, by anyone who has settled at `asOf` or later, so that nothing which was
-/// deleted before comes back.
+/// Usually *settled* (`asOf` == `version`): every entry up to `version` is here, as the owner had it then. One that the owner
+/// changed later may be missing or outdated until the delta with that change arrives.
+///
+/// During a *reset* (`version` < `asOf`) only the entries up to `version` are confirmed. The earlier ones stay visible until the
+/// reset reaches `asOf`, when the unconfirmed ones are dropped. An interrupted reset can therefore be continued from `version`
+/// like a delta, by any peer that is settled at `asOf` or later, so that no deleted entry reappears.
 struct OwnerEntries: Sendable {
     struct Entry: Sendable {
         var version: UInt64
         /// Nil: a tombstone.
         var record: RegistryRecord?
-        /// As it travels, in bytes.
+        /// The encoded size in bytes.
         var size: Int
         /// The reset that confirmed it.
         var reset: UInt32
@@ -28,7 +28,7 @@ struct OwnerEntries: Sendable {
         var since: Instant
     }
 
-    /// A key whose visible record is another one now.
+    /// A key whose visible record has changed.
     struct Change: Sendable {
         var key: RegistryKey
         var record: RegistryRecord?
@@ -41,9 +41,9 @@ struct OwnerEntries: Sendable {
     private(set) var entries: [RegistryKey: Entry] = [:]
     /// How many entries have a record.
     private(set) var liveCount = 0
-    /// Of the settled entries; kept up only while settled.
+    /// An index of the entries; maintained only while settled.
     private(set) var order = VersionOrder()
-    /// Oldest first; some, never most of them, are overtaken.
+    /// Oldest first. Superseded ones are dropped before they become the majority.
     private(set) var tombstones: Deque<Tombstone> = []
     private var reset: UInt32 = 0
     /// What the version was when the reset began.
@@ -51,17 +51,17 @@ struct OwnerEntries: Sendable {
 
     init(generation: UInt64) { self.generation = generation }
 
-    /// Nothing of an owner that was known before: only who knows at least as much can tell of it.
+    /// An empty state for a forgotten owner. Only a peer that knows at least `known` can fill it.
     init(afterForgetting known: RegistryVersion) {
         self.generation = known.generation
         self.asOf = known.version
         self.versionBefore = known.version
     }
 
-    /// Nothing is missing below `version`, so that others may be told.
+    /// Nothing is missing below `version`, so the entries may be forwarded.
     var isSettled: Bool { self.version == self.asOf }
 
-    /// For people and for checks: it does not go back while a reset is under way.
+    /// For display and checks: it does not decrease during a reset.
     var knownVersion: RegistryVersion {
         RegistryVersion(generation: self.generation, version: max(self.version, self.versionBefore))
     }
@@ -81,8 +81,8 @@ struct OwnerEntries: Sendable {
         self.tidy()
     }
 
-    /// The owner's entries anew, above `floor`, under a generation that is not lower. Its tombstones are collected with it:
-    /// whoever knew an earlier state has to start from nothing.
+    /// Renumbers the owner's entries above `floor`, under the same or a higher generation. Its tombstones are collected, so every
+    /// peer with an earlier state has to reset.
     mutating func republish(generation: UInt64, above floor: UInt64, now: Instant) {
         let old = self
         self = OwnerEntries(generation: generation)
@@ -112,18 +112,18 @@ struct OwnerEntries: Sendable {
         self.tidy()
     }
 
-    /// What a part would do here.
+    /// The effect that a part would have.
     enum Use { case nothing, delta, reset }
 
     func use(of part: RegistryDelta.Part) -> Use {
-        // What somebody cut who knows less than was known here may hold what has been deleted since.
+        // A part from a peer that knows less than this server did may contain entries that have since been deleted.
         guard part.generation == self.generation, part.asOf >= self.asOf else { return .nothing }
         if part.isReset, part.collected > self.asOf || (self.asOf == 0 && part.upTo > 0) { return .reset }
         guard part.collected <= self.asOf, part.base <= self.version, part.upTo > self.version else { return .nothing }
         return .delta
     }
 
-    /// Applies a part of this generation; returns what is visible of it, nil if the part is of no use here.
+    /// Applies a part of this generation and returns the visible changes; nil if the part does not apply.
     mutating func apply(_ part: RegistryDelta.Part, now: Instant) -> [Change]? {
         switch self.use(of: part) {
         case .nothing: return nil
@@ -154,7 +154,7 @@ struct OwnerEntries: Sendable {
 
     private mutating func take(_ entry: RegistryEntry, now: Instant) -> Change? {
         let old = self.entries[entry.key]
-        // An honest peer never sends an older one; the versions of a key only grow whoever sends.
+        // A correct peer never sends an older entry; ignoring one keeps each key's version monotonic regardless.
         if let old, old.version >= entry.version {
             if old.version == entry.version { self.entries[entry.key]?.reset = self.reset }
             return nil
@@ -163,7 +163,7 @@ struct OwnerEntries: Sendable {
         return old?.record == entry.record ? nil : Change(key: entry.key, record: entry.record)
     }
 
-    /// The reset is complete: what it did not confirm is gone, and the index is made anew. O(n log n).
+    /// Drops the entries that the reset did not confirm, and rebuilds the index. O(n log n).
     private mutating func finishReset(now: Instant) -> [Change] {
         var gone: [RegistryKey] = []
         var places: [VersionOrder.Place] = []

@@ -3,8 +3,8 @@ import Support
 import TunnelWire
 
 extension Registry {
-    /// A peer's message. What it says of this server's own entries is never applied.
-    /// - Parameter peers: who is told if own entries have to be published anew (see `outrun`).
+    /// Handles a peer's message. Its claims about this server's own entries are never applied.
+    /// - Parameter peers: the recipients if this server's entries have to be republished (see `outrun`).
     package mutating func received(
         _ message: RegistryMessage, from peer: ServerName, peers: [ServerName], now: Instant
     ) -> [RegistryAction] {
@@ -27,11 +27,10 @@ extension Registry {
         return RegistryDigest(owners: owners.sorted { $0.name < $1.name }, wantsDigest: wantsDigest, asksForOwn: asksForOwn)
     }
 
-    /// Of an owner of which only an earlier life is known, nothing but the later one is wanted: what came before counts as
-    /// forgotten.
+    /// If only an earlier generation of an owner is held, it is reported as forgotten, so that peers send only the newer one.
     private func known(_ name: ServerName, _ entries: OwnerEntries) -> RegistryDigest.Owner {
-        guard let life = self.lives[name] else { return Self.progress(name, entries) }
-        return RegistryDigest.Owner(name: name, generation: life - 1, version: 0, collected: 0, isForgotten: true)
+        guard let newer = self.newerGenerations[name] else { return Self.progress(name, entries) }
+        return RegistryDigest.Owner(name: name, generation: newer - 1, version: 0, collected: 0, isForgotten: true)
     }
 
     private static func progress(_ name: ServerName, _ entries: OwnerEntries) -> RegistryDigest.Owner {
@@ -40,10 +39,10 @@ extension Registry {
             collected: entries.collected)
     }
 
-    // MARK: - A digest came
+    // MARK: - Digests
 
-    /// Somebody knows more of this very generation than was ever published in it: its number was used before, the state
-    /// directory is an older copy. The own entries are published anew above that, which sweeps out what is not among them.
+    /// A peer knows a higher version of this generation than was published: the state directory is an older copy, and the
+    /// generation was reused. Republishing the entries above that version removes the obsolete ones everywhere.
     private mutating func outrun(_ digest: RegistryDigest, peers: [ServerName], now: Instant) -> [RegistryAction] {
         guard let claim = digest.owners.first(where: { $0.name == self.own }), claim.generation == self.mine.generation,
             claim.asOf > self.mine.version, claim.asOf < RegistryLimits.number / 2
@@ -66,20 +65,20 @@ extension Registry {
         }
         var actions = batch.finished().map { RegistryAction.send(.delta($0), to: peer) }
         let isAsked = self.asked[peer].map { now - $0.at < self.configuration.exchangeInterval } ?? false
-        let isNews =
+        let isBehind =
             digest.owners.contains { ($0.name == peer || !digest.asksForOwn) && self.lacks($0) }
             || self.knowsMore(of: peer, than: known[peer])
-        if digest.wantsDigest, !isAsked, isNews {
+        if digest.wantsDigest, !isAsked, isBehind {
             actions.append(self.ask(peer, wantsDigest: false, forOwn: digest.asksForOwn, now: now))
         }
         return actions
     }
 
-    /// From which version on a peer has to be told of an owner; nil: it lacks nothing that could be told.
+    /// The version above which a peer lacks an owner's entries; nil if there is nothing to send.
     private func shortfall(of owner: ServerName, _ entries: OwnerEntries, _ theirs: RegistryDigest.Owner?) -> UInt64? {
-        guard entries.isSettled, !self.isOver(entries.generation, of: owner) else { return nil }
+        guard entries.isSettled, !self.isSuperseded(entries.generation, of: owner) else { return nil }
         guard let theirs else {
-            // A server that is gone is not made known to those who do not know it: they may just have forgotten it.
+            // Do not introduce a dead server to a peer that does not know it: the peer may just have forgotten it.
             return self.hidden[owner] == nil ? 0 : nil
         }
         guard theirs.generation == entries.generation else { return theirs.generation < entries.generation ? 0 : nil }
@@ -88,10 +87,10 @@ extension Registry {
         return theirs.version < entries.version ? theirs.version : nil
     }
 
-    /// Whether a peer could tell something of an owner.
+    /// Whether the peer has entries of this owner that this server lacks.
     private func lacks(_ theirs: RegistryDigest.Owner) -> Bool {
         guard theirs.name != self.own, !theirs.isForgotten, theirs.version == theirs.asOf,
-            !self.isOver(theirs.generation, of: theirs.name)
+            !self.isSuperseded(theirs.generation, of: theirs.name)
         else { return false }
         if let gone = self.forgotten[theirs.name] { return theirs.generation > gone.known.generation }
         guard let entries = self.others[theirs.name] else { return self.hidden[theirs.name] == nil }
@@ -99,13 +98,13 @@ extension Registry {
         return theirs.version > entries.version && theirs.version >= entries.asOf
     }
 
-    /// Whether more is known here of a peer than it says of itself (see `outrun`).
+    /// Whether this server has a higher version of a peer than the peer itself reports (see `outrun`).
     private func knowsMore(of peer: ServerName, than itself: RegistryDigest.Owner?) -> Bool {
         guard let entries = self.others[peer], let itself, itself.generation == entries.generation else { return false }
         return entries.version > itself.version
     }
 
-    // MARK: - A delta came
+    // MARK: - Deltas
 
     private mutating func apply(_ delta: RegistryDelta, from peer: ServerName, now: Instant) -> [RegistryAction] {
         var actions: [RegistryAction] = []
@@ -124,10 +123,10 @@ extension Registry {
         return actions
     }
 
-    /// Nil: the part is of no use here, or there is no room for it.
+    /// Nil if the part does not apply or exceeds the limits.
     private mutating func apply(_ part: RegistryDelta.Part, now: Instant) -> [OwnerEntries.Change]? {
         if let gone = self.forgotten[part.owner], part.generation <= gone.known.generation { return nil }
-        if self.isOver(part.generation, of: part.owner) { return nil }
+        if self.isSuperseded(part.generation, of: part.owner) { return nil }
         // The entries are changed in place: a second reference to them here would make every change a copy of them all.
         guard let generation = self.others[part.owner]?.generation, generation >= part.generation else {
             return self.begin(part, now: now)
@@ -140,7 +139,7 @@ extension Registry {
         return entries.use(of: part) != .nothing && self.hasRoom(for: part, in: entries)
     }
 
-    /// An owner that was not known, or a later life of it: that takes the place of all that the earlier one had.
+    /// Starts a new owner or a newer generation, which replaces all entries of the earlier one.
     private mutating func begin(_ part: RegistryDelta.Part, now: Instant) -> [OwnerEntries.Change]? {
         let earlier = self.others[part.owner]
         guard part.isReset, earlier != nil || self.makeRoomForOwner(besides: part.owner) else { return nil }
@@ -154,8 +153,8 @@ extension Registry {
         }
         self.others[part.owner] = entries
         self.forgotten[part.owner] = nil
-        self.lives[part.owner] = nil
-        // It has lived since: the time until it is forgotten begins anew.
+        self.newerGenerations[part.owner] = nil
+        // The owner has run since it was hidden, so the time until it is forgotten starts over.
         if self.hidden[part.owner] != nil { self.hidden[part.owner] = now }
         return changes
     }
@@ -166,7 +165,7 @@ extension Registry {
         return held + part.entries.count { entries.entries[$0.key] == nil } <= self.configuration.entries
     }
 
-    /// Whether there may be one more owner; if need be, the server that was forgotten first makes room.
+    /// Whether another owner fits, evicting the longest-forgotten one if necessary.
     private mutating func makeRoomForOwner(besides owner: ServerName) -> Bool {
         guard self.forgotten[owner] == nil, 1 + self.others.count + self.forgotten.count >= self.configuration.owners else {
             return true

@@ -2,7 +2,7 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// Owners that go and come back, and what readers see.
+/// Hiding and showing owners, and reading the visible entries.
 extension Registry {
     /// An owner is dead or has left: its entries are gone for readers. They are kept for `forgetAfter`.
     package mutating func ownerHidden(_ owner: ServerName, now: Instant) -> [RegistryAction] {
@@ -12,17 +12,17 @@ extension Registry {
         return entries.sortedKeys().map { .changed(owner: owner, $0, nil) }
     }
 
-    /// An owner is there. If it was hidden, what is still known of it is there again. If it was forgotten, or has begun another
-    /// life since, it is asked at once: what an earlier life had published is over. An owner that was not hidden is shown as it
-    /// was until its new life has published: it may have kept its clients.
-    /// - Parameter generation: of the life that it is said to be in.
+    /// An owner is alive. If it was hidden, its remaining entries become visible again. If it was forgotten or has since started
+    /// a new generation, its old entries are obsolete and it is asked at once. An owner that was not hidden keeps its entries
+    /// until its new generation has published, because it may have kept its clients.
+    /// - Parameter generation: its generation according to the membership.
     package mutating func ownerShown(_ owner: ServerName, generation: UInt64 = 0, now: Instant) -> [RegistryAction] {
         self.heardOf(min(generation, RegistryLimits.number), of: owner)
         guard self.hidden.removeValue(forKey: owner) != nil else { return [] }
         let gone = self.forgotten.removeValue(forKey: owner)
-        if let life = self.lives[owner], self.others[owner] != nil || gone != nil {
-            self.others[owner] = OwnerEntries(generation: life)
-            self.lives[owner] = nil
+        if let newer = self.newerGenerations[owner], self.others[owner] != nil || gone != nil {
+            self.others[owner] = OwnerEntries(generation: newer)
+            self.newerGenerations[owner] = nil
             return [self.ask(owner, wantsDigest: true, forOwn: true, now: now)]
         }
         if let gone {
@@ -35,21 +35,23 @@ extension Registry {
 
     private mutating func heardOf(_ generation: UInt64, of owner: ServerName) {
         let known = self.others[owner]?.generation ?? self.forgotten[owner]?.known.generation ?? 0
-        guard owner != self.own, generation > max(known, self.lives[owner] ?? 0) else { return }
-        self.lives[owner] = generation
+        guard owner != self.own, generation > max(known, self.newerGenerations[owner] ?? 0) else { return }
+        self.newerGenerations[owner] = generation
     }
 
-    /// Whether what was published under this generation is known to be over.
-    func isOver(_ generation: UInt64, of owner: ServerName) -> Bool { self.lives[owner].map { generation < $0 } ?? false }
+    /// Whether this generation of an owner is known to be superseded.
+    func isSuperseded(_ generation: UInt64, of owner: ServerName) -> Bool {
+        self.newerGenerations[owner].map { generation < $0 } ?? false
+    }
 
-    /// Drops the entries of those who have been gone for too long. How far they were known is kept, so that a peer that still
-    /// has them does not bring them back.
+    /// Drops the entries of owners that have been gone for too long. Their last version is kept, so that a peer that still has
+    /// the entries does not bring them back.
     mutating func forget(now: Instant) {
         for (owner, since) in self.hidden where now - since >= self.configuration.forgetAfter {
-            let life = self.lives.removeValue(forKey: owner)
+            let newer = self.newerGenerations.removeValue(forKey: owner)
             guard let entries = self.others.removeValue(forKey: owner) else { continue }
             var known = entries.knownVersion
-            if let life, life > known.generation { known = RegistryVersion(generation: life - 1, version: 0) }
+            if let newer, newer > known.generation { known = RegistryVersion(generation: newer - 1, version: 0) }
             self.forgotten[owner] = Forgotten(known: known, since: now)
         }
     }
@@ -61,8 +63,8 @@ extension Registry {
         self.hidden[owner] == nil ? self.entries(of: owner)?.record(key) : nil
     }
 
-    /// Who has an entry under this key, this server included, sorted by owner. One look-up for each owner, whatever the number
-    /// of entries.
+    /// The owners of an entry under this key, including this server, sorted. One look-up per owner, whatever the number of
+    /// entries.
     package func owners(of key: RegistryKey) -> [(owner: ServerName, record: RegistryRecord)] {
         var found: [(owner: ServerName, record: RegistryRecord)] = []
         if let record = self.mine.record(key) { found.append((self.own, record)) }
@@ -85,14 +87,14 @@ extension Registry {
     /// How many entries are visible, this server's included.
     package var entryCount: Int { self.visibleOwners.reduce(0) { $0 + (self.entries(of: $1)?.liveCount ?? 0) } }
 
-    /// How far each visible owner that has published anything is known, this server included.
+    /// The known version of each visible owner that has published anything, including this server.
     package func versions() -> [ServerName: RegistryVersion] {
         var versions: [ServerName: RegistryVersion] = [:]
         for owner in self.visibleOwners { versions[owner] = self.entries(of: owner)?.knownVersion }
         return versions.filter { $0.value.version > 0 }
     }
 
-    /// The same for the same visible entries, versions included, in any process. O(n).
+    /// A hash of the visible entries and their versions that is stable across processes. O(n).
     package var fingerprint: UInt64 {
         var sum = UInt64(0)
         for owner in self.visibleOwners {

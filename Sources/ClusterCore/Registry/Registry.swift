@@ -5,11 +5,11 @@ import TunnelWire
 /// What the servers know of each other's clients, services and selves (Scuttlebutt reconciliation: van Renesse, Dumitriu,
 /// Gough, Thomas, "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols", 2008).
 ///
-/// Each server owns its entries and alone changes them: a change gets the next version of (owner, generation) and is pushed to
-/// all peers in reach at once. Every second a digest goes to one random peer, (generation, version) of each owner, whatever
-/// the number of entries; the peer answers with what the digest lacks, and with its own digest if it lacks something itself.
-/// Anyone passes on the entries of anyone. Only when a link comes up, a server asks its peer for the peer's own entries alone:
-/// a newcomer asks all servers at once, and each should bring its share, not everything.
+/// Each server owns its entries and is their only writer: a change gets the next version of (owner, generation) and is pushed to
+/// all reachable peers at once. Every second a digest with the (generation, version) of each owner goes to one random peer, which
+/// answers with the missing entries, and with its own digest if it lacks something itself. Any server forwards any owner's
+/// entries. When a link comes up, however, a server asks only for the peer's own entries: a newcomer asks all servers at once,
+/// and would otherwise get everything from each.
 ///
 /// ```
 /// A                                     B
@@ -19,28 +19,28 @@ import TunnelWire
 /// | -- deltas: what B lacks ----------> |
 /// ```
 ///
-/// A part of a delta begins at a version that its receiver has, or it is of no use; so nothing is ever missing below the
-/// version that a server claims. Deleted entries stay as tombstones until their owner collects them; whoever was away for
-/// longer starts that owner from nothing (`OwnerEntries`).
+/// A part of a delta applies only if it starts at a version that the receiver has, so nothing is ever missing below the version
+/// that a server claims. Deleted entries stay as tombstones until their owner collects them; a server that was away for longer
+/// resets that owner (`OwnerEntries`).
 package struct Registry: Sendable {
     package let own: ServerName
     package let configuration: RegistryConfiguration
-    /// Own entries that no peer would take: too long, or with an invalid name.
+    /// The number of own entries that were rejected because no peer would accept them.
     package private(set) var refusals = 0
 
     var mine: OwnerEntries
     /// The others, without those that were forgotten.
     var others: [ServerName: OwnerEntries] = [:]
-    /// Who is gone, and since when.
+    /// The owners that are gone, and since when.
     var hidden: [ServerName: Instant] = [:]
-    /// Who was gone for so long that the entries were dropped; how far they were known, so that they do not come back.
+    /// The owners whose entries were dropped, with their last version, so that the entries do not come back.
     var forgotten: [ServerName: Forgotten] = [:]
-    /// The life that an owner is said to be in, while only an earlier one is known here: what that had published is over, so
-    /// nothing of it is learnt or told any more.
-    var lives: [ServerName: UInt64] = [:]
-    /// Which peers were lately asked with a digest, and when.
+    /// An owner's generation according to the membership, while only an earlier one is held here. Entries of the earlier one are
+    /// neither accepted nor forwarded.
+    var newerGenerations: [ServerName: UInt64] = [:]
+    /// The peers that were recently sent a digest.
     var asked: [ServerName: Question] = [:]
-    /// When an answer that was cut was last continued: a transfer is under way.
+    /// When a truncated answer was last continued, which means that a transfer is in progress.
     var lastContinued: Instant?
     private var nextExchange: Instant
 
@@ -54,7 +54,7 @@ package struct Registry: Sendable {
         var since: Instant
     }
 
-    /// - Parameter generation: of this life of the server, higher than in all earlier ones.
+    /// - Parameter generation: higher than that of every earlier run of this server.
     package init(own: ServerName, generation: UInt64, configuration: RegistryConfiguration = .init(), now: Instant) {
         self.own = own
         self.configuration = configuration
@@ -65,11 +65,11 @@ package struct Registry: Sendable {
     /// When `onTimer` wants to be called.
     package var deadline: Instant? { self.nextExchange }
 
-    /// An own entry has a new record, or none any more. Without a change nothing is said.
+    /// Sets or removes one of this server's entries. Sends nothing if it is unchanged.
     ///
-    /// A record that no peer would take (longer than `RegistryLimits.entry`, an invalid name, another kind than its key's, more
-    /// than the registry may hold) counts as none, so that nobody acts on an outdated one; `refusals` counts them.
-    /// - Parameter peers: who is told at once; the others learn it from a digest exchange.
+    /// A record that no peer would accept (longer than `RegistryLimits.entry`, an invalid name, the wrong kind, or beyond the
+    /// registry's capacity) removes the entry, so that no server acts on an outdated one; `refusals` counts these.
+    /// - Parameter peers: the servers to push the change to; the others learn it from a digest exchange.
     package mutating func set(
         _ key: RegistryKey, _ record: RegistryRecord?, peers: [ServerName], now: Instant
     ) -> [RegistryAction] {
@@ -91,7 +91,7 @@ package struct Registry: Sendable {
         return peers.filter { $0 != self.own }.map { .send(.delta(RegistryDelta(parts: [part])), to: $0) }
     }
 
-    /// Collects, forgets, and asks one of the peers in reach, when it is time to.
+    /// Collects tombstones, forgets dead owners and sends a digest to one reachable peer, when that is due.
     package mutating func onTimer(
         peers: [ServerName], now: Instant, rng: inout some RandomNumberGenerator
     ) -> [RegistryAction] {
@@ -101,7 +101,7 @@ package struct Registry: Sendable {
         self.forget(now: now)
         let interval = self.configuration.exchangeInterval
         self.asked = self.asked.filter { now - $0.value.at < interval }
-        // What is on its way already would be asked for a second time.
+        // A digest would request the entries in transit a second time.
         if let continued = self.lastContinued, now - continued < interval { return [] }
         guard let peer = peers.filter({ $0 != self.own }).sorted().randomElement(using: &rng) else { return [] }
         return [self.ask(peer, wantsDigest: true, forOwn: false, now: now)]
@@ -112,8 +112,7 @@ package struct Registry: Sendable {
         peer == self.own ? [] : [self.ask(peer, wantsDigest: true, forOwn: true, now: now)]
     }
 
-    /// The generation of this server has grown (it had lost its disk): its entries are published anew under it. A generation
-    /// that is not higher changes nothing.
+    /// Republishes this server's entries under a higher generation, after it has lost its disk. Any other generation is ignored.
     package mutating func raise(generation: UInt64, peers: [ServerName], now: Instant) -> [RegistryAction] {
         guard generation > self.mine.generation, generation <= RegistryLimits.number else { return [] }
         return self.republish(generation: generation, above: 0, peers: peers, now: now)

@@ -1,30 +1,30 @@
 import ClusterAPI
 import TunnelWire
 
-/// The times and bounds of a `Registry`. Sizes in bytes.
+/// The intervals and limits of a `Registry`. Sizes are in bytes.
 package struct RegistryConfiguration: Sendable {
     /// How often digests are exchanged with one peer.
     package var exchangeInterval: Duration = .seconds(1)
     /// What one message may hold, its parts' headers included. One entry is always sent, whatever its size.
     package var deltaLimit = 56 << 10
-    /// How many messages may answer one digest. Who needs more asks again.
+    /// The maximum number of messages in answer to one digest. A peer that needs more asks again.
     package var deltasPerDigest = 8
     /// How long an owner keeps its tombstones.
     package var tombstoneAge: Duration = .seconds(60)
     /// How long the entries of an owner that is gone are kept.
     package var forgetAfter: Duration = .seconds(24 * 3_600)
-    /// The most entries in all, tombstones included.
+    /// The maximum number of entries, including tombstones.
     package var entries = 1_000_000
-    /// The most owners, this server and the forgotten ones included.
+    /// The maximum number of owners, including this server and the forgotten ones.
     package var owners = RegistryLimits.owners
 
     package init() {}
 }
 
-/// What a `Registry` wants done, in this order.
+/// The outputs of a `Registry`, to be performed in order.
 package enum RegistryAction: Equatable, Sendable {
     case send(RegistryMessage, to: ServerName)
-    /// What is known of another server's entry has changed; nil: it is gone, or its owner is.
+    /// Another server's entry has changed; nil if it or its owner is gone.
     case changed(owner: ServerName, RegistryKey, RegistryRecord?)
 }
 

@@ -3,8 +3,8 @@ import TunnelWire
 
 /// The keys of one owner by the version of their entries, lowest first.
 ///
-/// A version is only ever appended. The place of an entry that was overtaken stays until such places are the larger part,
-/// then they are dropped together: appending costs O(1) on average, finding a version O(log n).
+/// Versions are only appended. The slots of superseded entries stay until they are the majority, and are then dropped together:
+/// appending is amortised O(1), and finding a version is O(log n).
 struct VersionOrder: Sendable {
     struct Place: Sendable {
         var version: UInt64

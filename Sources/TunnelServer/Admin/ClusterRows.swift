@@ -13,7 +13,7 @@ extension ClusterView {
         }
     }
 
-    /// The other servers, by name, and behind them the addresses at which none has been found yet.
+    /// The other servers sorted by name, followed by the configured addresses that have not answered yet.
     func peers(besides own: ServerName, _ directory: ClusterDirectory) -> [PeerStatus] {
         let software = Dictionary(
             directory.otherServers.map { ($0.member.name, $0.record?.software) }, uniquingKeysWith: { first, _ in first })
@@ -33,7 +33,7 @@ extension ClusterView {
 extension ClusterChange {
     var command: ClusterCommand {
         switch self {
-        case .found: .found
+        case .found: .bootstrap
         case .add(let name): .addVoter(name)
         case .remove(let name): .removeVoter(name)
         case .transfer(let name): .transfer(name)
@@ -42,16 +42,16 @@ extension ClusterChange {
 
     var success: String {
         switch self {
-        case .found: "the cluster is founded; see gotunnelctl leader"
+        case .found: "the cluster is bootstrapped; see gotunnelctl leader"
         case .add(let name): "\(name) is a voter"
-        case .remove(let name): "\(name) is no voter"
-        case .transfer(let name): "\(name ?? "another voter") was asked to lead; see gotunnelctl leader"
+        case .remove(let name): "\(name) is no longer a voter"
+        case .transfer(let name): "\(name ?? "another voter") was asked to take over as leader; see gotunnelctl leader"
         }
     }
 }
 
 extension ClientRow {
-    /// A client that other servers hold.
+    /// A client whose sessions are all on other servers.
     init(_ name: String, _ record: ClientRecord, servers: [String]) {
         self.init(
             name: name, instance: record.instance.description, addr: record.address, servers: servers,
@@ -101,7 +101,7 @@ enum ClusterExposures {
         }
         let unbound = await loops.map { $0.ports.problems }.reduce(into: [:]) { $0.merge($1) { first, _ in first } }
         for (holder, row) in rows {
-            // Wherever the client is linked, this server's own port does not lead to it.
+            // This server's own port does not reach the client, wherever that is linked.
             guard row.isHealthy, let port = row.port.flatMap({ UInt16(exactly: $0) }),
                 let problem = directory.conflict(on: port, for: holder) ?? unbound[port]
             else { continue }
@@ -128,8 +128,8 @@ enum ClusterExposures {
         if exposure.isHealthy {
             row.isHealthy = true
         } else {
-            // Why it has no port, or may have none, is known where its client is linked.
-            row.reason = row.reason ?? (row.port == nil ? "not in force at \(server)" : "its target is down")
+            // Only the server that the client is linked to knows why the port is missing or refused.
+            row.reason = row.reason ?? (row.port == nil ? "not active on \(server)" : "its target is down")
         }
     }
 }

@@ -9,7 +9,7 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// What the admin API shows of a server and can make it do.
+/// The server's implementation of the admin API.
 struct ServerAdmin: AdminSource {
     private let server: GotunnelServer
 
@@ -132,13 +132,13 @@ struct ServerAdmin: AdminSource {
 
     func undrain() async throws -> ActionResult {
         guard !self.server.drainController.isExiting(by: .shutdown) else {
-            throw AdminError(409, "the server is stopping, which cannot be called off; start it again when it has stopped")
+            throw AdminError(409, "the server is stopping, which cannot be cancelled; start it again when it has stopped")
         }
         guard !self.server.drainController.isExiting(by: .upgrade) else {
-            throw AdminError(409, "another program takes over when the drain is over, which cannot be called off")
+            throw AdminError(409, "the server is draining for an upgrade, which cannot be cancelled")
         }
         await self.server.drainController.undrain()
-        return ActionResult("the server takes new streams again")
+        return ActionResult("the server accepts new streams again")
     }
 
     func reload() async throws -> ActionResult {
@@ -157,7 +157,7 @@ struct ServerAdmin: AdminSource {
             return true
         }
         guard found.contains(true) else { throw self.absence(of: client) }
-        return ActionResult("the session of \(client) has ended; the client may come back")
+        return ActionResult("the session of \(client) has ended; the client may reconnect")
     }
 
     func release(port: UInt16) async throws -> ActionResult {
@@ -169,17 +169,17 @@ struct ServerAdmin: AdminSource {
             throw AdminError(
                 409,
                 "port \(port) is in use by exposure \(holder.exposure) of client \(holder.client): "
-                    + "stop that client, or forbid it the port under server.clients, then release it")
+                    + "stop that client, or deny it the port under server.clients, then release it")
         case .picked(let holder):
             throw AdminError(
-                409, "port \(port) was picked for client \(holder.client) by the leader, which takes it back after 24 h unused")
+                409, "port \(port) is a dynamic port of client \(holder.client); the leader reclaims it after 24 h without use")
         case .notReserved: throw AdminError.notFound("port \(port) is not reserved")
         }
     }
 
     func move(client: String, to peer: String) async throws -> ActionResult {
         guard let server = Names.processName(peer) else {
-            throw AdminError(400, "\(PrintableText.clean(peer)) is no server name; see gotunnelctl peers")
+            throw AdminError(400, "\(PrintableText.clean(peer)) is not a valid server name; see gotunnelctl peers")
         }
         try await self.expectMember(server)
         let found = await self.loops.map { loop in
@@ -188,22 +188,22 @@ struct ServerAdmin: AdminSource {
             return true
         }
         guard found.contains(true) else { throw self.absence(of: client) }
-        let asked = "\(client) was asked to open its new streams at \(server); those it has stay where they are"
+        let asked = "\(client) was asked to open its new streams at \(server); existing streams are not moved"
         guard self.isSingle else { return ActionResult(asked) }
-        return ActionResult(asked, "this server is in no cluster: whether there is a \(server), the client's log says")
+        return ActionResult(asked, "this server is not in a cluster: check the client's log for whether \(server) exists")
     }
 
-    /// Why nothing can be done with a client that has no session here.
+    /// The error for a client that has no session on this server.
     private func absence(of client: String) -> AdminError {
         let name = PrintableText.clean(client)
-        // What `clients` shows, so that the two do not contradict each other.
+        // Same source as `clients`, so that the two agree.
         let owners = self.shared.directory.clientsElsewhere.first { $0.client == client }?.owners ?? []
         guard !owners.isEmpty else { return .notFound("no client named \(name) is connected; see gotunnelctl clients") }
         let servers = owners.map(\.server).joined(separator: ", ")
-        return .notFound("\(name) is linked with \(servers), not with this server: ask there")
+        return .notFound("\(name) is linked to \(servers), not to this server: run the command there")
     }
 
-    /// Refuses a name that no server of the cluster has. A single server knows no others, though its clients may.
+    /// Rejects a name that is not a cluster member. A single server accepts any name: its clients may know other servers.
     private func expectMember(_ name: String) async throws {
         guard !self.isSingle else { return }
         let members = await self.shared.cluster.view().members.filter { $0.state != .left }.map(\.name)

@@ -3,8 +3,8 @@ import Support
 import Synchronization
 import TunnelWire
 
-/// What this server knows of the cluster, for its event loops: who holds which client, who offers which service, which ports
-/// to listen on. The control plane keeps it up to date; everybody reads it under a short lock, nobody waits for anything.
+/// The event loops' view of the cluster: which server holds which client, which offers which service, and which ports to listen
+/// on. The control plane updates it; readers take a short lock and never wait for I/O.
 final class ClusterDirectory: Sendable {
     /// A client's registration at another server.
     struct Owner: Sendable, Equatable {
@@ -12,17 +12,16 @@ final class ClusterDirectory: Sendable {
         var record: ClientRecord
     }
 
-    /// What an event loop may want to know of. Called on any thread.
+    /// Change notifications for the event loops. Called on any thread.
     struct Listeners: Sendable {
-        /// A client is registered elsewhere, or no longer.
+        /// A client's registration on another server has changed.
         var client: @Sendable (String) -> Void = { _ in }
-        /// Listen on these ports, or no longer, or for somebody else.
+        /// These ports may have to be bound, unbound or given to another holder.
         var ports: @Sendable ([UInt16]) -> Void = { _ in }
-        /// The other servers, or what they say of themselves, have changed.
+        /// The other servers or their records have changed.
         var servers: @Sendable () -> Void = {}
-        /// Another server allows a client of its own these routes; nil: none any more.
+        /// The routes that another server allows one of its clients; nil when they are withdrawn.
         var routes: @Sendable (RouteClaims?, _ client: String, ServerName) -> Void = { _, _, _ in }
-        /// The reservations have changed.
         var reservations: @Sendable () -> Void = {}
     }
 
@@ -30,17 +29,17 @@ final class ClusterDirectory: Sendable {
         /// The clients of this server.
         var own: [String: ClientRecord] = [:]
         var owners: [String: [ServerName: ClientRecord]] = [:]
-        /// Registrations that led to a server which did not hold the client; of no use for a while.
+        /// Registrations whose server turned out not to hold the client; ignored for a while.
         var stale: [String: [ServerName: ClientRecord]] = [:]
         var services: [String: [ServerName: ServiceRecord]] = [:]
         var servers: [ServerName: ServerRecord] = [:]
-        /// Outlives a dead member's record. Clients would else be told to dial its address in the controllers' network.
+        /// Outlives a dead member's record. Otherwise clients would be told to dial its address in the controllers' network.
         var advertised: [ServerName: [PeerAddress]] = [:]
         var members: [ServerName: MemberView] = [:]
         var ports = PortTable()
         var leadership: Leadership?
         var requests: [UInt64: @Sendable (RequestOutcome) -> Void] = [:]
-        /// Does not begin anew with each process: an answer to the one before may still be under way.
+        /// Starts at a random value: an answer to the previous process may still be in flight.
         var lastRequest = UInt64.random(in: 0..<1 << 62)
         var listeners = Listeners()
     }
@@ -49,7 +48,6 @@ final class ClusterDirectory: Sendable {
     private let post: @Sendable (ClusterInput) -> Void
     private let state = Mutex(State())
 
-    /// - Parameter post: `ClusterEngine.post`.
     init(name: ServerName, post: @escaping @Sendable (ClusterInput) -> Void) {
         self.name = name
         self.post = post
@@ -59,7 +57,7 @@ final class ClusterDirectory: Sendable {
 
     // MARK: Reading
 
-    /// The other servers that hold a client, the youngest session first.
+    /// The other servers that hold a client, newest session first.
     func owners(of client: String) -> [Owner] {
         self.state.withLock { state in
             let stale = state.stale[client] ?? [:]
@@ -69,7 +67,7 @@ final class ClusterDirectory: Sendable {
         }
     }
 
-    /// The other servers that offer a service and say that it is healthy there, or that it is not; by name.
+    /// The servers, sorted by name, that are not draining and offer a service with the given health.
     func servers(offering service: String, healthy: Bool) -> [ServerName] {
         self.state.withLock { state in
             (state.services[service] ?? [:]).filter { $0.value.isHealthy == healthy && state.servers[$0.key]?.isDraining != true }
@@ -80,7 +78,7 @@ final class ClusterDirectory: Sendable {
 
     func isDraining(_ server: ServerName) -> Bool { self.state.withLock { $0.servers[server]?.isDraining ?? false } }
 
-    /// The other members that have not left, with what they say of themselves.
+    /// The other members that have not left, with their registry records.
     var otherServers: [(member: MemberView, record: ServerRecord?)] {
         self.state.withLock { state in
             state.members.values.filter { $0.name != self.name && $0.state != .left }.sorted { $0.name < $1.name }
@@ -88,16 +86,15 @@ final class ClusterDirectory: Sendable {
         }
     }
 
-    /// What each member last said that clients should dial.
+    /// The client addresses that each member last advertised.
     var advertised: [ServerName: [PeerAddress]] { self.state.withLock { $0.advertised } }
 
-    /// By name.
     var deadServers: [ServerName] { self.state.withLock { $0.members.values.filter { $0.state == .dead }.map(\.name).sorted() } }
 
-    /// Where a server is dialled by its peers.
+    /// The address at which peers dial a server.
     func address(of server: ServerName) -> PeerAddress? { self.state.withLock { $0.members[server]?.addresses.first } }
 
-    /// Every client that another server holds, by name.
+    /// The clients of other servers, sorted by name.
     var clientsElsewhere: [(client: String, owners: [Owner])] {
         self.state.withLock { state in
             state.owners.keys.sorted().map { client in
@@ -113,10 +110,10 @@ final class ClusterDirectory: Sendable {
 
     // MARK: Ports
 
-    /// Who has a port, but for those that went away.
+    /// The holder of a port, ignoring ports that are only kept for an absent client.
     func firmHolder(of port: UInt16) -> PortHolder? { self.state.withLock { $0.ports.firmHolder(of: port) } }
 
-    /// Whom to listen for on this port; nil: do not.
+    /// The exposure to listen for on this port; nil if the port should be closed.
     func wantedHolder(of port: UInt16) -> PortHolder? {
         self.state.withLock { $0.ports.isWanted(port) ? $0.ports.holder(of: port) : nil }
     }
@@ -129,7 +126,7 @@ final class ClusterDirectory: Sendable {
         self.state.withLock { $0.ports.claimedAt(port, by: holder) }
     }
 
-    /// Ports of clients that did not come back are given up. To be called now and then.
+    /// Gives up the ports of clients that did not return. To be called periodically.
     func expirePorts(now: Instant) { self.changePorts { $0.expire(now: now) } }
 
     func conflict(on port: UInt16, for holder: PortHolder) -> String? {
@@ -142,7 +139,6 @@ final class ClusterDirectory: Sendable {
         self.changePorts { $0.dropCarriedPort(of: holder, time: WallClock.milliseconds) }
     }
 
-    /// By client.
     var reservations: [String: ReservationRecord] {
         let reservations = self.state.withLock { $0.ports.reservations }
         return reservations.clients.reduce(into: [:]) { $0[$1] = reservations.record(of: $1) }
@@ -224,7 +220,7 @@ final class ClusterDirectory: Sendable {
         for (client, owner) in stale { self.challenge(owner, of: client) }
     }
 
-    /// A relayed stream came back from `server`: it does not hold the client, whatever the registry says.
+    /// A relayed stream was refused by `server`: it does not hold the client, although the registry says so.
     func markStale(_ client: String, at server: ServerName) {
         self.state.withLock { state in
             guard let record = state.owners[client]?[server] else { return }
@@ -232,8 +228,8 @@ final class ClusterDirectory: Sendable {
         }
     }
 
-    /// Believes the registry again. A server refuses a client also while its link is broken for a moment, and its
-    /// registration does not change when the link is back.
+    /// Trusts the registration again. A server also refuses streams while the client's link is briefly down, and the registration
+    /// does not change when the link returns.
     func clearStale(_ client: String, at server: ServerName) {
         self.state.withLock { state in
             state.stale[client]?[server] = nil
@@ -241,7 +237,7 @@ final class ClusterDirectory: Sendable {
         }
     }
 
-    // MARK: What the cluster says
+    // MARK: Cluster updates
 
     /// Called on the control plane's event loop.
     func apply(_ update: ClusterUpdate) {
@@ -279,7 +275,7 @@ final class ClusterDirectory: Sendable {
         case (.routes, .routes(let claims)?): self.state.withLock { $0.listeners.routes }(claims, key.name, owner)
         case (.routes, _): self.state.withLock { $0.listeners.routes }(nil, key.name, owner)
         case (.reservations, .reservations(let reservations)?): self.merge(reservations, of: key.name)
-        // They outlive the server that told of them.
+        // Reservations outlive the server that published them.
         case (.reservations, _): break
         case (.server, let record):
             let servers = self.state.withLock { state in
@@ -299,8 +295,8 @@ final class ClusterDirectory: Sendable {
             if state.stale[client]?.isEmpty == true { state.stale[client] = nil }
             return (state.listeners.client, state.own[client])
         }
-        // Of two instances of a worker the one with the older session may be gone without a word: that server did not know of
-        // this one when it came here.
+        // The older of two instances of a worker may have died silently. This server had not seen that registration when the
+        // newer instance connected, so it is challenged now.
         if let own, let record, record.isSuperseded(by: own) {
             self.challenge(Owner(server: owner, record: record), of: client)
         }
@@ -317,7 +313,7 @@ final class ClusterDirectory: Sendable {
         let (value, changed, hasReserved, listeners) = self.state.withLock { state in
             let value = body(&state.ports)
             let reservations = state.ports.takeChangedReservations()
-            // Under the lock, or one thread's older record could overtake another's. It is only queued.
+            // Posted under the lock, so that an older record cannot overtake a newer one. Posting only queues.
             for (client, record) in reservations {
                 self.post(.publish(RegistryKey(.reservations, client), record.map { .reservations($0) }))
             }

@@ -7,19 +7,17 @@ import Logging
 import Settings
 import TunnelWire
 
-/// A server's part in its cluster as its configuration and its disk have it, before anything runs. A server without peers is
-/// a cluster of one.
+/// A server's cluster configuration and stored state, loaded before anything runs. A server without peers is a cluster of one.
 struct ClusterPlan {
     let configuration: ClusterConfiguration
     let stored: StoredState?
     let file: ClusterFile
     /// By client.
     let reservations: [String: ReservationRecord]
-    /// The server ran alone until now, and has given up its cluster of one to bootstrap or join one with its peers.
+    /// The server was standalone until now, and has dropped its cluster of one to bootstrap or join one with its peers.
     let hasLeftStandalone: Bool
 
-    /// Reads the state, and makes sure that it can be written: a server that finds out later has made no promise yet, but
-    /// would break those it is about to make.
+    /// Reads the state, and checks that it is writable before the server casts votes that it could not persist.
     static func load(
         _ settings: ServerSettings, installation: WireID, instance: WireID, software: String,
         using rng: inout some RandomNumberGenerator
@@ -35,10 +33,10 @@ struct ClusterPlan {
         if let old = stored, !settings.otherPeers.isEmpty, old.voters.epoch == 1, old.voters.voters.count == 1,
             marker.covers(id: id, generation: old.generation)
         {
-            // The ports go to disk first: after a crash in between, this is done once more.
+            // Save the ports first: after a crash between the two writes, this step is repeated.
             Self.carry(old.state.grants, into: &reservations, at: WallClock.milliseconds)
             try reservationFile.save(reservations)
-            // Its terms and votes mean nothing in another cluster, so it is another voter.
+            // Its terms and votes mean nothing in another cluster, so it gets a new voter id.
             (id, stored, hasLeftStandalone) = (WireID.random(using: &rng), StoredState(generation: old.generation), true)
         }
         try file.write(stored ?? StoredState(), id: id)
@@ -58,7 +56,7 @@ struct ClusterPlan {
             stored: stored, file: file, reservations: reservations, hasLeftStandalone: hasLeftStandalone)
     }
 
-    /// Turns picked ports into reservations, which need no agreement and tell the next leader what to pick.
+    /// Turns dynamic ports into reservations, which need no consensus and tell the next leader which ports to assign.
     private static func carry(
         _ grants: [UInt16: PortGrant], into reservations: inout [String: ReservationRecord], at time: UInt64
     ) {
@@ -69,12 +67,12 @@ struct ClusterPlan {
         }
     }
 
-    /// What an operator should know of a cluster of this size.
+    /// Logs the availability that a cluster of this size offers.
     func announce(_ logger: Logger) {
         let metadata: Logger.Metadata = ["peers": "\(self.configuration.peers.count)"]
         if self.hasLeftStandalone {
             logger.notice(
-                "this server ran alone until now: it bootstraps a cluster with its peers, or joins theirs, and keeps its ports",
+                "this server was standalone until now: it bootstraps a cluster with its peers, or joins theirs, and keeps its ports",
                 metadata: metadata.merging([
                     "mend": "start all peers; if they have a cluster already, gotunnelctl cluster add \(self.configuration.name)"
                 ]) { $1 })
@@ -83,21 +81,21 @@ struct ClusterPlan {
         case 0: break
         case 1:
             logger.notice(
-                "cluster of one: when this server is down, everything is",
+                "cluster of one: this server is a single point of failure",
                 metadata: metadata.merging(["mend": "add peers"]) { $1 })
         case 2:
             logger.warning(
-                "cluster of two: without both, nothing new is agreed",
+                "cluster of two: there is no majority while either server is down",
                 metadata: metadata.merging([
                     "lost": "new mapped ports while one is down", "kept": "sessions, forwards, exposures, known mapped ports",
-                    "mend": "a third server; a witness needs no clients",
+                    "mend": "add a third server; a witness without clients is enough",
                 ]) { $1 })
         case let count:
             if !self.configuration.peers.contains(where: self.configuration.addresses.contains) {
                 logger.warning(
-                    "this server is not among its own peers: it founds no cluster and has no vote until it is added",
+                    "this server is not among its own peers: it does not bootstrap a cluster and has no vote until it is added",
                     metadata: metadata.merging([
-                        "mend": "write server.cluster.advertise as it stands in peers, or gotunnelctl cluster add"
+                        "mend": "set server.cluster.advertise to this server's entry in peers, or run gotunnelctl cluster add"
                     ]) { $1 })
             }
             logger.notice(
@@ -108,14 +106,14 @@ struct ClusterPlan {
 }
 
 extension ServerSettings {
-    /// Where peers dial this server; empty where that is not said and not among its peers either.
+    /// Where peers dial this server; empty if `cluster.advertise` is unset and `addr` is not among the peers.
     var clusterAddresses: [PeerAddress] {
         guard let cluster = self.cluster else { return [] }
         if let advertise = cluster.advertise { return [advertise.peerAddress] }
         return cluster.peers.filter { $0 == self.address }.map(\.peerAddress)
     }
 
-    /// The peers to dial: those configured but this server.
+    /// The configured peers except this server.
     var otherPeers: [PeerAddress] {
         let own = Set(self.clusterAddresses)
         return (self.cluster?.peers ?? []).map(\.peerAddress).filter { !own.contains($0) }

@@ -72,12 +72,12 @@ final class ServerCluster: Sendable {
     /// Dials the configured peers and checks the mapped ports against the rules. Called at the start and after each reload.
     func configure(_ settings: ServerSettings) {
         self.engine.configure(peers: settings.cluster?.peers.map(\.peerAddress) ?? [], others: settings.otherPeers)
-        // Behind that, which may bootstrap the cluster.
+        // Queued after the call above, which may bootstrap the cluster.
         self.engine.eventLoop.execute { self.warnIfOnlyVoter(settings) }
         self.loops.post { $0.ports.reviewAll() }
         if self.rules.current.policy.hasUnboundedPorts {
             self.logger.warning(
-                "no range of mapped ports is set: a client may take any free port from 1024 on",
+                "no range of mapped ports is set: a client may take any free port from 1024 up",
                 metadata: ["mend": "server.exposures.ports: [20000-20999]"])
         }
     }
@@ -87,7 +87,7 @@ final class ServerCluster: Sendable {
             return
         }
         self.logger.warning(
-            "this server is the only voter of its cluster: naming peers gives them no vote",
+            "this server is the only voter of its cluster: configuring peers does not make them voters",
             metadata: [
                 "mend": """
                 gotunnelctl cluster add NAME for each; to join another cluster instead, stop this server and move \

@@ -4,20 +4,20 @@ import Support
 import TunnelTransport
 import TunnelWire
 
-/// Gets a connection to the target of one CONNECT request: the driver of `AddressRouter`. Bound to the event loop.
+/// Connects to the target of one CONNECT request: the driver of `AddressRouter`. Bound to the event loop.
 ///
-/// The way to a client is a pair of sockets whose other end is opened on the client's own event loop. So the caller always gets
-/// a plain local connection, whatever the route, and can answer its request before the first byte is passed on.
+/// A client is reached through a socket pair whose far end is opened on the client's own event loop. The caller therefore always
+/// gets a plain local connection, and can answer its request before the first byte is forwarded.
 final class EgressDial {
     struct Connected {
         let socket: StreamSocket
-        /// For people: `10.244.1.5:443 through client w1, relayed by c2`.
+        /// For display: `10.244.1.5:443 through client w1, relayed by c2`.
         let path: String
     }
 
-    /// How long a node that is offline is waited for: long enough for its client to link again.
+    /// How long a request waits for an offline node: long enough for its client to reconnect.
     private static let holdTime = Duration.seconds(2)
-    /// How long the view is waited for, which a new process has to load first.
+    /// How long a request waits for a new process to load its Kubernetes view.
     private static let loadTime = Duration.seconds(10)
     private static let retryInterval = TimeAmount.milliseconds(50)
     private static let timeout = TimeAmount.seconds(15)
@@ -120,7 +120,7 @@ final class EgressDial {
         }
     }
 
-    /// Waits for both this loop's end of the pair and the client's answer, which come in either order.
+    /// Waits for this loop's end of the pair and for the client's answer, which arrive in either order.
     private final class NearEnd {
         private var socket: StreamSocket?
         private var stream: Result<ServerName?, Refusal>?

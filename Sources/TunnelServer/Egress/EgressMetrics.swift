@@ -10,7 +10,7 @@ final class EgressMetrics: Sendable {
     func observe(_ registry: MetricsRegistry, hasEgress: Bool, watcher: KubernetesWatcher?) {
         self.registry.withLock { $0 = registry }
         if hasEgress {
-            // So that a rate over them is 0 and not absent before the first failure.
+            // Create the series now, so that their rate is 0 and not absent before the first failure.
             for status in [200, 403, 409, 502, 503, 504] { _ = Self.requests(status, registry) }
             let connections = registry.gauge("gotunnel_egress_connections", help: "Open connections of the egress listener.")
             registry.onScrape { connections.set(self.connections.load(ordering: .relaxed)) }

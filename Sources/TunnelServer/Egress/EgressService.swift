@@ -7,8 +7,8 @@ import Support
 import TunnelTransport
 import TunnelWire
 
-/// The egress listener's connections on one event loop. It goes on serving while the server drains, because every webhook call of
-/// this controller's apiserver depends on it. Bound to the loop.
+/// The egress listener's connections on one event loop. It keeps serving during a drain, because every webhook call of this
+/// controller's apiserver depends on it. Bound to the loop.
 final class EgressService: ConnectHost {
     let environment: TransportEnvironment
     private let rules: Live<ServerRules>
@@ -40,7 +40,7 @@ final class EgressService: ConnectHost {
             return self.reject(request, target: text, ConnectError(400, "the target is not host:port"))
         }
         guard self.environment.budget.pressure == .none else {
-            return self.reject(request, target: text, ConnectError(503, "the server's memory budget is nearly used up"))
+            return self.reject(request, target: text, ConnectError(503, "the server's memory budget is nearly exhausted"))
         }
         self.pendingCount += 1
         self.dial(target, source: request.source) { result in
@@ -56,7 +56,7 @@ final class EgressService: ConnectHost {
         }
     }
 
-    /// Opens a connection as a request would and closes it again. `completion` is told the path that it took.
+    /// Opens and closes a connection as a request would. `completion` gets the path that it took.
     func test(_ target: HostPort, completion: @escaping (Result<String, ConnectError>) -> Void) {
         self.dial(target, source: "open-test") { result in
             (try? result.get())?.socket.abandon()

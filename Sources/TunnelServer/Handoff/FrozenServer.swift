@@ -10,9 +10,9 @@ extension HandoffKind {
     static let client = HandoffKind(rawValue: 0x0302)
     /// A data session that another server has dialled: a ``FrozenPeer``, then its driver and its gossip channel.
     static let inbound = HandoffKind(rawValue: 0x0303)
-    /// One that this server has dialled: the same.
+    /// A data session that this server has dialled, laid out like `inbound`.
     static let outbound = HandoffKind(rawValue: 0x0304)
-    /// Connections to mapped ports that are no streams yet.
+    /// Connections to mapped ports that are not streams yet.
     static let openings = HandoffKind(rawValue: 0x0305)
     /// Connections of the egress listener, each followed by the one it is joined to. Optional: a version without egress resets them.
     static let splices = HandoffKind(rawValue: 0x8306)
@@ -20,7 +20,7 @@ extension HandoffKind {
 
 typealias FrozenPeerSession = (about: FrozenPeer, driver: FrozenDriver, gossip: GossipChannel.Frozen)
 
-/// What a server's event loop leaves to the next process. Holds descriptors and buffers of this one.
+/// The state that one event loop hands to the next process. It holds this process's descriptors and buffers.
 struct FrozenLoop: Sendable {
     var clients: [(about: FrozenClient, driver: FrozenDriver)] = []
     var inbound: [FrozenPeerSession] = []
@@ -28,11 +28,10 @@ struct FrozenLoop: Sendable {
     var openings: [FrozenConnection] = []
     var splices: [FrozenConnection] = []
 
-    /// Every session of it.
     var drivers: [FrozenDriver] { self.clients.map(\.driver) + self.inbound.map(\.driver) + self.outbound.map(\.driver) }
 }
 
-/// A client's session besides its streams.
+/// A client's session, without its streams.
 struct FrozenClient: Codable, Sendable {
     struct Exposure: Codable, Sendable {
         var name: String
@@ -58,10 +57,10 @@ struct FrozenClient: Codable, Sendable {
     var address: String
     /// When it began, in milliseconds since 1970.
     var since: UInt64
-    /// Of its last registration; nil: it has not registered yet.
+    /// The version of its last registration; nil if it has not registered yet.
     var version: UInt64?
     var exposures: [Exposure]
-    /// What it may be the way to; absent in the handoff of a version without routing.
+    /// Its allowed route claims; absent in the handoff of a version without routing.
     var isNode: Bool?
     var routes: [String]?
 
@@ -70,14 +69,14 @@ struct FrozenClient: Codable, Sendable {
     }
 }
 
-/// A data session between servers besides its streams.
+/// A data session between servers, without its streams.
 struct FrozenPeer: Codable, Sendable {
     var server: ServerName
-    /// Of the other server.
+    /// The other server's instance.
     var instance: WireID
     var session: WireID
     var secret: [UInt8]
-    /// Of the event loops.
+    /// The index of its event loop.
     var loop: Int
 
     private enum CodingKeys: String, CodingKey {

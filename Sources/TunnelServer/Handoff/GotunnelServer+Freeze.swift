@@ -7,9 +7,9 @@ import TunnelTransport
 import TunnelWire
 
 extension GotunnelServer {
-    /// For a connection that was just accepted to reach a state that can be handed over.
+    /// Time for a newly accepted connection to reach a state that can be handed over.
     private static let settleTime = Duration.milliseconds(20)
-    /// For the CLOSE frames to go out.
+    /// Time for the CLOSE frames to be sent.
     private static let flushTime = Duration.milliseconds(100)
 
     /// The records of a handoff that a server understands.
@@ -17,7 +17,7 @@ extension GotunnelServer {
 
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {
         // A hook of the next process must not run beside one of this process.
-        await self.cluster.hooks.toEnd()
+        await self.cluster.hooks.waitUntilIdle()
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.freezeEgress()
         await self.cluster.pause(within: PeerSession.restartWindow)
@@ -51,7 +51,7 @@ extension GotunnelServer {
             file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)
     }
 
-    /// A request that is not answered yet cannot be handed over, so those under way get a moment to finish, and links stay up for it.
+    /// An unanswered request cannot be handed over, so pending ones get up to a second to finish while the links are still up.
     private func freezeEgress() async -> [HandoffListener] {
         let listeners = await self.egress.freeze()
         guard !listeners.isEmpty else { return [] }
@@ -81,7 +81,7 @@ extension FrozenLoop {
         for index in self.clients.indices { self.clients[index].driver.drop(where: isLost) }
         for index in self.inbound.indices { self.inbound[index].driver.drop(where: isLost) }
         for index in self.outbound.indices { self.outbound[index].driver.drop(where: isLost) }
-        // They come in pairs, so one that is lost keeps its place; the next process then resets the other.
+        // Splices come in pairs, so a lost one keeps its slot; the next process then resets the other.
         for index in self.splices.indices where self.splices[index].socket.map(isLost) == true {
             self.splices[index].socket = nil
         }

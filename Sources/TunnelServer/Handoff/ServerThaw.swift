@@ -32,7 +32,7 @@ struct ServerThaw: Sendable {
             try await self.readAll()
         } catch {
             self.logger.error(
-                "the handoff cannot be understood; what is left of it is reset",
+                "the handoff is unreadable; its remaining connections are reset",
                 metadata: .event(.handoffFailed).with("reason", "\(error)"))
         }
     }
@@ -149,6 +149,7 @@ struct ServerThaw: Sendable {
         guard lost > 0 else { return }
         self.handoff.outcome.lose(lost)
         self.logger.error(
-            "connections are missing; their streams were reset", metadata: .event(.handoffFailed).with("streams", "\(lost)"))
+            "connections are missing from the handoff; their streams were reset",
+            metadata: .event(.handoffFailed).with("streams", "\(lost)"))
     }
 }

@@ -23,7 +23,7 @@ struct KubernetesSync: Sendable {
         self.logger = logger
     }
 
-    /// The routing table for these settings. Throws what is wrong with the kubeconfig or the state file; writes nothing.
+    /// The routing table for these settings. Throws if the kubeconfig or the state file is invalid; writes nothing.
     static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> RoutingTable
     {
         guard let kubernetes = settings.kubernetes else { return RoutingTable(logger: logger) }
@@ -35,12 +35,12 @@ struct KubernetesSync: Sendable {
     }
 
     /// Runs until it is cancelled.
-    /// - Parameter onNews: called when the clients of nodes may have to be told something.
-    func run(group: any EventLoopGroup, onNews: @escaping @Sendable () -> Void) async {
+    /// - Parameter onChange: called when the information announced to nodes' clients may have changed.
+    func run(group: any EventLoopGroup, onChange: @escaping @Sendable () -> Void) async {
         guard let watcher = self.table.watcher else { return }
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await watcher.run(group: group) { self.handle($0) } }
-            tasks.addTask { await self.followChanges(onNews) }
+            tasks.addTask { await self.followChanges(onChange) }
         }
     }
 
@@ -50,7 +50,7 @@ struct KubernetesSync: Sendable {
             self.logger.info("Kubernetes objects are loaded", metadata: ["resource": "\(resource)", "count": "\(count)"])
         case .nodesOrApiserverChanged: self.table.changes.continuation.yield()
         case .recovered(let resource):
-            self.logger.notice("Kubernetes is watched again", metadata: ["resource": "\(resource)"])
+            self.logger.notice("Kubernetes watch has recovered", metadata: ["resource": "\(resource)"])
         case .failed(let resource, let error):
             self.metrics.countAPIError()
             guard let suppressed = self.errorLog.admit(kind: "\(error.status ?? 0)", source: resource) else { return }
@@ -64,12 +64,12 @@ struct KubernetesSync: Sendable {
         }
     }
 
-    /// Changes that come in a burst are handled together.
-    private func followChanges(_ onNews: () -> Void) async {
+    /// A burst of changes is handled as one.
+    private func followChanges(_ onChange: () -> Void) async {
         let file = TunnelledNodesFile(directory: self.stateDirectory)
         var saved = try? file.load()
         for await _ in self.table.changes.stream {
-            onNews()
+            onChange()
             let nodes = self.table.pruneTunnelled()
             var pause = Duration.milliseconds(100)
             if nodes != saved {

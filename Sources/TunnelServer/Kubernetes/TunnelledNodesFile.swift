@@ -2,8 +2,8 @@ import Daemon
 import Foundation
 import Identity
 
-/// `tunnelled-nodes.json` in the state directory. Without it, a server that restarts while a worker is offline would take that for
-/// an ordinary Node and dial its private address on the controller's network.
+/// `tunnelled-nodes.json` in the state directory. Without it, a server that restarts while a worker is offline would treat that
+/// worker as an ordinary Node and dial its private address on the controller's network.
 struct TunnelledNodesFile: Sendable {
     private struct Document: Codable {
         var version: Int

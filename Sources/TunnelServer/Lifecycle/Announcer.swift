@@ -50,15 +50,15 @@ final class Announcer: Sendable {
             if self.servers.replace(with: servers) {
                 self.loops.post { for session in $0.sessions.all { session.announcePeers() } }
             }
-            self.announceNews()
+            self.announceClusterInfo()
         }
     }
 
     /// The dead servers and the apiserver's addresses.
-    func announceNews() {
+    func announceClusterInfo() {
         self.loops.post { [servers] loop in
-            let news = servers.news
-            for session in loop.sessions.all { session.routing.announce(news) }
+            let clusterInfo = servers.clusterInfo
+            for session in loop.sessions.all { session.routing.announce(clusterInfo) }
         }
     }
 }

@@ -91,14 +91,14 @@ final class DrainController: Sendable {
         while !self.admission.isDraining {
             // A leader that drains hands over, so the next server to ask may briefly find none.
             guard try await self.findsLeader(within: cluster.electionTimeout * 5) else {
-                return self.logger.warning("there is no leader to say whose turn it is to drain; draining now")
+                return self.logger.warning("there is no leader to coordinate the drain; draining now")
             }
             var isGranted = true
             do { try await self.cluster.requestDrainTurn() } catch ClusterError.noLeader { isGranted = false }
             try Task.checkCancellation()
-            guard generation == self.generation else { throw AdminError(409, "the drain was called off") }
+            guard generation == self.generation else { throw AdminError(409, "the drain was cancelled") }
             if isGranted { return }
-            self.logger.notice("another server drains; waiting for it")
+            self.logger.notice("another server is draining; waiting for it")
         }
     }
 
@@ -115,7 +115,7 @@ final class DrainController: Sendable {
         let isCurrent = { self.admission.isDraining && self.generation == generation }
         self.admission.setDraining(true)
         self.announcer.publishServer()
-        self.logger.notice("server drains", metadata: .event(.drainBegan).with("deadline_seconds", "\(timeout.inSeconds)"))
+        self.logger.notice("server is draining", metadata: .event(.drainBegan).with("deadline_seconds", "\(timeout.inSeconds)"))
         await self.loops.map { $0.drain(deadline: timeout) }
         let deadline = ContinuousClock.now + timeout
         while ContinuousClock.now < deadline, isCurrent() {
@@ -125,7 +125,8 @@ final class DrainController: Sendable {
         let left = await self.loops.streamCount(includingEgress: self.drainsEgress)
         guard left > 0, isCurrent() else { return left }
         self.logger.warning(
-            "drain deadline reached; the streams left are reset", metadata: .event(.drainCutShort).with("streams", "\(left)"))
+            "drain deadline reached; the remaining streams are reset", metadata: .event(.drainCutShort).with("streams", "\(left)")
+        )
         await self.loops.map { loop in
             for driver in loop.drivers {
                 driver.resetStreams(.drained) { destination, _ in self.drainsEgress || !destination.isAddress }
@@ -145,6 +146,6 @@ final class DrainController: Sendable {
         self.admission.setDraining(false)
         self.announcer.publishServer()
         await self.loops.map { $0.undrain() }
-        self.logger.notice("server serves again")
+        self.logger.notice("drain cancelled; server is serving again")
     }
 }

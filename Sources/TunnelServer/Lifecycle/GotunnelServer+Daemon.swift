@@ -34,16 +34,16 @@ extension GotunnelServer: DaemonService {
             switch view.role {
             case _ where self.shared.settings.current.cluster == nil: "single server"
             case .leader: "leader of \(voters)"
-            case .follower: "follower of \(view.leadership?.leader ?? "nobody"), one of \(voters)"
+            case .follower: "follower of \(view.leadership?.leader ?? "an unknown leader"), one of \(voters)"
             default: "\(view.role.rawValue), no leader known"
             }
-        let what = self.shared.admission.isDraining ? "drains; \(role)" : role
+        let what = self.shared.admission.isDraining ? "draining; \(role)" : role
         return "\(what), \(Self.count(self.shared.admission.clients, "client")), \(Self.count(streams, "stream"))"
     }
 
     private static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
 
-    /// Every event loop, and the control plane. Not the disk: no stream needs it, and a process that waits for it cannot be killed.
+    /// Every event loop and the control plane. Not the disk: no stream needs it, and a process blocked on it cannot be killed.
     package var probes: [WatchdogSource] {
         let loops = self.loops.all.enumerated().map { index, loop in
             WatchdogSource(name: "event loop \(index + 1)") { loop.eventLoop.execute($0) }

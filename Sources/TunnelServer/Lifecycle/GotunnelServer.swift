@@ -123,7 +123,7 @@ package final class GotunnelServer: Service {
                 metrics: self.shared.metrics, logger: logger)
         } catch  where inherited?.handoff != nil {
             // Exiting would lose the connections that were taken over.
-            logger.error("egress does not listen; restart when that is fixed", metadata: ["reason": "\(error)"])
+            logger.error("egress is not listening; fix the cause and restart the server", metadata: ["reason": "\(error)"])
         }
         settings.prefetchTargets(on: self.group.next())
         try await self.listener.start(at: settings.address, inherited: inherited?.sockets, group: self.group)
@@ -138,7 +138,7 @@ package final class GotunnelServer: Service {
             table: self.shared.routing, metrics: self.shared.egressMetrics,
             stateDirectory: self.shared.settings.current.stateDirectory,
             logger: self.shared.logger)
-        await sync.run(group: self.group) { self.announcer.announceNews() }
+        await sync.run(group: self.group) { self.announcer.announceClusterInfo() }
     }
 
     private func stop() async {
@@ -168,7 +168,7 @@ extension ServerCredentials {
         logger.info("server certificate", metadata: ["sha256": "\(self.certificate.fingerprint)"])
         for id in self.ring.sharedIDs {
             logger.warning(
-                "token is bound to no client names: whoever holds it can pose as any client",
+                "token is not bound to client names: anyone who has it can impersonate any client",
                 metadata: ["token": "\(id)", "mend": "tokens: [{id, token_file, clients: [names]}]"])
         }
     }

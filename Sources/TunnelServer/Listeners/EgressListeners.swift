@@ -21,7 +21,7 @@ final class EgressListeners: Sendable {
     private let tls: EgressTLS?
     private let listening = Mutex<[Listening]>([])
 
-    /// Reads the certificates, and throws what is wrong with them. Nothing listens yet.
+    /// Reads the certificates and throws if they are invalid. Nothing listens yet.
     init(_ settings: EgressSettings?, _ configEnvironment: ConfigEnvironment) throws {
         self.settings = settings?.listeners
         guard settings?.listeners.address != nil, let files = settings?.listeners.tls, let certificate = files.certificate,
@@ -38,7 +38,7 @@ final class EgressListeners: Sendable {
         }
     }
 
-    /// A reload has read the certificates again.
+    /// Adopts the certificates that a reload has read.
     func useCertificates(of other: EgressListeners) {
         if let tls = other.tls { self.tls?.replace(with: tls) }
     }
@@ -79,7 +79,7 @@ final class EgressListeners: Sendable {
         at path: String, _ settings: EgressSettings.Listeners, inherited: InheritedSockets?
     ) throws -> InheritedSockets.Entry {
         if let socket = inherited?.take(.egress, at: try? SocketAddress(unixDomainSocketPath: path)) { return socket }
-        // Other users have to get past the file's mode before their user id can be checked.
+        // Other users must pass the file's mode before their user id can be checked.
         let isPrivate = settings.allowUIDs.allSatisfy { $0 == 0 || $0 == geteuid() }
         do {
             let descriptor = try UnixListener(key: "server.egress.socket", mode: isPrivate ? 0o600 : 0o666, directoryMode: 0o755)
@@ -93,7 +93,7 @@ final class EgressListeners: Sendable {
         }
     }
 
-    /// Accepts no more; what comes now waits in the kernel. Returns the sockets for the next process.
+    /// Stops accepting and returns the sockets for the next process. New connections wait in their backlogs.
     func freeze() async -> [HandoffListener] {
         var sockets: [HandoffListener] = []
         for entry in self.takeAll() {

@@ -23,10 +23,10 @@ extension PortRange {
 }
 
 extension ServerSettings {
-    /// The ports that something else on this machine needs, each with what that is.
+    /// The ports that other software on this host needs, each with a description of its user.
     ///
-    /// Addresses are not compared with `exposures.bind`: a program that is dialled at one address often listens on all, and then
-    /// cannot start while any of them is taken.
+    /// Addresses are not compared with `exposures.bind`: a program that is dialled at one address often listens on all of them,
+    /// and then cannot start while any is taken.
     func protectedPorts(localHosts: Set<Settings.Host>) -> [UInt16: String] {
         var ports = AccessPolicy.kubernetesPorts
         let own = localHosts.union(([self.address] + self.advertise + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
@@ -51,7 +51,7 @@ extension Settings.Host {
         return Set((addresses + [MachineName.current]).compactMap { Settings.Host($0) })
     }
 
-    /// Names are not resolved: rules are made at start and reload, which must not wait for DNS.
+    /// Names are not resolved: the rules are built at start and on reload, which must not wait for DNS.
     fileprivate func isLocal(among own: Set<Settings.Host>) -> Bool {
         switch self {
         case .address(let address):

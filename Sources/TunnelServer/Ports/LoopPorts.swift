@@ -9,13 +9,13 @@ import TunnelWire
 import Glibc
 #endif
 
-/// The mapped ports that one event loop listens on: those of the clients that live on it, whether they are linked here or with
-/// another server. Bound to the loop.
+/// The mapped ports that one event loop listens on: those of the clients whose home it is, whether they are linked to this server
+/// or to another. Bound to the loop.
 final class LoopPorts {
     private enum State {
         case binding
         case bound(StreamListener)
-        /// Tried again later.
+        /// Retried with backoff.
         case failed(String)
     }
 
@@ -31,7 +31,7 @@ final class LoopPorts {
     private let inherited: InheritedSockets?
     private let environment: TransportEnvironment
     private let logger: Logger
-    /// Whether a client lives on this loop.
+    /// Whether this loop is a client's home.
     private let isHome: (_ client: String) -> Bool
     /// The exposures of this loop's clients that have a port, or ask for it.
     private var claimants: [UInt16: Set<PortHolder>] = [:]
@@ -62,17 +62,17 @@ final class LoopPorts {
         if self.claimants[port]?.isEmpty == true { self.claimants[port] = nil }
     }
 
-    /// The exposures that a change of this port concerns.
+    /// The exposures affected by a change of this port.
     func holders(concernedBy port: UInt16) -> Set<PortHolder> {
         self.claimants[port, default: []].union(self.directory.firmHolder(of: port).map { [$0] } ?? [])
     }
 
-    /// Why this server does not listen on a port, as far as it tried; nil: it does, or need not.
+    /// Why binding a port failed; nil if it is bound or not wanted.
     func problem(with port: UInt16) -> String? {
         if case .failed(let reason)? = self.table[port]?.state { reason } else { nil }
     }
 
-    /// Why this server does not listen on ports that it should listen on.
+    /// The ports that should be bound and are not, with the reason.
     var problems: [UInt16: String] {
         self.table.compactMapValues { if case .failed(let reason) = $0.state { reason } else { nil } }
     }
@@ -81,8 +81,8 @@ final class LoopPorts {
         if case .bound? = self.table[port]?.state { true } else { false }
     }
 
-    /// Listens where that is wanted now, for whom it is wanted, and nowhere else. The future succeeds when the kernel listens
-    /// for nobody else any longer.
+    /// Binds, rebinds or closes the port to match its current holder. The future succeeds once a previous holder's listener is
+    /// closed.
     @discardableResult
     func review(_ port: UInt16) -> EventLoopFuture<Void> {
         let wanted =
@@ -99,13 +99,13 @@ final class LoopPorts {
         for port in Set(self.table.keys).union(self.directory.allPorts).sorted() { self.review(port) }
     }
 
-    /// Calls `body` when it is known whether the port could be bound: at once if nothing is under way.
+    /// Calls `body` once a pending bind has succeeded or failed, or at once if there is none.
     func whenSettled(_ port: UInt16, _ body: @escaping () -> Void) {
         guard case .binding? = self.table[port]?.state else { return body() }
         self.waiting[port, default: []].append(body)
     }
 
-    /// Listens nowhere, for a drain or for good.
+    /// Closes all listeners, for a drain or a shutdown.
     func closeAll() {
         self.isClosed = true
         for port in self.table.keys.sorted() {
@@ -119,7 +119,7 @@ final class LoopPorts {
         self.reviewAll()
     }
 
-    /// Listens nowhere, but what comes now waits in the kernel for the next process.
+    /// Stops accepting and returns the sockets for the next process. New connections wait in their backlogs.
     func freeze() -> [HandoffListener] {
         var listeners: [HandoffListener] = []
         for (port, listening) in self.table.sorted(by: { $0.key < $1.key }) {
@@ -141,7 +141,7 @@ final class LoopPorts {
 
     // MARK: Binding
 
-    /// The server that granted the port may be of an earlier version, or run other programs beside it.
+    /// Checked again here: the server that granted the port may run an earlier version, or have other local programs.
     private func access(_ port: UInt16, _ holder: PortHolder) -> AccessDecision {
         self.rules.current.policy.mayListen(on: port, client: holder.client)
     }
@@ -155,7 +155,7 @@ final class LoopPorts {
         }
         let address = self.rules.current.mappedPortAddress
         guard let place = try? SocketAddress(ipAddress: address, port: Int(port)) else {
-            return self.failed(port, holder, "\(address) is no address to listen on")
+            return self.failed(port, holder, "\(address) is not a valid listen address")
         }
         let inherited = self.inherited?.take(.port(port))?.descriptor
         StreamListener.bind(place, inherited: inherited, environment: self.environment) { [weak self] socket, source in
@@ -171,7 +171,7 @@ final class LoopPorts {
     }
 
     private func bound(_ port: UInt16, _ holder: PortHolder, _ listener: StreamListener) {
-        // Meanwhile it may be wanted for somebody else, or not at all.
+        // The port may have changed its holder, or lost it, during the bind.
         guard let current = self.table[port], current.holder == holder, case .binding = current.state else {
             _ = listener.close()
             return
@@ -189,7 +189,7 @@ final class LoopPorts {
         self.table[port]?.state = .failed(reason)
         let attempt = self.attempts[port] ?? 0
         self.attempts[port] = attempt + 1
-        // The first time, another event loop may be about to give the port up.
+        // The first failure is not logged: another event loop may be about to release the port.
         if attempt == 1 {
             self.logger.warning(
                 "mapped port cannot be bound", metadata: self.metadata(port, holder).merging(["reason": "\(reason)"]) { $1 })

@@ -1,32 +1,32 @@
 import ClusterAPI
 import TunnelWire
 
-/// Which ports are kept for which clients. Sans-IO; times are milliseconds since 1970, because they outlive the process.
+/// Which ports are reserved for which clients. Sans-IO; times are milliseconds since 1970, because they outlive the process.
 ///
-/// Every server has a whole copy, publishes it and merges those of its peers. For each client and port the later update wins, so
-/// the copies converge in any order and without a leader. A server only ever writes under the name of the client that it deals
-/// with: one with an outdated copy cannot cancel another client's reservation.
+/// Every server has a full copy, publishes it and merges those of its peers. For each client and port the last write wins, so the
+/// copies converge in any order and without a leader. A server writes only under the name of the client that it is handling, so
+/// an outdated copy cannot cancel another client's reservation.
 struct PortReservations: Sendable {
-    /// A reservation ends when it has been unused for so long. A tombstone lasts as long, and so outlives what it cancels.
+    /// A reservation expires after this long without use. A tombstone lasts as long, and so outlives what it cancels.
     static let lifetime: UInt64 = 7 * 24 * 3_600_000
     /// How often use is recorded. Each time costs a message to every peer and a write.
     static let refreshInterval: UInt64 = 3_600_000
 
     private var byClient: [String: [UInt16: PortReservation]] = [:]
-    /// The clients with a reservation that is not released. Several only if servers granted a port without knowing of each other.
+    /// The clients with an active reservation. Several only if servers granted a port without knowing of each other.
     private var byPort: [UInt16: Set<String>] = [:]
     private var changedClients: Set<String> = []
     private var changedPorts: Set<UInt16> = []
 
     // MARK: Reading
 
-    /// The reservation that holds: the oldest, then that of the lesser name, as with claims.
+    /// The winning reservation: the oldest, then by client name, as with claims.
     func holder(of port: UInt16) -> (client: String, reservation: PortReservation)? {
         self.byPort[port]?.compactMap { client in self.byClient[client]?[port].map { (client: client, reservation: $0) } }
             .min { ($0.reservation.claimedAt, $0.client) < ($1.reservation.claimedAt, $1.client) }
     }
 
-    /// Those of a client that are not released, by port.
+    /// A client's unreleased reservations, sorted by port.
     func active(of client: String) -> [PortReservation] { self.record(of: client)?.ports.filter { !$0.isReleased } ?? [] }
 
     func record(of client: String) -> ReservationRecord? {
@@ -37,13 +37,13 @@ struct PortReservations: Sendable {
 
     var ports: some Sequence<UInt16> { self.byPort.keys }
 
-    /// The clients whose record is different since this was last called.
+    /// The clients whose record has changed since the last call.
     mutating func takeChangedClients() -> [String] {
         defer { self.changedClients = [] }
         return self.changedClients.sorted()
     }
 
-    /// The ports whose holder may be different since this was last called.
+    /// The ports whose holder may have changed since the last call.
     mutating func takeChangedPorts() -> Set<UInt16> {
         defer { self.changedPorts = [] }
         return self.changedPorts
@@ -51,7 +51,7 @@ struct PortReservations: Sendable {
 
     // MARK: Changes
 
-    /// The client has these fixed ports now, each since some time.
+    /// Records that the client is using these fixed ports, given with the time at which each was claimed.
     mutating func use(_ ports: [UInt16: UInt64], by client: String, at time: UInt64) {
         guard !ports.isEmpty else { return }
         var room = Limits.exposures - (self.byClient[client]?.values.count { !$0.isReleased } ?? 0)
@@ -84,12 +84,12 @@ struct PortReservations: Sendable {
         for client in self.byPort[port] ?? [] { self.release(of: client, at: time) { $0.port == port } }
     }
 
-    /// Takes in what a peer or the disk has.
+    /// Merges a record from a peer or from disk.
     mutating func merge(_ record: ReservationRecord, of client: String, at time: UInt64) {
         for theirs in record.ports where Self.age(of: theirs, at: time) < Self.lifetime {
             let ours = self.byClient[client]?[theirs.port] ?? theirs
             var merged = Self.rank(ours) < Self.rank(theirs) ? theirs : ours
-            // A server that did not know of the reservation has granted the port anew: the client keeps its place.
+            // A server that did not know of the reservation has granted the port again: keep the earlier claim time.
             if !ours.isReleased, !theirs.isReleased { merged.claimedAt = min(ours.claimedAt, theirs.claimedAt) }
             self.put(merged, at: theirs.port, of: client)
         }
@@ -104,7 +104,7 @@ struct PortReservations: Sendable {
         }
     }
 
-    /// Drops the oldest entries of a client that keeps changing its ports. Every server drops the same.
+    /// Drops the oldest entries of a client that keeps changing its ports. Every server drops the same ones.
     private mutating func trim(_ client: String) {
         guard let entries = self.byClient[client], entries.count > ReservationRecord.limit else { return }
         let newestFirst = entries.values.sorted { ($0.updatedAt, $0.port) > ($1.updatedAt, $1.port) }
@@ -121,7 +121,7 @@ struct PortReservations: Sendable {
         self.changedPorts.insert(port)
     }
 
-    /// A total order, so that updates of the same millisecond are settled alike everywhere.
+    /// A total order, so that all servers resolve updates of the same millisecond in the same way.
     private static func rank(_ entry: PortReservation) -> (UInt64, Int, String, UInt64) {
         (entry.updatedAt, entry.isReleased ? 1 : 0, entry.pickedFor ?? "", entry.claimedAt)
     }

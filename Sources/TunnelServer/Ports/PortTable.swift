@@ -2,30 +2,30 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What a mapped port leads to.
+/// The exposure that a mapped port leads to.
 struct PortHolder: Hashable, Sendable {
     var client: String
     var exposure: String
 }
 
-/// Which ports this server listens on, and for whom: those that clients' configurations name, wherever in the cluster the
-/// client is, and those that the leader gave out. Sans-IO.
+/// Which ports this server listens on, and for which exposure: the fixed ports of all clients in the cluster, and the dynamic
+/// ports that the leader has assigned. Sans-IO.
 struct PortTable: Sendable {
-    /// A registration that names a port, at one server.
+    /// A fixed port in a registration on one server.
     private struct Claim: Equatable, Sendable {
         var holder: PortHolder
         /// Milliseconds since 1970.
         var claimedAt: UInt64
         var isHealthy: Bool
 
-        /// Of several claims the oldest holds, then the one with the lesser client name.
+        /// The oldest claim wins; ties are broken by client name.
         func precedes(_ other: Claim) -> Bool {
             (self.claimedAt, self.holder.client, self.holder.exposure)
                 < (other.claimedAt, other.holder.client, other.holder.exposure)
         }
     }
 
-    /// Which client at which server.
+    /// A client on one server.
     struct Source: Hashable, Sendable {
         var server: ServerName
         var client: String
@@ -36,29 +36,29 @@ struct PortTable: Sendable {
     private var claimed: [Source: Set<UInt16>] = [:]
     private var assigned: [UInt16: MappedPort] = [:]
     private var ports: [PortHolder: UInt16] = [:]
-    /// The health of exposures with an assigned port, by who says so.
+    /// The health of exposures with an assigned port, as reported by each source.
     private var assignedHealth: [PortHolder: [Source: Bool]] = [:]
     /// The exposures of a registration that have, or wait for, an assigned port.
     private var wanting: [Source: Set<PortHolder>] = [:]
-    /// Claims that vanished: the port stays as it is for a while, because the client may be on its way to another server.
+    /// Ports whose last claim is gone. They stay open for a while, because the client may be moving to another server.
     private var lingering: [UInt16: (holder: PortHolder, until: Instant)] = [:]
-    /// The highest token heard of for each port.
+    /// The highest fencing token seen for each port.
     private var tokens: [UInt16: Ballot] = [:]
-    /// Ports where something may be different now.
+    /// Ports whose state may have changed.
     private(set) var changed: Set<UInt16> = []
 
-    /// How long a port stays when nobody claims it any more.
+    /// How long a port stays open after its last claim is gone.
     static let linger = Duration.seconds(60)
 
     // MARK: Reading
 
-    /// Whom the port belongs to; nil: nobody. An assigned port is its holder's.
+    /// The exposure that the port belongs to, if any. An assignment takes precedence over claims.
     func holder(of port: UInt16) -> PortHolder? {
         if let holder = self.firmHolder(of: port) ?? self.carriedHolder(of: port) { return holder }
         return self.lingering[port].flatMap { self.reserver(of: port, otherThan: $0.holder.client) == nil ? $0.holder : nil }
     }
 
-    /// The same, but for a port that is only kept for a client that went away.
+    /// Like `holder(of:)`, but ignores ports that are only kept for an absent client.
     func firmHolder(of port: UInt16) -> PortHolder? {
         if let assigned = self.assigned[port] { return PortHolder(client: assigned.client, exposure: assigned.exposure) }
         return self.claimant(of: port)
@@ -73,7 +73,7 @@ struct PortTable: Sendable {
         self.reservations.holder(of: port).flatMap { $0.client == client ? nil : $0.client }
     }
 
-    /// Why an exposure cannot have this fixed port; nil: it can.
+    /// Why an exposure cannot have this fixed port; nil if it can.
     func conflict(on port: UInt16, for holder: PortHolder) -> String? {
         if let other = self.firmHolder(of: port) {
             return other == holder ? nil : "port \(port) belongs to exposure \(other.exposure) of client \(other.client)"
@@ -83,19 +83,19 @@ struct PortTable: Sendable {
         }
     }
 
-    /// Whom a server picked the port for while it ran alone. It leads there until the cluster's leader has decided.
+    /// The exposure that got this dynamic port from a standalone server. It keeps the port until the cluster's leader decides.
     private func carriedHolder(of port: UInt16) -> PortHolder? {
         guard let (client, reservation) = self.reservations.holder(of: port) else { return nil }
         return reservation.pickedFor.map { PortHolder(client: client, exposure: $0) }
     }
 
-    /// The port that was picked for an exposure before there was this cluster.
+    /// The dynamic port that an exposure had before this cluster existed.
     func carriedPort(of holder: PortHolder) -> UInt16? {
         self.reservations.active(of: holder.client).map(\.port).first { self.carriedHolder(of: $0) == holder }
     }
 
-    /// Whether to listen: not while every registration of the exposure says that its target is down. Without any, those who
-    /// connect wait for the client.
+    /// Whether to listen: not while every registration of the exposure reports its target down. With no registration at all,
+    /// connections are accepted and wait for the client.
     func isWanted(_ port: UInt16) -> Bool {
         guard let holder = self.holder(of: port) else { return false }
         var health = self.claims[port]?.values.filter { $0.holder == holder }.map(\.isHealthy) ?? []
@@ -103,7 +103,7 @@ struct PortTable: Sendable {
         return health.isEmpty || health.contains(true)
     }
 
-    /// The port that the leader gave to an exposure.
+    /// The dynamic port of an exposure.
     func assignedPort(of holder: PortHolder) -> UInt16? { self.ports[holder] }
 
     /// When the holder's client was first granted this port; nil if it has not been.
@@ -114,19 +114,19 @@ struct PortTable: Sendable {
         return self.claims[port]?.values.filter { $0.holder == holder }.map(\.claimedAt).min()
     }
 
-    /// Every port that somebody holds.
+    /// Every port that has a holder.
     var all: [UInt16] {
         let carried = self.reservations.ports.filter { self.carriedHolder(of: $0) != nil }
         return Set(self.claims.keys).union(self.assigned.keys).union(self.lingering.keys).union(carried).sorted()
     }
 
-    /// What may be different since this was last called.
+    /// The ports that may have changed since the last call.
     mutating func takeChanged() -> [UInt16] {
         defer { self.changed = [] }
         return self.changed.union(self.reservations.takeChangedPorts()).sorted()
     }
 
-    /// The reservations that are different since this was last called; nil: the client has none any more.
+    /// The reservations that have changed since the last call; a nil record means that the client has none left.
     mutating func takeChangedReservations() -> [(client: String, record: ReservationRecord?)] {
         self.reservations.takeChangedClients().map { ($0, self.reservations.record(of: $0)) }
     }
@@ -135,8 +135,8 @@ struct PortTable: Sendable {
 
     // MARK: Changes
 
-    /// A client's registration at a server, or none any more. It is told whole whenever anything in it is different: only the
-    /// ports of which it says something else than before count as changed.
+    /// Replaces a client's registration on a server; nil removes it. The record is always complete, and only the ports for which
+    /// it differs from the previous one count as changed.
     /// - Parameter time: milliseconds since 1970, here and below.
     mutating func set(_ source: Source, _ record: ClientRecord?, now: Instant, time: UInt64) {
         var claims: [UInt16: Claim] = [:]
@@ -151,15 +151,15 @@ struct PortTable: Sendable {
                 if claims[port].map(claim.precedes) ?? true { claims[port] = claim }
             }
         }
-        // Only what is new: a claim that is merely repeated may have been given up at another server a moment ago.
+        // Only new claims: a repeated one may have just been released on another server.
         let new = claims.filter { self.claims[$0.key]?[source]?.claimedAt != $0.value.claimedAt }
         self.reservations.use(new.mapValues(\.claimedAt), by: source.client, at: time)
-        // A client that is there and does not name a port any more is not waited for.
+        // A port lingers only if its client is gone, not if a connected client has dropped it.
         self.replaceClaims(of: source, with: claims, until: record == nil ? now + Self.linger : nil)
         self.replaceHealth(by: source, with: health)
     }
 
-    /// - Parameter until: how long a port stays that nobody claims any more; nil: it does not.
+    /// - Parameter until: when a port without claims stops lingering; nil closes it at once.
     private mutating func replaceClaims(of source: Source, with claims: [UInt16: Claim], until: Instant?) {
         let ports = self.claimed[source, default: []].union(claims.keys)
         for port in ports where self.claims[port]?[source] != claims[port] {
@@ -185,7 +185,7 @@ struct PortTable: Sendable {
         self.wanting[source] = health.isEmpty ? nil : Set(health.keys)
     }
 
-    /// All that the leader gave out. A port is never given back to the holder of a lower token than was heard of.
+    /// Replaces the leader's assignments. One with a lower fencing token than was already seen for its port is ignored.
     mutating func assign(_ ports: [MappedPort]) {
         var next: [UInt16: MappedPort] = [:]
         for port in ports where self.tokens[port.port].map({ $0 <= port.token }) ?? true {
@@ -199,7 +199,7 @@ struct PortTable: Sendable {
         for port in next.values { self.ports[PortHolder(client: port.client, exposure: port.exposure)] = port.port }
     }
 
-    /// The grant of this token ends: the port is no longer known here.
+    /// Drops the assignment that was made under this token.
     mutating func unassign(_ port: UInt16, token: Ballot) {
         self.tokens[port] = max(token, self.tokens[port] ?? .zero)
         self.changed.insert(port)
@@ -208,7 +208,7 @@ struct PortTable: Sendable {
         self.ports[PortHolder(client: old.client, exposure: old.exposure)] = nil
     }
 
-    /// Nobody came back for these ports.
+    /// Drops the lingering ports whose client has not returned.
     mutating func expire(now: Instant) {
         for (port, entry) in self.lingering where entry.until <= now {
             self.lingering[port] = nil
@@ -227,15 +227,15 @@ extension PortTable {
         case notReserved
     }
 
-    /// A client has said what it wants, and gives up the rest. Its records cannot say that: they also lack what a server's rules
-    /// forbid, and everything at the start of a session.
+    /// Releases the reservations that a client's registration no longer asks for. Its registry records cannot be used for this:
+    /// they also omit what a server's rules forbid, and are empty at the start of a session.
     mutating func keepOnly(_ exposures: [ExposureDeclaration], of client: String, time: UInt64) {
         let (fixed, picked) = (Set(exposures.compactMap(\.mappedPort)), Set(exposures.filter(\.wantsPort).map(\.name)))
         self.reservations.release(of: client, at: time) { !fixed.contains($0.port) && $0.pickedFor.map(picked.contains) != true }
     }
 
-    /// Takes in a peer's reservations, or those from the disk.
-    /// - Parameter own: the client at this server. What it has here now stays reserved, whatever the peer has heard.
+    /// Merges reservations from a peer or from disk.
+    /// - Parameter own: the client on this server. Its current claims stay reserved, whatever the peer's copy says.
     mutating func merge(_ record: ReservationRecord, of own: Source, time: UInt64) {
         self.reservations.merge(record, of: own.client, at: time)
         self.reserveClaims(of: own, time: time)
@@ -253,12 +253,12 @@ extension PortTable {
         return .released(client: client)
     }
 
-    /// The leader does not give this port to the exposure that it was picked for.
+    /// The leader has refused to give an exposure its carried port.
     mutating func dropCarriedPort(of holder: PortHolder, time: UInt64) {
         self.reservations.release(of: holder.client, at: time) { $0.pickedFor == holder.exposure }
     }
 
-    /// From now on the assignments say whose these ports are. To be called when they have changed.
+    /// Releases the carried ports that the assignments now cover. To be called when those have changed.
     mutating func dropSettledCarriedPorts(time: UInt64) {
         let clients = self.reservations.ports.compactMap { self.carriedHolder(of: $0)?.client }
         for client in Set(clients) { self.dropSettledCarriedPorts(of: client, time: time) }
@@ -271,7 +271,7 @@ extension PortTable {
         }
     }
 
-    /// Records which reservations are in use, and ends those that have long been unused. To be called now and then.
+    /// Refreshes the reservations in use and expires the others. To be called periodically.
     mutating func sweepReservations(time: UInt64) {
         for source in self.claimed.keys { self.reserveClaims(of: source, time: time) }
         self.reservations.expire(at: time)

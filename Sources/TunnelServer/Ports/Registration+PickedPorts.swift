@@ -5,12 +5,12 @@ import NIOCore
 import TunnelTransport
 import TunnelWire
 
-/// The ports that the leader picks.
+/// Dynamic ports, which the leader assigns.
 extension Registration {
-    /// Other clients wait for the leader as well: it is asked for so many ports at a time.
+    /// Limits one client's pending requests, so that it cannot starve others at the leader.
     private static let requestsAtOnce = 64
 
-    /// Asks the leader for the ports that are lacking, once it has answered what it was asked before.
+    /// Requests the missing ports, once the leader has answered the previous batch.
     func askForPorts() {
         let lacking = self.entries.filter { $0.declaration.wantsPort && $0.port == nil && !$0.isForbidden }
         guard !lacking.contains(where: { $0.request != nil }) else { return }
@@ -21,7 +21,7 @@ extension Registration {
             }
             return
         }
-        // What it has refused to one, it refuses to all.
+        // A refusal for one exposure applies to all of this client's.
         for var entry in lacking {
             entry.problem = refusal
             self.put(entry)
@@ -31,7 +31,7 @@ extension Registration {
     private func request(_ holder: PortHolder) -> UInt64 {
         let bound = NIOLoopBound(WeakRegistration(self), eventLoop: self.driver.environment.eventLoop)
         let allowed = self.rules.current.policy.pickedPorts(client: holder.client)
-        // Asked for by number: the leader may be of an earlier version, or not have heard of it yet.
+        // Request the carried port by number: the leader may run an earlier version, or not have seen the reservation yet.
         let carried = self.directory.carriedPort(of: holder).flatMap { port in
             allowed.contains { $0.contains(port) } ? [port...port] : nil
         }
@@ -55,7 +55,7 @@ extension Registration {
             entry.port = port.port
             entry.problem = nil
             self.logger.info(
-                "mapped port was given out",
+                "dynamic port assigned",
                 metadata: [
                     "client": "\(self.client)", "exposure": "\(exposure)", "port": "\(port.port)",
                     "token": "\(port.token.term).\(port.token.sequence)",
@@ -71,7 +71,7 @@ extension Registration {
         self.settleSoon()
     }
 
-    /// A port may have become free by then. Until there is an answer, the one before stands.
+    /// A port may have become free by then. The refusal is reported until there is a new answer.
     private func askAgainLater() {
         self.retry?.cancel()
         self.retry = self.driver.environment.eventLoop.assumeIsolated().scheduleTask(in: .seconds(30)) { [weak self] in

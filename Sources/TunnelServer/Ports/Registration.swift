@@ -5,27 +5,27 @@ import NIOCore
 import TunnelTransport
 import TunnelWire
 
-/// What one client has registered at this server: judged, published to the cluster, and answered. Bound to the client's loop.
+/// One client's exposures on this server: validates them, publishes them to the cluster and answers the client. Bound to the
+/// client's loop.
 final class Registration {
-    /// One exposure as it stands.
+    /// The state of one exposure.
     struct Entry {
         var declaration: ExposureDeclaration
-        /// Why it is not in force; nil when it is, or while its target is down.
+        /// Why it is not active; nil if it is, or if only its target is down.
         var problem: String?
-        /// The port that leads to it, its own or an assigned one.
+        /// Its fixed or dynamic port.
         var port: UInt16?
         /// The rules do not allow it.
         var isForbidden = false
-        /// When a port of its own was granted: milliseconds since 1970.
+        /// When its fixed port was granted, in milliseconds since 1970.
         fileprivate var claimedAt: UInt64?
-        /// The leader was asked for a port.
+        /// The id of its pending request to the leader.
         var request: UInt64?
 
         /// Whether a connection to it would reach the client.
         var isServed: Bool { self.problem == nil && self.declaration.isHealthy }
     }
 
-    /// Whose it is.
     struct Client {
         var name: String
         var installation: WireID
@@ -41,20 +41,20 @@ final class Registration {
     let logger: Logger
     private let ports: LoopPorts
     private(set) var table: [String: Entry] = [:]
-    /// The first exposure beyond the limit. It is refused for all the rest, which keeps the answer short.
+    /// The first exposure beyond the limit. Only that one is reported, which keeps the answer short.
     private var surplus: String?
-    /// What the leader said instead of giving this client another port.
+    /// The leader's reason for refusing this client another port.
     var refusal: String?
-    /// When it is asked again.
+    /// Repeats the refused request.
     var retry: Scheduled<Void>?
     private var version: UInt64 = 0
     private(set) var isClosed = false
     private var hasRegistered = false
-    /// What the client was told last, by exposure.
+    /// The results last sent to the client, by exposure.
     private var told: [String: ExposureResult]?
-    /// The client's first answer waits for the leader, for a while.
-    private var isPatient = false
-    private var isPatienceOver = false
+    /// The client's first answer is held back until the leader answers or a timeout passes.
+    private var isWaitingForLeader = false
+    private var hasLeaderTimedOut = false
     private var isSettlingPlanned = false
 
     var client: String { self.peer.name }
@@ -74,12 +74,11 @@ final class Registration {
         self.publish()
     }
 
-    /// By name.
     var entries: [Entry] { self.table.keys.sorted().compactMap { self.table[$0] } }
 
     // MARK: Registering
 
-    /// Takes a registration: it replaces the one before, and REGISTERED answers it when it is known what became of it.
+    /// Replaces the previous registration. REGISTERED is sent once the outcome is known.
     func apply(_ register: Register) {
         guard !self.isClosed, register.version >= self.version else { return }
         self.version = register.version
@@ -107,7 +106,7 @@ final class Registration {
         }
     }
 
-    /// Takes what another process had registered. Who had a port first has it still.
+    /// Restores the previous process's registration, with the original claim times.
     func thaw(_ exposures: [FrozenClient.Exposure], version: UInt64) {
         for exposure in exposures {
             let declaration = ExposureDeclaration(
@@ -118,14 +117,14 @@ final class Registration {
         self.apply(Register(version: version, exposures: self.entries.map(\.declaration)))
     }
 
-    /// The rules changed: what was refused may be allowed now, and the other way round.
+    /// Validates the exposures again after the rules have changed.
     func applyAgain() {
         guard self.hasRegistered else { return }
         self.refusal = nil
         self.apply(Register(version: self.version, exposures: self.entries.map(\.declaration)))
     }
 
-    /// Why the client may not expose this, as the rules are now; nil: it may.
+    /// Why the current rules forbid this exposure; nil if they allow it.
     func prohibition(of exposure: String) -> String? {
         self.prohibition(of: exposure, on: self.table[exposure]?.declaration.requestedPort ?? RequestedPort.none)
     }
@@ -136,7 +135,6 @@ final class Registration {
         return reason
     }
 
-    /// The session is over.
     func close() {
         self.isClosed = true
         for entry in self.table.values { self.drop(entry) }
@@ -152,11 +150,11 @@ final class Registration {
     private func adopt(_ declaration: ExposureDeclaration) {
         var entry = self.table[declaration.name] ?? Entry(declaration: declaration)
         entry.declaration = declaration
-        self.judge(&entry)
+        self.evaluate(&entry)
         self.put(entry)
     }
 
-    /// Puts an entry in its place. The loop tells of what happens to its port.
+    /// Stores an entry and subscribes to changes of its port.
     func put(_ entry: Entry) {
         let before = self.table.updateValue(entry, forKey: entry.declaration.name)?.wantedPort
         guard before != entry.wantedPort else { return }
@@ -168,8 +166,8 @@ final class Registration {
         PortHolder(client: self.client, exposure: entry.declaration.name)
     }
 
-    /// Whether the exposure may be, and which port it has.
-    private func judge(_ entry: inout Entry) {
+    /// Checks an exposure against the rules and determines its port.
+    private func evaluate(_ entry: inout Entry) {
         let holder = self.holder(of: entry)
         entry.problem = self.prohibition(of: holder.exposure, on: entry.declaration.requestedPort)
         entry.isForbidden = entry.problem != nil
@@ -183,7 +181,7 @@ final class Registration {
         } else if entry.declaration.wantsPort {
             entry.port = self.directory.assignedPort(of: holder)
             if entry.port == nil {
-                entry.problem = self.refusal ?? "waiting for the leader of the servers to give it a port"
+                entry.problem = self.refusal ?? "waiting for the cluster leader to assign a port"
             }
         }
     }
@@ -199,30 +197,30 @@ final class Registration {
         entry.claimedAt = entry.claimedAt ?? directory.claimedAt(port, by: holder) ?? WallClock.milliseconds
     }
 
-    /// Who holds the ports of these exposures may be another now: a claim made elsewhere at the same time, or an assignment.
+    /// The ports of these exposures may have another holder, after a concurrent claim on another server or an assignment.
     func portsChanged(of exposures: Set<String>) {
         guard !self.isClosed, self.hasRegistered else { return }
-        var isNews = false
+        var hasChanged = false
         for name in exposures.sorted() {
             guard var entry = self.table[name], entry.request == nil else { continue }
             let before = (entry.problem, entry.port)
-            self.judge(&entry)
-            if before != (entry.problem, entry.port) { isNews = true }
+            self.evaluate(&entry)
+            if before != (entry.problem, entry.port) { hasChanged = true }
             self.put(entry)
         }
-        if isNews { self.settle() }
+        if hasChanged { self.settle() }
     }
 
-    // MARK: Telling
+    // MARK: Publishing and answering
 
-    /// What follows from the table as it is now.
+    /// Acts on the current table.
     private func settle() {
         self.askForPorts()
         self.publish()
         self.answerWhenSettled()
     }
 
-    /// The same once for all that the loop has to do now: a thousand ports may be given out, or bound, at a time.
+    /// Coalesces calls of `settle` within one loop tick: a thousand ports may be assigned or bound at a time.
     func settleSoon() {
         guard !self.isSettlingPlanned else { return }
         self.isSettlingPlanned = true
@@ -233,7 +231,6 @@ final class Registration {
         }
     }
 
-    /// Tells the other servers.
     private func publish() {
         let exposures = self.entries.filter(\.isPublished).map { entry in
             ExposureRecord(
@@ -247,23 +244,23 @@ final class Registration {
                 since: self.since, exposures: exposures))
     }
 
-    /// Answers the client when every port is bound here, or is not.
+    /// Answers the client once binding has succeeded or failed for every port.
     private func answerWhenSettled() {
         let version = self.version
-        // The leader answers in a moment, as a rule; only if it does not, the client is told to wait.
-        if self.table.values.contains(where: { $0.request != nil }), !self.isPatienceOver {
-            guard !self.isPatient else { return }
-            self.isPatient = true
+        // The leader normally answers at once. The client is told that it is waiting only after a timeout.
+        if self.table.values.contains(where: { $0.request != nil }), !self.hasLeaderTimedOut {
+            guard !self.isWaitingForLeader else { return }
+            self.isWaitingForLeader = true
             self.driver.environment.eventLoop.assumeIsolated().scheduleTask(in: .seconds(2)) { [weak self] in
                 guard let self, !self.isClosed else { return }
-                self.isPatienceOver = true
+                self.hasLeaderTimedOut = true
                 self.answerWhenSettled()
             }
             return
         }
         let open = self.entries.filter { $0.isServed }.compactMap(\.port)
         guard !open.isEmpty else { return self.answer(version) }
-        // The loop hears of its ports in a moment; what is asked behind that comes after it.
+        // Queued behind the notification that makes this loop bind the ports.
         self.driver.environment.eventLoop.assumeIsolated().execute {
             var left = open.count
             for port in open {
@@ -277,7 +274,8 @@ final class Registration {
 
     private func answer(_ version: UInt64) {
         guard !self.isClosed, version == self.version else { return }
-        let tooMany = "a client may have \(Limits.exposures) exposures: this one and those after it are ignored; remove some"
+        let tooMany =
+            "a client may have at most \(Limits.exposures) exposures: this one and those after it are ignored; remove some"
         var results = self.entries.map(self.result)
         if let name = self.surplus { results.append(ExposureResult(name: name, mappedPort: nil, problem: tooMany)) }
         self.told = Dictionary(results.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
@@ -288,24 +286,24 @@ final class Registration {
         ExposureResult(name: entry.declaration.name, mappedPort: entry.wantedPort, problem: self.problem(of: entry))
     }
 
-    /// Whether the port of an exposure is bound here is known, or has changed: the client is told if that is news.
+    /// Binding an exposure's port has succeeded or failed: tells the client if its result has changed.
     func portSettled(of exposure: String) {
         guard let told = self.told, let entry = self.table[exposure], told[exposure] != self.result(of: entry) else { return }
         self.settleSoon()
     }
 
-    /// Why an exposure is not in force at this server.
+    /// Why an exposure is not active on this server.
     func problem(of entry: Entry) -> String? {
         entry.problem ?? (entry.declaration.isHealthy ? entry.port.flatMap { self.ports.problem(with: $0) } : nil)
     }
 }
 
 extension Registration.Entry {
-    /// The port that leads to it, or should.
+    /// The port that it has or asks for.
     fileprivate var wantedPort: UInt16? { self.port ?? self.declaration.mappedPort }
 
-    /// Whether the other servers are told of it. They listen on a picked port until they hear that there is no use in it, and the
-    /// leader takes none back from a client that wants one.
+    /// An exposure with a dynamic port is published even if it has a problem: other servers keep listening until they learn that
+    /// it is unhealthy, and the leader does not reclaim the port of a registered exposure.
     fileprivate var isPublished: Bool { self.problem == nil || self.declaration.wantsPort }
 
     fileprivate var recordedPort: ExposureRecord.Port {

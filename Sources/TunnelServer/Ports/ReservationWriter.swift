@@ -13,7 +13,7 @@ final class ReservationWriter: Sendable {
         var isClosed = false
     }
 
-    /// Between two writes, so that a client that keeps changing its ports cannot keep the disk from `cluster.state`.
+    /// Seconds between two writes, so that a client that keeps changing its ports cannot starve writes of `cluster.state`.
     private static let spacing = 1.0
 
     private let file: ReservationFile
@@ -37,8 +37,8 @@ final class ReservationWriter: Sendable {
         if !wasScheduled { self.queue.async { self.work() } }
     }
 
-    /// Writes what is pending, and nothing after it: the state directory is the next process's then. Waits for 2 s at most,
-    /// because a disk that does not answer must not hold up a stop.
+    /// Flushes pending changes and stops writing, because the state directory then belongs to the next process. Waits at most 2
+    /// s: a hung disk must not block a shutdown.
     func close() async {
         let (done, finish) = AsyncStream.makeStream(of: Void.self)
         self.queue.async {
@@ -69,7 +69,7 @@ final class ReservationWriter: Sendable {
         do {
             try self.file.save(self.snapshot())
             self.state.withLock { $0.isFailing = false }
-            if wasFailing { self.logger.notice("port reservations are written again") }
+            if wasFailing { self.logger.notice("port reservations can be written again") }
         } catch {
             self.state.withLock { ($0.isDirty, $0.isFailing) = (true, true) }
             guard !wasFailing else { return }

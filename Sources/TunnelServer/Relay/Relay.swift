@@ -2,15 +2,15 @@ import NIOCore
 import TunnelTransport
 import TunnelWire
 
-/// Joins a stream that was asked for on one session with one on another, on the same event loop or not.
+/// Joins a stream that was requested on one session with a new stream on another, on the same or a different event loop.
 ///
-/// The far stream is asked for first: its refusal is the near one's, so that whoever asked can try elsewhere. Nothing is
-/// passed on before the far end has said OPENED.
+/// The far stream is opened first, and a refusal is passed back, so that the requester can try elsewhere. No data is forwarded
+/// before the far end has sent OPENED.
 enum Relay {
     /// - Parameters:
-    ///   - id: the stream on `near` that its other end asked for. Called on the loop of `near`.
-    ///   - far: the session to pass it on to, with its environment.
-    ///   - refused: called on the loop of `near` with what the far end said; nothing has been answered then.
+    ///   - id: the stream that the peer of `near` has requested. Call this on the loop of `near`.
+    ///   - far: the session to relay it to.
+    ///   - refused: called on the loop of `near` with the far end's refusal; the near stream is still unanswered then.
     static func join(
         _ id: StreamID, of near: SessionDriver, to far: FarSession, as open: Open, refused: @escaping (Refusal) -> Void
     ) {
@@ -18,37 +18,37 @@ enum Relay {
         let bound = NIOLoopBound(end, eventLoop: near.environment.eventLoop)
         StreamPair.make(
             near: near.environment, far: far.environment, onNear: { end.has($0) },
-            onFar: { result in far.ask(open, for: result) { verdict in bound.run { $0.judged(verdict) } } })
+            onFar: { result in far.ask(open, for: result) { verdict in bound.run { $0.answered(verdict) } } })
     }
 
-    /// A session that a stream is passed on to.
+    /// A session that a stream is relayed to.
     struct FarSession: Sendable {
         let driver: NIOLoopBound<SessionDriver>
         let environment: NIOLoopBound<TransportEnvironment>
 
-        /// To be made on the session's event loop.
+        /// Must be called on the session's event loop.
         init(_ driver: SessionDriver) {
             let loop = driver.environment.eventLoop
             self.driver = NIOLoopBound(driver, eventLoop: loop)
             self.environment = NIOLoopBound(driver.environment, eventLoop: loop)
         }
 
-        /// On the session's loop. `answer` is called once, there.
+        /// Runs on the session's loop, and calls `answer` there once.
         fileprivate func ask(
             _ open: Open, for socket: Result<StreamSocket, Refusal>, answer: @escaping @Sendable (Refusal?) -> Void
         ) {
             let driver = self.driver.value
-            // A client that does not answer is not here. Whoever asked can look elsewhere, or wait for it.
+            // An unresponsive client is reported as `notHere`, so that the requester tries elsewhere or waits for it.
             let isOfClient = if case .service = open.destination { false } else { true }
             do throws(Refusal) {
                 let socket = try socket.get()
-                let asked = Asked()
-                asked.id = try driver.request(open) { progress in
-                    asked.patience?.cancel()
+                let pending = PendingOpen()
+                pending.id = try driver.request(open) { progress in
+                    pending.timeout?.cancel()
                     switch progress {
                     case .accepted: break
                     case .ended(.opened):
-                        if let id = asked.id { driver.adopt(id, socket) }
+                        if let id = pending.id { driver.adopt(id, socket) }
                         answer(nil)
                     case .ended(.refused(let refusal)):
                         socket.abandon()
@@ -59,15 +59,15 @@ enum Relay {
                         answer(Refusal(isGone ? .notHere : .unreachable, "the stream was reset (\(code.label))"))
                     }
                 }
-                // The near end is gone before there was an answer.
+                // The near end has closed before the answer.
                 socket.onEarlyEnd = {
-                    asked.patience?.cancel()
-                    if let id = asked.id { driver.cancel(id) }
-                    answer(Refusal(.unreachable, "whoever asked is gone"))
+                    pending.timeout?.cancel()
+                    if let id = pending.id { driver.cancel(id) }
+                    answer(Refusal(.unreachable, "the requester has closed the connection"))
                 }
-                // ACCEPTED comes at once from whoever is there, however long the dial takes then.
-                asked.patience = driver.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.patience) {
-                    guard let id = asked.id else { return }
+                // A live peer sends ACCEPTED at once, however long its dial takes.
+                pending.timeout = driver.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.acceptTimeout) {
+                    guard let id = pending.id else { return }
                     driver.cancel(id)
                     socket.abandon()
                     answer(Refusal(isOfClient ? .notHere : .timedOut, "no answer to OPEN within 2 s"))
@@ -78,15 +78,15 @@ enum Relay {
             }
         }
 
-        private final class Asked {
+        private final class PendingOpen {
             var id: StreamID?
-            var patience: Scheduled<Void>?
+            var timeout: Scheduled<Void>?
         }
 
-        private static let patience = TimeAmount.seconds(2)
+        private static let acceptTimeout = TimeAmount.seconds(2)
     }
 
-    /// The near half while the far one is being asked for, which counts as a dial.
+    /// The near half while the far stream is being opened. It counts against the session's dial limit.
     private final class NearEnd {
         private let id: StreamID
         private let driver: SessionDriver
@@ -113,12 +113,12 @@ enum Relay {
                 guard !self.isOver else { return socket.abandon() }
                 self.socket = socket
                 self.serve()
-            case .failure(let refusal): self.judged(refusal)
+            case .failure(let refusal): self.answered(refusal)
             }
         }
 
-        /// What the far end said; nil: OPENED.
-        func judged(_ refusal: Refusal?) {
+        /// The far end's answer; nil means OPENED.
+        func answered(_ refusal: Refusal?) {
             guard !self.isOver else { return }
             if let refusal {
                 self.end()

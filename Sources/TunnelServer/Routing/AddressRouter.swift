@@ -3,8 +3,8 @@ import Settings
 
 /// Decides where a connection from kube-apiserver goes. Pure; docs/kubernetes.md has the rules for operators.
 ///
-/// A kubelet writes its own Node's addresses and its pods' addresses, so a worker can claim anything there. Such a claim gets it
-/// traffic only where nothing else speaks for the address: what the server would dial itself comes first, and a tie is refused.
+/// A kubelet writes its own Node's addresses and its pods' addresses, so a worker can claim anything there. Such a claim is used
+/// only if nothing else accounts for the address: what the server would dial itself takes precedence, and a tie is refused.
 struct AddressRouter {
     enum Route: Sendable, Equatable {
         /// The server dials it.
@@ -15,9 +15,9 @@ struct AddressRouter {
 
     enum Failure: Error, Equatable {
         case forbidden(String)
-        /// Several nodes or clients have it.
+        /// Several nodes or clients claim it.
         case ambiguous(String)
-        /// It may work in a moment.
+        /// Temporary; worth a retry.
         case unavailable(String)
 
         var reason: String {
@@ -96,7 +96,7 @@ struct AddressRouter {
         guard let view = self.view else { throw self.noRoute(to: address) }
         let holders = view.nodes(withAddress: .address(address))
         var nodes = holders + view.nodes(withEndpoint: address)
-        // A podCIDR outranks claims, but a Node may be created with any podCIDR, so not those of the Nodes that were there before.
+        // A podCIDR outranks claims, but not those of older Nodes: a Node can be created with any podCIDR.
         if let owner = view.podCIDROwner(of: address) { nodes = [owner] + nodes.filter { $0.isOlder(than: owner) } }
         guard try self.only(nodes.map(\.name), at: "\(address)") != nil, let node = nodes.first else {
             throw self.noRoute(to: address)
@@ -106,7 +106,7 @@ struct AddressRouter {
         return try self.route(to: address, port: port, on: node)
     }
 
-    /// The route that does not rest on the word of a tunnelled Node, if there is one.
+    /// A route that does not depend on what a tunnelled Node reports about itself, if there is one.
     private func trustedRoute(to address: IPAddress, port: Int) throws(Failure) -> Route? {
         let target = try self.target(.address(address), port)
         if self.direct.contains(where: { $0.contains(address) }) { return .dial(target) }
@@ -132,7 +132,7 @@ struct AddressRouter {
         return self.isTunnelled(node) ? try self.stream(to: node, target) : .dial(target)
     }
 
-    /// Never a direct dial: on the controller's network the node's address is somebody else's, or nobody's.
+    /// Never falls back to a direct dial: on the controller's network the node's address is another host's, or unused.
     private func stream(to node: Node, _ target: HostPort) throws(Failure) -> Route {
         guard self.claims.isOnline(node: node.name) else {
             throw .unavailable("Node \(node.name) is offline: its gotunnel-client has no link to any server")
@@ -140,7 +140,7 @@ struct AddressRouter {
         return .client(node.name, target)
     }
 
-    /// Every route is made here, so none leads to an address that is never routable.
+    /// Every target is built here, so that no route leads to an unroutable address.
     private func target(_ host: Host, _ port: Int) throws(Failure) -> HostPort {
         if case .address(let address) = host, !address.isRoutable {
             throw .forbidden("\(address) is a loopback, link-local or multicast address, which is never routed")

@@ -74,7 +74,7 @@ struct ClaimPolicy: Sendable {
                     entry?.names.contains { $0.matches(name) } == true ? nil : "not allowed: add it to \(key).addresses"
                 case .range(let range)?:
                     entry?.routes.contains { $0.contains(range) } == true ? nil : "not allowed: add it to \(key).routes"
-                case nil: "it is not a name, an address or a range"
+                case nil: "not a valid name, address or CIDR range"
                 }
             if let reason {
                 refused.append(Refused(destination: destination, reason: reason))

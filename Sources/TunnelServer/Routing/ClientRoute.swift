@@ -4,9 +4,9 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// The ways to one client from one event loop: its own session here, and the servers that hold it. Bound to the loop.
+/// The paths to one client from one event loop: its local session, and the other servers that hold it. Bound to the loop.
 ///
-/// The session here comes first while it is well, whatever the round trips say: the others cost a server more.
+/// A healthy local session is always preferred, whatever the round-trip times: a relay costs an extra server hop.
 final class ClientRoute {
     private let client: String
     private let opener: StreamOpener
@@ -43,7 +43,7 @@ final class ClientRoute {
 
     func close() { self.opener.close() }
 
-    /// The connections that are no streams yet, for the next process.
+    /// The connections that are not streams yet, for the next process.
     func freeze() -> [FrozenConnection] { self.opener.freeze() }
 
     // MARK: The client's own session
@@ -66,12 +66,12 @@ final class ClientRoute {
         self.opener.ended(local)
     }
 
-    /// Only whether it answers counts; its round trip is no reason to go elsewhere.
+    /// Only liveness counts; a long round trip is no reason to relay.
     func localHeartbeat(_ report: HeartbeatReport) {
         if let local = self.local { self.note(report, of: local) }
     }
 
-    /// There are many routes and each heartbeat goes to all of them: what changes nothing is not looked at further.
+    /// Every heartbeat goes to all of the many routes, so reports that change nothing are dropped early.
     private func note(_ report: HeartbeatReport, of path: PathID) {
         guard report.isLate || self.opener.isSuspect(path) else { return }
         self.opener.heartbeat(path, HeartbeatReport(roundTrip: nil, isLate: report.isLate, answeredPing: report.answeredPing))
@@ -79,7 +79,7 @@ final class ClientRoute {
 
     // MARK: Other servers
 
-    /// Which servers hold the client, of those that a session of this loop leads to.
+    /// Sets the servers that hold the client and that this loop has a session with.
     func setRelays(_ drivers: [(name: ServerName, driver: SessionDriver, isDraining: Bool)]) {
         let wanted = Set(drivers.map(\.name))
         for name in self.relays.keys.sorted() where !wanted.contains(name) { self.relayEnded(name) }

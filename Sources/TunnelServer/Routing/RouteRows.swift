@@ -37,7 +37,7 @@ enum RouteRows {
 }
 
 extension CIDR {
-    /// An address within. A default route begins with one that is never routed, so a documentation address stands for it.
+    /// An address in the range. A default route starts with an unroutable address, so a documentation address stands in for it.
     fileprivate var sample: IPAddress {
         self.length == 0 ? IPAddress(self.network.isIPv6 ? "2001:db8::1" : "192.0.2.1") ?? self.network : self.network
     }

@@ -5,7 +5,7 @@ import Settings
 import Synchronization
 import TunnelWire
 
-/// What `AddressRouter` decides by, shared by all event loops: the view of Kubernetes, the clients' claims, the tunnelled Nodes.
+/// The inputs of `AddressRouter`, shared by all event loops: the Kubernetes view, the clients' claims and the tunnelled Nodes.
 final class RoutingTable: Sendable {
     private struct State {
         var claims = ClaimTable()

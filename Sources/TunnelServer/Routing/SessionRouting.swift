@@ -14,7 +14,7 @@ final class SessionRouting {
     private var claimed = RouteClaims()
     private(set) var allowed = RouteClaims()
     private(set) var refused: [ClaimPolicy.Refused] = []
-    /// The services that are unhealthy here and, says the client, healthy at another of its servers.
+    /// The services that are unhealthy here and that the client reports healthy on another server.
     var healthyElsewhere: Set<String> = []
     /// The client has sent ROUTES on its present link, and so understands NODE and DEAD.
     private var isListening = false
@@ -34,10 +34,10 @@ final class SessionRouting {
     }
 
     /// A client sends ROUTES on each new link. Either end may be a new process by then, so everything is announced again.
-    func received(_ claims: RouteClaims, answering news: ClusterNews) {
+    func received(_ claims: RouteClaims, answering clusterInfo: ClusterInfo) {
         self.claim(claims)
         (self.isListening, self.lastDead, self.lastInfo) = (true, nil, nil)
-        self.announce(news)
+        self.announce(clusterInfo)
     }
 
     func resumed(by peer: AuthenticatedPeer) {
@@ -64,7 +64,7 @@ final class SessionRouting {
         self.directory.publish(routes: record, of: self.client)
     }
 
-    /// Whether a host was covered by a route that the rules no longer allow. To be asked before `applyRules`.
+    /// Whether a host was covered by a route that the rules no longer allow. Call it before `applyRules`.
     func isWithdrawn(_ host: String) -> Bool {
         guard let host = Host(host) else { return false }
         return self.allowed.covers(host) && !self.review().allowed.covers(host)
@@ -75,11 +75,11 @@ final class SessionRouting {
         return self.rules.current.claims.review(self.claimed, of: self.client, isBoundToName: self.isBoundToName)
     }
 
-    func announce(_ news: ClusterNews) {
+    func announce(_ clusterInfo: ClusterInfo) {
         guard self.isListening else { return }
-        if news.dead != self.lastDead { self.driver.send(.dead(news.dead)) }
-        self.lastDead = news.dead
-        guard self.claimed.isNode, let apiserver = news.apiserver else { return }
+        if clusterInfo.dead != self.lastDead { self.driver.send(.dead(clusterInfo.dead)) }
+        self.lastDead = clusterInfo.dead
+        guard self.claimed.isNode, let apiserver = clusterInfo.apiserver else { return }
         let mayUseApiserver = self.rules.current.policy.mayUse(service: ServiceSettings.apiserverName, client: self.client)
         let info = NodeInfo(
             apiserver: mayUseApiserver.isAllowed ? apiserver : [],

@@ -90,11 +90,11 @@ final class StreamDispatcher {
         request.driver.refuse(request.id, refusal)
     }
 
-    /// Whether to make another attempt: whoever asked may have lost interest, or asks faster than targets answer.
+    /// Whether to make another attempt: the requester may have cancelled, or be opening streams faster than targets answer.
     private func mayAttempt(_ request: Request) -> Bool {
         guard request.driver.isWanted(request.id) else { return false }
         if request.driver.mayDial { return true }
-        self.refuse(request, Refusal(.busy, "too many connections to targets are being made"))
+        self.refuse(request, Refusal(.busy, "too many connection attempts to targets are in progress"))
         return false
     }
 
@@ -102,7 +102,7 @@ final class StreamDispatcher {
     private func dial(
         _ targets: ArraySlice<ServiceState.Target>, of service: String, _ request: Request, after failure: Refusal? = nil
     ) {
-        let removed = { Refusal(.unknownDestination, "this server offers no service \(service) any more") }
+        let removed = { Refusal(.unknownDestination, "this server no longer offers service \(service)") }
         guard let target = targets.first else {
             return self.relay(request, to: request.fallback[...], after: failure ?? removed())
         }
@@ -110,7 +110,7 @@ final class StreamDispatcher {
         let (services, rules) = (self.services, self.rules.current)
         guard let lease = services.connections.lease(target.address, for: request.asker, limit: rules.streamsPerTarget) else {
             let reason =
-                "\(request.asker) has its share of the connections to \(target.address) (server.limits.streams_per_target)"
+                "\(request.asker) has used up its share of the connections to \(target.address) (server.limits.streams_per_target)"
             return self.dial(targets.dropFirst(), of: service, request, after: Refusal(.busy, reason))
         }
         request.driver.dial(target.dialled, timeout: rules.dialTimeout, for: request.id) { result in
@@ -133,7 +133,7 @@ final class StreamDispatcher {
 
     private func relay(_ request: Request, to servers: ArraySlice<ServerName>, after failure: Refusal? = nil) {
         guard let server = servers.first else {
-            return self.refuse(request, failure ?? Refusal(.unreachable, "no other server can be asked"))
+            return self.refuse(request, failure ?? Refusal(.unreachable, "no other server is available"))
         }
         guard let peer = self.peers.driver(server) else { return self.relay(request, to: servers.dropFirst(), after: failure) }
         guard self.mayAttempt(request) else { return }

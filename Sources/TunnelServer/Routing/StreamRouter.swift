@@ -45,14 +45,14 @@ enum StreamRouter {
             return self.route(to: service, mayRelay: true, facts)
         // Exposures and addresses travel only towards clients.
         case (.client, _): return .refuse(Refusal(.forbidden, "a client may open services only"))
-        case (.peer, _) where !open.isRelayed: return .refuse(Refusal(.forbidden, "a server may only pass streams on"))
+        case (.peer, _) where !open.isRelayed: return .refuse(Refusal(.forbidden, "a server may open relayed streams only"))
         // A stream is relayed once and never again, so it cannot go round in circles.
         case (.peer, .service(let service)): return self.route(to: service, mayRelay: false, facts)
         case (.peer, .exposure(let client, _)): return .relayToClient(client)
         // A server never dials an address for another one.
         case (.peer, .address):
             return open.client.map { .relayToClient($0) }
-                ?? .refuse(Refusal(.notHere, "a relayed address has to name its client"))
+                ?? .refuse(Refusal(.notHere, "a relayed stream to an address must name its client"))
         }
     }
 
@@ -97,7 +97,7 @@ enum StreamRouter {
         switch state {
         case .responsive: .deliver
         case .awaited: .wait
-        case .unreachable: .refuse(Refusal(.notHere, "client \(client) is not linked with this server"))
+        case .unreachable: .refuse(Refusal(.notHere, "client \(client) is not linked to this server"))
         case .prohibited(let reason): .refuse(Refusal(.forbidden, reason))
         }
     }

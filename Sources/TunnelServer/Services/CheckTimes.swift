@@ -1,16 +1,16 @@
 import Settings
 
-/// When each service is to be checked. Time is an argument.
+/// Schedules the health checks of all services. Sans-IO.
 struct CheckTimes {
     private var due: [String: ContinuousClock.Instant] = [:]
     private var underWay: Set<String> = []
 
-    /// The longest time between two looks: a reload may bring new services.
+    /// The longest polling interval: a reload may add services.
     private static let longest = Duration.seconds(1)
-    /// The same while a check is under way, which may be due again when it ends.
+    /// The polling interval while a check is running, which may be due again as soon as it ends.
     private static let short = Duration.milliseconds(50)
 
-    /// The services to check now, by name, and when to look again.
+    /// The names of the services to check now, and when to poll again.
     mutating func look(
         at services: [ServiceSettings], now: ContinuousClock.Instant
     ) -> (due: Set<String>, next: ContinuousClock.Instant) {
@@ -30,6 +30,5 @@ struct CheckTimes {
         return (found, min(latest, waiting.min() ?? latest))
     }
 
-    /// The check of a service is over.
     mutating func checked(_ service: String) { self.underWay.remove(service) }
 }

@@ -11,15 +11,15 @@ import TunnelWire
 struct HealthProbe: Sendable {
     private let group: any EventLoopGroup
     private let strict: HTTPClient
-    /// Takes any certificate: only the health is asked, nothing is sent.
+    /// Skips certificate verification: a health check sends nothing confidential.
     private let insecure: HTTPClient
 
     init(group: any EventLoopGroup) {
         self.group = group
         var configuration = HTTPClient.Configuration()
         configuration.redirectConfiguration = .disallow
-        // Each check is to say how the target is now. The pool would wait longer and longer between its attempts to connect, and keep an
-        // HTTP/2 connection that has gone dead.
+        // Each check must report the target's current state. The pool would back off between connection attempts, and reuse a
+        // dead HTTP/2 connection.
         configuration.httpVersion = .http1Only
         configuration.connectionPool.retryConnectionEstablishment = false
         self.strict = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: configuration)
@@ -29,7 +29,7 @@ struct HealthProbe: Sendable {
         self.insecure = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: configuration)
     }
 
-    /// Nil when the target is well, otherwise what is wrong, printable.
+    /// Nil if the target is healthy, otherwise a printable reason.
     func check(_ target: HostPort, _ health: HealthSettings) async -> String? {
         switch health.kind {
         case .off: nil
@@ -44,9 +44,9 @@ struct HealthProbe: Sendable {
     private func get(_ url: String, _ client: HTTPClient, _ timeout: Duration) async -> String? {
         do {
             var request = HTTPClientRequest(url: url)
-            // A connection that is kept goes on answering after the target has closed its listener.
+            // A kept-alive connection still answers after the target has closed its listener.
             request.headers.add(name: "Connection", value: "close")
-            // The status says it all. A body may never end, and the timeout holds for the head alone.
+            // The body is not read: it may never end, and the timeout covers only the head.
             let response = try await client.execute(request, timeout: .nanoseconds(timeout.wholeNanoseconds))
             return (200..<300).contains(Int(response.status.code)) ? nil : "HTTP status \(response.status.code)"
         } catch let error as HTTPClientError where error == .deadlineExceeded || error == .connectTimeout {

@@ -40,7 +40,7 @@ final class ServiceRegistry: Sendable {
     /// The targets to try for one stream, best first.
     func targets(for name: String) -> [ServiceState.Target] { self.services.withLock { $0[name]?.nextTargets() ?? [] } }
 
-    /// New settings take the place of the old; a service that did not change keeps what is known of it.
+    /// Replaces the settings. An unchanged service keeps its health state.
     func replace(_ settings: [ServiceSettings]) {
         self.services.withLock { services in
             var table = Self.table(settings)

@@ -1,7 +1,7 @@
 import Settings
 import TunnelTransport
 
-/// One service as it stands: what is known of its targets, and whose turn it is. Pure.
+/// One service's target health and round-robin position. Pure.
 struct ServiceState: Sendable {
     struct Target: Sendable {
         let address: HostPort
@@ -32,8 +32,8 @@ struct ServiceState: Sendable {
 
     var isHealthy: Bool { self.targets.contains(where: \.isHealthy) }
 
-    /// The targets to try for one stream: the healthy ones, each time beginning with another. If there are none, the others, slow
-    /// before failed: a check that is wrong must not make an outage of its own.
+    /// The targets to try for one stream: the healthy ones, round-robin. If there are none, all others, slow before failed, so
+    /// that a faulty health check cannot cause an outage.
     mutating func nextTargets() -> [Target] {
         let healthy = self.targets.filter(\.isHealthy)
         guard !healthy.isEmpty else { return self.targets.filter { !$0.hasFailed } + self.targets.filter(\.hasFailed) }
@@ -45,7 +45,7 @@ struct ServiceState: Sendable {
     var targetsToCheck: [HostPort] {
         switch self.settings.health.kind {
         case .tcp, .http, .https: self.targets.map(\.address)
-        // No stream goes to a failed target while another is healthy, so none would find it back.
+        // No stream goes to a failed target while another is healthy, so only a check can see it recover.
         case .passive: self.targets.filter(\.hasFailed).map(\.address)
         case .off: []
         }

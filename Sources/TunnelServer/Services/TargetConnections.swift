@@ -4,9 +4,9 @@ import Synchronization
 
 /// Shares the connections that a server can have to one target among its clients. Pure.
 ///
-/// Each takes an ephemeral port, and when those are used up nobody gets one, not even the health check. A client may hold four
-/// times what is still free (dynamic thresholds: Choudhury and Hahne, 1998). So one alone can have four fifths of the limit, those
-/// that ask for more end up with equal shares, and there is room left for a client that has few.
+/// Each connection takes an ephemeral port, and once those are exhausted even the health check fails. A client may hold four
+/// times what is still free (dynamic thresholds: Choudhury and Hahne, 1998). One client alone can thus use four fifths of the
+/// limit, competing clients converge on equal shares, and room remains for a client that has few.
 struct ConnectionShares: Sendable {
     private(set) var total = 0
     private var byClient: [String: Int] = [:]
@@ -53,7 +53,7 @@ final class TargetConnections: Sendable {
 
     private let shares = Mutex<[HostPort: ConnectionShares]>([:])
 
-    /// Nil if the client has its share.
+    /// Nil if the client has used up its share.
     func lease(_ target: HostPort, for client: String, limit: Int) -> Lease? {
         self.shares.withLock { $0[target, default: ConnectionShares()].admit(client, limit: limit) }
             ? Lease(target, client, self) : nil

@@ -183,7 +183,7 @@ final class ClientSession: SessionDelegate {
 
     func session(_ session: SessionDriver, received message: ControlMessage) {
         if case .register(let register) = message { self.registration.apply(register) }
-        if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.news) }
+        if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.clusterInfo) }
         if case .elsewhere(let services) = message { self.routing.healthyElsewhere = Set(services.names) }
     }
 

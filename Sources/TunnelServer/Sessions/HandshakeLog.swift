@@ -4,7 +4,7 @@ import Observability
 import Systemd
 import TunnelTransport
 
-/// Logs failed handshakes, each kind from each address once a minute: whoever knocks cannot fill the log.
+/// Logs failed handshakes, at most once a minute for each kind and address, so that remote hosts cannot flood the log.
 struct HandshakeLog: HandshakeObserver {
     private let logger: Logger
     private let limiter = OncePer(interval: .seconds(60))
@@ -16,7 +16,7 @@ struct HandshakeLog: HandshakeObserver {
         guard let suppressed = self.limiter.admit(kind: error.failure.rawValue, source: host) else { return }
         let isRefused = [.authentication, .forbidden].contains(error.failure)
         let event: Logger.Metadata = isRefused ? .event(.clientRefused) : [:]
-        // A client that comes by a second address and finds out is nothing to worry about.
+        // `unwanted` is routine: a client has reached the same server through a second address.
         self.logger.log(
             level: error.failure == .unwanted ? .debug : .warning, "handshake failed",
             metadata: event.merging([

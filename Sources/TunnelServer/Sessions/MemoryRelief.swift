@@ -1,29 +1,28 @@
 import TunnelSession
 
-/// Finds the client that keeps memory from all others.
+/// Picks the client whose memory use starves all others.
 ///
-/// While the budget is nearly used up nobody gets a new stream, and when it is, none moves. A client that opens many streams and
-/// reads none can bring that about alone: each has a buffer that was read for it. Every event loop looks at its own clients once
-/// a second; all share this.
+/// New streams are refused while the budget is nearly exhausted, and all streams stall once it is. One client can cause that by
+/// opening many streams and reading none, because each holds a buffer. Every event loop samples its own clients once a second;
+/// this state is shared by all loops.
 struct MemoryRelief {
-    /// So many looks of a loop in a row have to find the budget nearly used up.
-    static let patience = 5
+    /// How many consecutive samples of a loop must see memory pressure.
+    static let samplesRequired = 5
     private var found: [Int: Int] = [:]
-    /// What each loop's largest client held when it looked last, in bytes.
+    /// The bytes held by each loop's largest client at the last sample.
     private var largest: [Int: Int] = [:]
 
-    /// Whether the largest client of this loop is the largest of all, and has had its time.
+    /// Whether this loop's largest client is the largest overall, and the pressure has lasted long enough.
     mutating func look(at pressure: MemoryPressure, loop: Int, largest: Int) -> Bool {
         self.largest[loop] = largest
         self.found[loop] = pressure == .none ? 0 : self.found[loop, default: 0] + 1
-        guard self.found[loop, default: 0] >= Self.patience, largest == self.largest.values.max() else { return false }
-        // What it frees may be enough: the next has its own time.
+        guard self.found[loop, default: 0] >= Self.samplesRequired, largest == self.largest.values.max() else { return false }
+        // Ending this session may free enough, so the count starts over for the next one.
         self.found = [:]
         return true
     }
 
-    /// Whether this is an eighth of the budget and more than bulk can explain, which fills a replay buffer and the windows and no
-    /// more.
+    /// Whether `bytes` exceeds both an eighth of the budget and what a bulk transfer can hold: a replay buffer plus its windows.
     static func isHoarder(_ bytes: Int, limit: Int, _ rules: SessionConfiguration) -> Bool {
         bytes > max(limit / 8, rules.replayBuffer + rules.windowGrowth)
     }

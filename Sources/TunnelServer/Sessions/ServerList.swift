@@ -7,7 +7,7 @@ import Synchronization
 import TunnelWire
 
 /// What every client with the routing capability is told when it changes.
-struct ClusterNews: Sendable {
+struct ClusterInfo: Sendable {
     var dead: DeadServers
     /// Nil while unknown, which must not make a node drop its interception rules.
     var apiserver: [PeerAddress]?
@@ -38,12 +38,12 @@ final class ServerList: Sendable {
         }
     }
 
-    var news: ClusterNews {
+    var clusterInfo: ClusterInfo {
         let apiserver = self.watcher.flatMap { watcher in
             let hosts = self.peers.servers.flatMap(\.addresses).compactMap { Host($0.host) }
             return watcher.withView { $0.isSynced ? $0.apiserverAddresses(publicHosts: hosts) : nil }
         }
-        return ClusterNews(dead: DeadServers(self.directory.deadServers), apiserver: apiserver?.map(\.peerAddress))
+        return ClusterInfo(dead: DeadServers(self.directory.deadServers), apiserver: apiserver?.map(\.peerAddress))
     }
 }
 

@@ -74,7 +74,9 @@ final class SessionTable: LinkHost {
             old.driver.end(
                 .closedHere(.superseded, isSame ? "a newer session of the same client" : "a newer instance of the client"))
         }
-        guard self.admit() else { return .refuse(Close(.busy, "this server has as many clients as it is allowed")) }
+        guard self.admit() else {
+            return .refuse(Close(.busy, "this server has reached its client limit (server.limits.clients)"))
+        }
         return self.begin(peer)
     }
 
@@ -130,7 +132,7 @@ final class SessionTable: LinkHost {
     func challenge(_ client: String, instance: WireID) {
         guard let session = self.byName[client], session.instance == instance else { return }
         let asked = self.environment.now
-        let end = { session.driver.end(.closedHere(.superseded, "the client is at another server with another instance")) }
+        let end = { session.driver.end(.closedHere(.superseded, "another instance of the client is linked to another server")) }
         guard session.driver.isAttached else { return end() }
         session.driver.probe()
         self.environment.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) {

@@ -4,26 +4,26 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Drives a world at random, from a seed: letters arrive in any order, twice or never, disks are slow, servers crash and come
-/// back, links break, every clock goes as it likes.
+/// Drives a world at random from a seed: messages are reordered, duplicated and lost, disks are slow, servers crash and restart,
+/// links break, and clocks drift freely.
 struct AgreementExplorer {
-    /// What may happen in a run besides.
+    /// The optional features of a run.
     struct Plan {
         var servers = 3
-        /// One more that is no voter at first.
+        /// Adds a server that starts as a learner.
         var hasLearner = false
         var changesVoters = false
         /// One disk is lost on the way.
         var losesDisk = false
-        /// Ports are taken back soon and given to others: there are fewer of them than clients.
+        /// Ports are reclaimed soon and reassigned: there are fewer of them than clients.
         var reuses = false
         var steps = 260
-        /// When all is over, all is repaired: then the cluster has to work again.
+        /// All faults are repaired at the end, and the cluster must then work again.
         var heals = false
     }
 
     private(set) var world: AgreementWorld
-    private(set) var judge: AgreementJudge
+    private(set) var checker: AgreementChecker
     private var rng: SeededGenerator
     private let plan: Plan
     private var nextRequest: UInt64 = 1
@@ -34,9 +34,9 @@ struct AgreementExplorer {
         self.plan = plan
         self.rng = SeededGenerator(seed: seed)
         self.world = AgreementWorld(seed: seed &+ 1_000_003, mutant: mutant, keepsLog: false)
-        self.judge = AgreementJudge(isReusing: plan.reuses)
+        self.checker = AgreementChecker(isReusing: plan.reuses)
         if plan.reuses {
-            // Short against what a leader's clock goes on in a run.
+            // Short compared with how far a leader's clock advances in a run.
             self.world.retention = .milliseconds(300)
             self.world.ports = [20_000...20_001]
         } else {
@@ -44,7 +44,7 @@ struct AgreementExplorer {
         }
     }
 
-    /// The run of this seed: what may happen in it depends on the seed, too.
+    /// The plan for a seed, which also chooses the features.
     static func plan(seed: UInt64) -> Plan {
         var plan = Plan()
         plan.servers = [3, 3, 3, 5, 4, 3][Int(seed % 6)]
@@ -57,17 +57,17 @@ struct AgreementExplorer {
     }
 
     mutating func run() {
-        let founders = (0..<self.plan.servers).map { String(UnicodeScalar(65 + UInt8($0))) }
-        let names = founders + (self.plan.hasLearner ? ["Z"] : [])
-        for name in names { self.world.add(name, founders: founders) }
+        let bootstrapPeers = (0..<self.plan.servers).map { String(UnicodeScalar(65 + UInt8($0))) }
+        let names = bootstrapPeers + (self.plan.hasLearner ? ["Z"] : [])
+        for name in names { self.world.add(name, bootstrapPeers: bootstrapPeers) }
         for name in names { self.world.start(name) }
         for name in names { self.world.advance(name, by: .seconds(1)) }
-        self.world.timeout(founders[0])
+        self.world.timeout(bootstrapPeers[0])
         self.world.settle()
-        self.judge.look(at: &self.world)
-        for _ in 0..<self.plan.steps where self.judge.violations.isEmpty {
+        self.checker.look(at: &self.world)
+        for _ in 0..<self.plan.steps where self.checker.violations.isEmpty {
             self.step()
-            self.judge.look(at: &self.world)
+            self.checker.look(at: &self.world)
         }
     }
 
@@ -99,17 +99,17 @@ struct AgreementExplorer {
     }
 
     private mutating func mail() {
-        guard !self.world.letters.isEmpty else { return self.write() }
+        guard !self.world.envelopes.isEmpty else { return self.write() }
         // Mostly in order, sometimes not at all so.
-        let reach = self.chance(70) ? 1 : self.world.letters.count
-        let index = Int.random(in: 0..<min(reach, self.world.letters.count), using: &self.rng)
-        let letter = self.world.letters[index]
+        let reach = self.chance(70) ? 1 : self.world.envelopes.count
+        let index = Int.random(in: 0..<min(reach, self.world.envelopes.count), using: &self.rng)
+        let envelope = self.world.envelopes[index]
         switch Int.random(in: 0..<100, using: &self.rng) {
-        case 0..<6: self.world.letters.remove(at: index)
-        case 6..<14: self.world.deliver(letter)
+        case 0..<6: self.world.envelopes.remove(at: index)
+        case 6..<14: self.world.deliver(envelope)
         default:
-            self.world.letters.remove(at: index)
-            self.world.deliver(letter)
+            self.world.envelopes.remove(at: index)
+            self.world.deliver(envelope)
         }
     }
 
@@ -119,7 +119,7 @@ struct AgreementExplorer {
         self.world.store(name, count: self.chance(70) ? .max : 1)
     }
 
-    /// For a moment all goes well with those that are up and linked: without that, little comes to an end in so few steps.
+    /// A short fault-free phase; without those, few operations would complete in so few steps.
     private mutating func calm() {
         for _ in 0..<10 {
             for name in self.world.names { self.world.advance(name, by: .milliseconds(50)) }
@@ -173,7 +173,7 @@ struct AgreementExplorer {
 
     // MARK: Afterwards
 
-    /// Everything is repaired, and time passes evenly: there has to be one leader, and it has to give out ports.
+    /// Repairs everything and advances all clocks evenly: there must be one leader, and it must assign ports.
     mutating func heal() -> Bool {
         for name in self.world.names { self.world.start(name) }
         for one in self.world.names {
@@ -182,14 +182,14 @@ struct AgreementExplorer {
         let client = "healed"
         for _ in 0..<200 {
             self.world.settle(rounds: 500)
-            self.judge.look(at: &self.world)
+            self.checker.look(at: &self.world)
             let leaders = self.world.names.filter { self.world.node($0)?.leadership.isServing ?? false }
             if leaders.count == 1, let leader = leaders.first {
                 if self.world.places[leader]?.answers[0] != nil { return true }
                 self.world.apply(.request(id: 0, AgreementWorld.port(for: client)), to: leader)
             }
             for name in self.world.names { self.world.advance(name, by: .milliseconds(50)) }
-            // Whoever finds no free port may wait for one that the others have to leave first.
+            // A request may have to wait for a port that the servers have yet to unbind.
             for name in self.world.names { self.world.unbind(name) }
         }
         return false

@@ -2,7 +2,7 @@ import Testing
 
 @testable import ClusterCore
 
-/// Nobody chose what happens in these runs, and so nobody could forget something.
+/// Random runs, which cover cases that no script has thought of.
 @Suite("Agreement, at random")
 struct AgreementExplorerTests {
     @Test func nothingThatMustNotHappenHappens() {
@@ -13,11 +13,11 @@ struct AgreementExplorerTests {
             let plan = AgreementExplorer.plan(seed: seed)
             var explorer = AgreementExplorer(seed: seed, plan: plan)
             explorer.run()
-            #expect(explorer.judge.violations == [], "seed \(seed)")
-            told += explorer.judge.told.values.reduce(0) { $0 + $1.count }
-            terms += explorer.judge.leaders.count
-            passedOn += explorer.judge.told.values.count { Set($0.map(\.client)).count > 1 }
-            if plan.heals, explorer.judge.violations.isEmpty {
+            #expect(explorer.checker.violations == [], "seed \(seed)")
+            told += explorer.checker.told.values.reduce(0) { $0 + $1.count }
+            terms += explorer.checker.leaders.count
+            passedOn += explorer.checker.told.values.count { Set($0.map(\.client)).count > 1 }
+            if plan.heals, explorer.checker.violations.isEmpty {
                 let isWell = explorer.heal()
                 #expect(isWell, "seed \(seed) does not heal")
             }
@@ -28,13 +28,13 @@ struct AgreementExplorerTests {
     }
 
     #if FAULTS
-    /// A judge that never complains would prove nothing. The rarer faults are for the scripts and for the simulator.
+    /// A checker that never fails would prove nothing. The rarer mutants are left to the scripts and the simulator.
     @Test(arguments: [ClusterMutant.voteTwice, .answerEarly, .ignoreBase, .skipFetch, .quorumOfLiveView, .reuseEarly])
     func aFaultIsNoticed(mutant: ClusterMutant) {
         let isNoticed = (1...60 as ClosedRange<UInt64>).contains { seed in
             var explorer = AgreementExplorer(seed: seed, plan: AgreementExplorer.plan(seed: seed), mutant: mutant)
             explorer.run()
-            return !explorer.judge.violations.isEmpty
+            return !explorer.checker.violations.isEmpty
         }
         #expect(isNoticed)
     }

@@ -1,6 +1,6 @@
 @testable import ClusterCore
 
-/// Mapped ports: who has which, and when it may be said.
+/// Port assignments, and when they may be reported.
 extension GoldenScript {
     static let ports = [
         answeredBySome, samePort, twoClients, halfDone, fetches, oldLeader, oldAnswer, gaps, retention, lateLeave,
@@ -105,14 +105,14 @@ extension GoldenScript {
         > settle
           B listens on 20000 w1 #1.1, 20001 w2 #1.2, 20002 w3 #1.2
           C listens on 20000 w1 #1.1, 20001 w2 #1.2, 20002 w3 #1.2
-          A→C answer 4: refused, no mapped port is free in the range that w4 may have
-          C answered 4: refused, no mapped port is free in the range that w4 may have
+          A→C answer 4: refused, no mapped port is free in the range allowed for w4
+          C answered 4: refused, no mapped port is free in the range allowed for w4
         > state A
           A: leader in term 1, holds 1.2, settled 1.2, voters 1:ABC
           A: 20000 w1 #1.1, 20001 w2 #1.2, 20002 w3 #1.2
         """)
 
-    /// B has the write on disk, A dies before it counts. Nobody was told of the port, but somebody might have been.
+    /// B has the write on disk, and A dies before committing it. The port was not reported, but B cannot know that.
     static let halfDone = GoldenScript(
         "a new leader completes a half-done write",
         """

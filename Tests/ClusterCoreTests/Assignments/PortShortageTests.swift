@@ -34,10 +34,10 @@ import TunnelWire
             """)
     }
 
-    @Test mutating func whatNobodyUsesGoesToWhoeverLacksOne() {
+    @Test mutating func anUnusedPortGoesToAClientWithoutOne() {
         self.giveAll()
         self.play("> pass 500\n> request A 3 w3\n> pass 100")
-        #expect(self.answer(3) == .refused("no mapped port is free in the range that w3 may have"), "w1 may be on its way")
+        #expect(self.answer(3) == .refused("no mapped port is free in the range allowed for w3"), "w1 may be on its way")
         self.play("> pass 1000\n> request A 4 w3\n> pass 100\n> unbind A\n> unbind B\n> pass 100")
         #expect(self.answer(4) == nil, "C listens for w1")
         self.play("> unbind C\n> pass 100")
@@ -49,23 +49,23 @@ import TunnelWire
     @Test mutating func whatIsInUseIsNotTakenBack() {
         self.giveAll()
         self.play("> pass 1500\n> register B w1\n> request A 3 w3\n> pass 100")
-        #expect(self.answer(3) == .refused("no mapped port is free in the range that w3 may have"))
+        #expect(self.answer(3) == .refused("no mapped port is free in the range allowed for w3"))
     }
 
     /// Its registration may say that it uses what seems to be unused.
     @Test mutating func whoIsNotRegisteredTakesNothingBack() {
         self.giveAll()
         self.play("> pass 1500\n> request A 3 w4\n> pass 100")
-        #expect(self.answer(3) == .refused("no mapped port is free in the range that w4 may have"))
+        #expect(self.answer(3) == .refused("no mapped port is free in the range allowed for w4"))
         self.play("> register A w4\n> request A 4 w4\n> pass 100")
         #expect(self.answer(4) == nil && self.run.world.node("A")?.assignments.state.grants[20_000]?.isEnding == true)
     }
 
-    /// What C listens on cannot be given to anybody before it is back: w1 keeps its port meanwhile.
+    /// A port that C may listen on cannot be reassigned until C is back, so w1 keeps it.
     @Test mutating func nothingIsTakenBackInVain() {
         self.giveAll()
         self.play("> pass 1500\n> silence A-C\n> request A 3 w3\n> pass 100")
-        #expect(self.answer(3) == .refused("no mapped port is free in the range that w3 may have"))
+        #expect(self.answer(3) == .refused("no mapped port is free in the range allowed for w3"))
         #expect(self.run.world.node("A")?.assignments.state.grants[20_000]?.isEnding == false)
     }
 
@@ -78,7 +78,7 @@ import TunnelWire
         self.play("> settle\n> pass 100\n> request A 66 w2\n> settle")
         let ports = Set((1...64).compactMap { self.port($0) })
         #expect(ports.count == 64)
-        #expect(self.answer(65) == .refused("a client may have 64 picked ports: give the others a remote_port of their own"))
+        #expect(self.answer(65) == .refused("a client may have at most 64 dynamic ports: give the others a fixed remote_port"))
         #expect(self.port(66) != nil)
     }
 }

@@ -11,17 +11,17 @@ import TunnelWire
 /// ```
 /// > cluster ABC              A, B and C start, are linked, and have been up for E
 /// > cluster AB of ABC        only A and B start
-/// > timeout A                A's clock goes to where its election has something to do; nobody else's does
+/// > timeout A                only A's clock advances, to its next election deadline
 /// > wait A 500               A's clock goes on by 500 ms
 /// > sleep A 500              the same, but it looks at its clock only at the end
 /// > pass 500                 all clocks go on by 500 ms, and after each 50 ms all settles
-/// > deliver A→B vote?        the letters that begin so and are on their way now, or all of them; `A→` to whom ever, `→B`
+/// > deliver A→B vote?        the messages in flight with this prefix, or all of them; `A→` to any server, `→B`
 /// > drop A→B                 they are lost
-/// > again A→B write          the last letter that begins so and was delivered or lost on this way arrives once more
-/// > late A→B install         takes a letter off its way; `again` has it arrive
+/// > again A→B write          the last delivered or lost message with this prefix arrives once more
+/// > late A→B install         holds a message back; `again` delivers it
 /// > store AB                 what A and B want on disk is on disk
-/// > settle                   all letters arrive and all disks write at once, until nothing is left to do
-/// > elect A                  timeout A and settle, and nothing is told of it
+/// > settle                   all messages arrive and all disks write at once, until nothing is left to do
+/// > elect A                  timeout A and settle, without logging
 /// > crash A, restart A, wipe A    silently; what is not on disk is lost; with `wipe` the disk is
 /// > reset A-B, silence A-B, link A-B    the link breaks; it is given up since nothing is heard; there is a new one
 /// > request A 1 w1           client w1 wants a port, at A; the request is number 1 there
@@ -29,12 +29,12 @@ import TunnelWire
 /// > add A 2 D, remove A 2 D, transfer A 2 D, found A 2    operators' commands at A
 /// > unbind A                 A closes the listeners that it was asked to close
 /// > state A
-/// > hide heartbeat heard     does not tell of letters of these kinds, nor of disks with `writes`
+/// > hide heartbeat heard     does not log these kinds of message; `writes` hides disk writes
 /// ```
 struct AgreementScript {
     var world: AgreementWorld
     private var hidden: Set<Substring> = []
-    private var past: [Letter] = []
+    private var past: [Envelope] = []
 
     init(mutant: ClusterMutant? = nil) { self.world = AgreementWorld(mutant: mutant) }
 
@@ -63,7 +63,7 @@ struct AgreementScript {
         let name = words.count > 1 ? String(words[1]) : ""
         switch words[0] {
         case "cluster":
-            for name in words[1].map(String.init) { self.world.add(name, founders: (words.last ?? "").map(String.init)) }
+            for name in words[1].map(String.init) { self.world.add(name, bootstrapPeers: (words.last ?? "").map(String.init)) }
             for name in self.world.names { self.world.start(name) }
             for name in self.world.names { self.world.advance(name, by: .seconds(1)) }
             self.world.log = []
@@ -123,39 +123,39 @@ struct AgreementScript {
                 case "add": .administer(id: id, .addVoter(subject))
                 case "remove": .administer(id: id, .removeVoter(subject))
                 case "transfer": .administer(id: id, .transfer(subject))
-                default: .administer(id: id, .found)
+                default: .administer(id: id, .bootstrap)
                 }
             self.world.apply(event, to: name)
         }
     }
 
-    // MARK: Letters
+    // MARK: Messages
 
-    /// What follows a command that names a letter that is not there: a script with it shows nothing.
-    static let noLetter = "there is no such letter"
+    /// Logged for a command that names a message that does not exist; such a script tests nothing.
+    static let noEnvelope = "there is no such letter"
 
     private mutating func mail(_ words: [Substring]) {
         let way = words[1].split(separator: "→", omittingEmptySubsequences: false)
         let start = words.dropFirst(2)
-        let matches = { (letter: Letter) in
-            (way[0].isEmpty || way[0].contains(letter.from)) && (way[1].isEmpty || way[1].contains(letter.to))
-                && letter.message.inWords.split(separator: " ").starts(with: start)
+        let matches = { (envelope: Envelope) in
+            (way[0].isEmpty || way[0].contains(envelope.from)) && (way[1].isEmpty || way[1].contains(envelope.to))
+                && envelope.message.inWords.split(separator: " ").starts(with: start)
         }
         if words[0] == "again" {
-            guard let letter = self.past.last(where: matches) else { return self.world.log.append(Self.noLetter) }
-            return self.deliver(letter)
+            guard let envelope = self.past.last(where: matches) else { return self.world.log.append(Self.noEnvelope) }
+            return self.deliver(envelope)
         }
-        let chosen = self.world.letters.filter(matches)
-        if chosen.isEmpty { self.world.log.append(Self.noLetter) }
-        self.world.letters.removeAll(where: matches)
+        let chosen = self.world.envelopes.filter(matches)
+        if chosen.isEmpty { self.world.log.append(Self.noEnvelope) }
+        self.world.envelopes.removeAll(where: matches)
         self.past += chosen
-        if words[0] == "deliver" { for letter in chosen { self.deliver(letter) } }
+        if words[0] == "deliver" { for envelope in chosen { self.deliver(envelope) } }
     }
 
-    /// A letter that is named and cannot arrive would show nothing.
-    private mutating func deliver(_ letter: Letter) {
-        guard self.world.canDeliver(letter) else { return self.world.log.append(Self.noLetter) }
-        self.world.deliver(letter)
+    /// A named message that cannot arrive would test nothing.
+    private mutating func deliver(_ envelope: Envelope) {
+        guard self.world.canDeliver(envelope) else { return self.world.log.append(Self.noEnvelope) }
+        self.world.deliver(envelope)
     }
 
     private mutating func state(_ name: ServerName) {

@@ -56,7 +56,7 @@ extension AssignmentChange {
         case .free(let port, let token): "free \(port) #\(token.inWords)"
         case .voters(let voters): "voters \(voters.inWords)"
         case .forget(let name): "forget \(name)"
-        case .found(_, let voters): "found \(voters.inWords)"
+        case .bootstrap(_, let voters): "found \(voters.inWords)"
         }
     }
 }
@@ -69,7 +69,7 @@ extension LeaderRequest {
         case .command(.removeVoter(let name)): "remove \(name)"
         case .command(.forgetVoter(let name)): "forget \(name)"
         case .command(.transfer(let name)): "transfer \(name ?? "to any")"
-        case .command(.found): "found"
+        case .command(.bootstrap): "found"
         case .drain: "drain"
         }
     }
@@ -88,7 +88,7 @@ extension RequestOutcome {
 extension StoredState {
     /// What makes it another record than the one before.
     var inWords: String {
-        (self.generation > 1 ? "life \(self.generation), " : "") + "term \(self.term), vote \(self.votedFor?.name ?? "-"), "
+        (self.generation > 1 ? "generation \(self.generation), " : "") + "term \(self.term), vote \(self.votedFor?.name ?? "-"), "
             + "holds \(self.ballot.inWords), settled \(self.settled.inWords)"
     }
 }

@@ -5,23 +5,22 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// A message of the election or of the assignments on its way.
-struct Letter {
+/// An election or assignments message in flight.
+struct Envelope {
     var from: ServerName
     var to: ServerName
     var message: ClusterMessage
-    /// The lives of both ends that share the link on which it was sent: it does not outlive either.
-    var lives: [Int]
+    /// The incarnations of both ends when it was sent; it is dropped if either restarts.
+    var incarnations: [Int]
 }
 
-/// A few servers, their disks and the letters between them. Nothing moves by itself: whoever drives the world says which
-/// letter arrives, which disk has written, and whose clock goes on; each server has a clock of its own. Members are told of
-/// each other at once, since this world is not about them.
+/// A few servers, their disks and the messages between them. Nothing happens by itself: the driver decides which message arrives,
+/// which disk finishes a write and whose clock advances. Membership is exchanged at once, because it is not under test here.
 struct AgreementWorld {
     struct Place {
         /// Counts the disks that it has had, which are its ids.
         var disks: UInt64 = 1
-        var lives = 0
+        var incarnations = 0
         var node: ClusterNode?
         var clock = Instant(nanoseconds: 0)
         var disk: StoredState?
@@ -37,19 +36,19 @@ struct AgreementWorld {
 
     private(set) var names: [ServerName] = []
     var places: [ServerName: Place] = [:]
-    var letters: [Letter] = []
+    var envelopes: [Envelope] = []
     /// Pairs of servers with a link.
     private(set) var links: Set<[ServerName]> = []
     /// What was done since it was last taken, in words.
     var log: [String] = []
-    /// What was done since it was last taken, for judges; only where no log is kept.
+    /// The actions since the last call, for checkers; recorded only when no log is kept.
     var seen: [(name: ServerName, action: ClusterAction)] = []
     var rng: SeededGenerator
     var retention = Duration.seconds(24 * 3_600)
     var ports: [ClosedRange<UInt16>] = [20_000...20_002]
     let mutant: ClusterMutant?
     let keepsLog: Bool
-    private var founders: [ServerName] = []
+    private var bootstrapPeers: [ServerName] = []
     private var instant: [(from: ServerName, to: ServerName, message: ClusterMessage)] = []
     private var isDelivering = false
 
@@ -71,23 +70,24 @@ struct AgreementWorld {
         let place = self.places[name] ?? Place()
         let number = UInt64(name.utf8.first ?? 0)
         return PeerIdentity(
-            name: name, id: WireID(high: number, low: place.disks), instance: WireID(high: number, low: UInt64(place.lives)))
+            name: name, id: WireID(high: number, low: place.disks),
+            instance: WireID(high: number, low: UInt64(place.incarnations)))
     }
 
     private func address(_ name: ServerName) -> PeerAddress { PeerAddress(host: "\(name).example", port: 17_000) }
 
     // MARK: Starting and stopping
 
-    /// - Parameter founders: the servers that everybody's configuration names.
-    mutating func add(_ name: ServerName, founders: [ServerName]) {
-        self.founders = founders
+    /// - Parameter bootstrapPeers: the peers in every server's configuration.
+    mutating func add(_ name: ServerName, bootstrapPeers: [ServerName]) {
+        self.bootstrapPeers = bootstrapPeers
         self.names = (self.names + [name]).sorted()
         self.places[name] = Place()
     }
 
     mutating func start(_ name: ServerName) {
         guard self.places[name]?.node == nil else { return }
-        self.places[name]?.lives += 1
+        self.places[name]?.incarnations += 1
         let own = self.identity(name)
         var membership = MembershipConfiguration()
         membership.probeInterval = .seconds(1_000_000)
@@ -96,7 +96,7 @@ struct AgreementWorld {
         registry.exchangeInterval = .seconds(1_000_000)
         let configuration = ClusterConfiguration(
             name: name, id: own.id, instance: own.instance, addresses: [self.address(name)],
-            peers: self.founders.map(self.address), ports: self.ports, portRetention: self.retention, registry: registry,
+            peers: self.bootstrapPeers.map(self.address), ports: self.ports, portRetention: self.retention, registry: registry,
             membership: membership, mutation: Mutation(self.mutant))
         guard let place = self.places[name] else { return }
         self.places[name]?.node = ClusterNode(
@@ -106,7 +106,7 @@ struct AgreementWorld {
         for other in self.names where other != name && self.isUp(other) { self.link(name, other) }
     }
 
-    /// Stops at once: what was not on disk is lost. Nobody hears of it.
+    /// Stops a server silently; what was not on disk is lost.
     mutating func crash(_ name: ServerName) {
         self.places[name]?.node = nil
         self.places[name]?.unstored = []
@@ -138,25 +138,25 @@ struct AgreementWorld {
     /// The link is gone, and what was on it.
     mutating func unlink(_ one: ServerName, _ other: ServerName, _ ending: LinkEnding) {
         guard self.links.remove([one, other].sorted()) != nil else { return }
-        self.letters.removeAll { ($0.from == one && $0.to == other) || ($0.from == other && $0.to == one) }
+        self.envelopes.removeAll { ($0.from == one && $0.to == other) || ($0.from == other && $0.to == one) }
         if self.isUp(one) { self.apply(.unlinked(other, ending), to: one) }
         if self.isUp(other) { self.apply(.unlinked(one, ending), to: other) }
     }
 
-    // MARK: Letters, disks, clocks
+    // MARK: Messages, disks, clocks
 
-    mutating func deliver(_ letter: Letter) {
-        guard self.canDeliver(letter) else { return }
-        self.apply(.received(letter.message, from: letter.from), to: letter.to)
+    mutating func deliver(_ envelope: Envelope) {
+        guard self.canDeliver(envelope) else { return }
+        self.apply(.received(envelope.message, from: envelope.from), to: envelope.to)
     }
 
     /// Its link is up, and both ends are the same processes as when it was sent.
-    func canDeliver(_ letter: Letter) -> Bool {
-        self.isLinked(letter.from, letter.to) && letter.lives == self.lives(letter.from, letter.to)
+    func canDeliver(_ envelope: Envelope) -> Bool {
+        self.isLinked(envelope.from, envelope.to) && envelope.incarnations == self.incarnations(envelope.from, envelope.to)
     }
 
-    private func lives(_ one: ServerName, _ other: ServerName) -> [Int] {
-        [one, other].map { self.places[$0]?.lives ?? 0 }
+    private func incarnations(_ one: ServerName, _ other: ServerName) -> [Int] {
+        [one, other].map { self.places[$0]?.incarnations ?? 0 }
     }
 
     /// The disk has written: all, or only the oldest `count` records.
@@ -200,18 +200,18 @@ struct AgreementWorld {
         self.apply(.timer, to: name)
     }
 
-    /// Delivers all letters in the order in which they were sent, with disks that write at once, until nothing is left to do.
-    /// What was delivered is returned.
+    /// Delivers all messages in order, with disks that write at once, until nothing is left to do. Returns the delivered
+    /// messages.
     @discardableResult
-    mutating func settle(rounds: Int = 1_000) -> [Letter] {
-        var delivered: [Letter] = []
+    mutating func settle(rounds: Int = 1_000) -> [Envelope] {
+        var delivered: [Envelope] = []
         for _ in 0..<rounds {
             if let name = self.names.first(where: { self.places[$0]?.unstored.isEmpty == false && self.isUp($0) }) {
                 self.store(name)
-            } else if let letter = self.letters.first {
-                self.letters.removeFirst()
-                self.deliver(letter)
-                delivered.append(letter)
+            } else if let envelope = self.envelopes.first {
+                self.envelopes.removeFirst()
+                self.deliver(envelope)
+                delivered.append(envelope)
             } else {
                 break
             }
@@ -234,7 +234,7 @@ struct AgreementWorld {
         self.deliverInstant()
     }
 
-    /// `A→BC text`, or `A→B text, twice` for two letters that say the same.
+    /// `A→BC text`, or `A→B text, twice` for two equal messages.
     private static func inWords(_ text: String, from name: ServerName, to receivers: [ServerName]) -> [String] {
         let counts = Dictionary(receivers.map { ($0, 1) }, uniquingKeysWith: +)
         return Set(counts.values).sorted().map { count in
@@ -272,7 +272,8 @@ struct AgreementWorld {
         case .membership, .registry: self.instant.append((name, receiver, message))
         case .duty: break
         case .election, .assignments:
-            self.letters.append(Letter(from: name, to: receiver, message: message, lives: self.lives(name, receiver)))
+            self.envelopes.append(
+                Envelope(from: name, to: receiver, message: message, incarnations: self.incarnations(name, receiver)))
             guard self.keepsLog else { return }
             if let last = sent.indices.last, sent[last].text == message.inWords {
                 sent[last].to.append(receiver)

@@ -3,7 +3,7 @@
 /// Elections: terms, votes, and who leads.
 extension GoldenScript {
     static let elections = [
-        firstElection, awayDisturbsNobody, lateLetters, noQuorum, handedOver, alone, aloneWithASlowDisk,
+        firstElection, returnDoesNotDisrupt, lateMessages, noQuorum, handedOver, alone, aloneWithASlowDisk,
     ]
 
     /// One round to be asked for the term, one for the disks of all three, one to take over what was there; served when two
@@ -63,8 +63,8 @@ extension GoldenScript {
         """)
 
     /// C asks whether it would be elected, hears nothing, and comes back in the term in which it went.
-    static let awayDisturbsNobody = GoldenScript(
-        "a server that was away disturbs nobody",
+    static let returnDoesNotDisrupt = GoldenScript(
+        "a returning server does not disrupt the cluster",
         """
         > cluster ABC
         > elect A
@@ -93,7 +93,7 @@ extension GoldenScript {
         """)
 
     /// Among them the write with which the term began, which must not take B back to where it was then.
-    static let lateLetters = GoldenScript(
+    static let lateMessages = GoldenScript(
         "repeated and late letters do no harm",
         """
         > cluster ABC
@@ -195,8 +195,8 @@ extension GoldenScript {
           C listens on 20000 w1 #2.1
         """)
 
-    /// B stands at once, and all vote though they hear a leader. A write that A began meanwhile is on A's disk only: B finds
-    /// it there, completes it, and tells A when it is asked.
+    /// B becomes a candidate at once, and all vote although they have a leader. A write that A began meanwhile is only on A's
+    /// disk: B fetches it, completes it, and answers A's request.
     static let handedOver = GoldenScript(
         "the lead is handed over",
         """
@@ -264,7 +264,7 @@ extension GoldenScript {
           B: 20000 w1 #1.1
         """)
 
-    /// A server without peers had itself elected again, and wrote that to its disk, whenever the machine was busy for a moment.
+    /// A standalone server must not re-elect itself, and write that to disk, whenever the machine is briefly busy.
     static let alone = GoldenScript(
         "the only voter leads on, however long it slept",
         """
@@ -281,7 +281,7 @@ extension GoldenScript {
           A: leader in term 1, holds 1.0, settled 1.0, voters 1:A
         """)
 
-    /// Its disk takes longer than it has patience: it neither stands again nor steps down.
+    /// Its disk is slower than its timeouts: it neither starts another election nor steps down.
     static let aloneWithASlowDisk = GoldenScript(
         "the only voter waits for its disk",
         """

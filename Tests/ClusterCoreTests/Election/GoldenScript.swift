@@ -2,13 +2,12 @@ import Testing
 
 @testable import ClusterCore
 
-/// A run as it was and as it should be, to be read as a story: the commands of an `AgreementScript`, and below each what the
-/// servers did.
+/// A recorded run: the commands of an `AgreementScript`, each followed by what the servers are expected to do.
 struct GoldenScript: CustomTestStringConvertible, Sendable {
     /// What it shows.
     let name: String
     let text: String
-    /// Faults with which it goes wrong, and a line that it has only then.
+    /// Mutants that change the run, each with a line that appears only then.
     let faults: [ClusterMutant: String]
 
     init(_ name: String, catches faults: [ClusterMutant: String] = [:], _ text: String) {
@@ -47,7 +46,7 @@ struct GoldenScriptTests {
     @Test(arguments: GoldenScript.all) func itGoesAsItIsWritten(script: GoldenScript) {
         let outcome = script.played()
         #expect(outcome == script.text, "it went so:\n\(outcome)\n")
-        #expect(!outcome.contains(AgreementScript.noLetter), "a command names a letter that is not there")
+        #expect(!outcome.contains(AgreementScript.noEnvelope), "a command names a letter that is not there")
     }
 
     #if FAULTS

@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// A term that no cluster reaches is a fault of whoever says it. Followed, it would be on every disk, and leave no room for a next one.
+/// An impossibly high term is a bug in the sender. Adopting it would store it on every disk and leave no room for a next term.
 @Suite struct ImpossibleTermTests {
     private var rng = SystemRandomNumberGenerator()
     private let now = Instant(nanoseconds: 1_000_000_000)
@@ -14,7 +14,7 @@ import TunnelWire
     private var electorate: Electorate {
         Electorate(
             voters: VoterSet(epoch: 1, voters: [self.own, self.other]), settledEpoch: 1, cluster: nil, ballot: .zero,
-            founders: nil)
+            bootstrapPeers: nil)
     }
 
     private mutating func election() -> Election {
@@ -36,7 +36,7 @@ import TunnelWire
         }
         #expect(election.heard(term: term, leader: "b", now: self.now, rng: &self.rng).isEmpty)
         #expect(election.term == 7)
-        // It stands as ever.
+        // It still becomes a candidate as usual.
         let later = election.deadline
         #expect(!election.onTimer(self.electorate, now: later, rng: &self.rng).isEmpty)
     }

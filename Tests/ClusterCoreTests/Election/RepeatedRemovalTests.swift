@@ -19,7 +19,7 @@ import TunnelWire
     private var retired: Set<ServerName>? { self.run.world.node("A")?.assignments.state.retired }
 
     /// C is cut off, and B asks again since the answer is late. C may listen on ports: it was removed once, not twice.
-    @Test mutating func aRequestThatIsRepeatedForgetsNobody() {
+    @Test mutating func aRetransmittedRemovalDoesNotForgetTheVoter() {
         self.play(
             """
             > cluster ABC
@@ -47,7 +47,7 @@ import TunnelWire
         #expect(self.retired == [])
     }
 
-    /// C has burned: what it may have listened on is free once everybody else has left it.
+    /// C is permanently gone: its ports are free once all other servers have unbound them.
     @Test mutating func whatIsGoneForGoodHoldsNoPort() {
         self.play(
             """
@@ -78,8 +78,8 @@ import TunnelWire
         #expect(self.run.world.node("A")?.assignments.state.grants[20_000] == nil)
     }
 
-    /// C is back with another disk and has a link, but has not said yet who it is: the voter that is remembered is no more.
-    @Test mutating func nobodyIsAddedByWhatHeWas() throws {
+    /// C is linked again with another disk but has not sent its member record yet, so the remembered voter id is obsolete.
+    @Test mutating func aServerIsNotAddedUnderItsOldID() throws {
         self.removeC(at: "A")
         var node = try #require(self.run.world.node("A"))
         let now = try #require(self.run.world.places["A"]?.clock)
@@ -90,7 +90,7 @@ import TunnelWire
         for action in node.on(.administer(id: 5, .addVoter("C")), now: now, rng: &rng) {
             if case .answered(5, let answer) = action { outcome = answer }
         }
-        #expect(outcome == .refused("no server called C is linked with the leader: start it, then add it"))
+        #expect(outcome == .refused("no server called C is linked to the leader: start it, then add it"))
     }
 
     /// B has not heard that C has a vote again.
@@ -111,7 +111,7 @@ import TunnelWire
         #expect(self.run.world.places["B"]?.answers[3] == nil)
         self.play("> link A-B\n> settle\n> timeout A\n> wait B 500\n> settle\n> timeout A\n> settle")
         let answer = self.run.world.places["B"]?.answers[3]
-        #expect(answer == .refused("C has a vote again: say it once more to remove it"))
+        #expect(answer == .refused("C is a voter again: repeat the command to remove it"))
         #expect(self.run.world.node("A")?.assignments.state.voters.voter(named: "C") != nil)
         #expect(self.retired == [])
     }

@@ -11,14 +11,14 @@ import TunnelWire
     @Test(arguments: 1...10 as ClosedRange<UInt64>) func twoOfThreeFindALeader(seed: UInt64) {
         var world = AgreementWorld(seed: seed, keepsLog: false)
         let names = ["A", "B", "C"]
-        for name in names { world.add(name, founders: names) }
+        for name in names { world.add(name, bootstrapPeers: names) }
         for name in names { world.start(name) }
         for _ in 0..<200 where Self.leader(in: world) == nil {
             for name in names { world.advance(name, by: .milliseconds(50)) }
             world.settle()
         }
         guard let old = Self.leader(in: world) else {
-            Issue.record("nobody leads at first")
+            Issue.record("there is no initial leader")
             return
         }
         let left = names.filter { $0 != old }
@@ -27,9 +27,9 @@ import TunnelWire
         var waiting = 0
         for _ in 0..<400 where Self.leader(in: world) == nil {
             for name in left { world.advance(name, by: .milliseconds(50)) }
-            while let letter = world.letters.first {
-                world.letters.removeFirst()
-                world.deliver(letter)
+            while let envelope = world.envelopes.first {
+                world.envelopes.removeFirst()
+                world.deliver(envelope)
                 world.store(left[0])
             }
             world.store(left[0])

@@ -1,12 +1,12 @@
 @testable import ClusterCore
 
-/// Votes: what a server promises, and what it may forget.
+/// Votes: what a server must persist, and what it may forget.
 extension GoldenScript {
     static let votes = [
         splitVote, voteForgotten, voteKept, oneVote, termThatIsOver,
     ]
 
-    /// B and C stand at once and each has its own vote, while A is down: nobody leads term 2.
+    /// B and C become candidates at the same time while A is down: term 2 has no leader.
     static let splitVote = GoldenScript(
         "a split vote ends in the next term",
         catches: [.leadAlone: "B is leader in term 2"],
@@ -86,7 +86,7 @@ extension GoldenScript {
           C is follower in term 2
         > crash C
         > restart C
-          C writes life 2, term 1, vote A, holds 1.0, settled 0.0
+          C writes generation 2, term 1, vote A, holds 1.0, settled 0.0
           C is follower in term 1, voters 1:ABC
         > wait C 1000
         > wait A 1100
@@ -102,7 +102,7 @@ extension GoldenScript {
         > store A
           A→C vote? term 2
         > deliver A→C vote?
-          C writes life 2, term 2, vote A, holds 1.0, settled 0.0
+          C writes generation 2, term 2, vote A, holds 1.0, settled 0.0
           C is follower in term 2
         > store C
           C→A vote yes, term 2, holds 1.0
@@ -144,7 +144,7 @@ extension GoldenScript {
         > drop C→B
         > crash C
         > restart C
-          C writes life 2, term 2, vote B, holds 1.0, settled 0.0
+          C writes generation 2, term 2, vote B, holds 1.0, settled 0.0
           C is follower in term 2, voters 1:ABC
         > wait C 1000
         > wait A 1100
@@ -218,7 +218,7 @@ extension GoldenScript {
           B: candidate in term 2, holds 1.0, settled 0.0, voters 1:ABC
         """)
 
-    /// B's request for term 2 is late: C has heard of term 3 by then, though it has voted for nobody.
+    /// B's request for term 2 is late: C has seen term 3 by then, although it has not voted.
     static let termThatIsOver = GoldenScript(
         "no vote in a term that is over",
         catches: [.acceptLowerTerm: "B is leader in term 2"],

@@ -3,13 +3,13 @@
 /// The voters: how a cluster begins, grows and shrinks.
 extension GoldenScript {
     static let voters = [
-        founding, added, removed, leaderRemoved, comesBack, wiped, addedAgain, removedTwice,
+        bootstrap, added, removed, leaderRemoved, comesBack, wiped, addedAgain, removedTwice,
     ]
 
-    /// No server's configuration names it as a founder, so that an operator has to say it. Said at B at the same time, it is
-    /// the same cluster; said again, it is refused.
-    static let founding = GoldenScript(
-        "a cluster is founded once",
+    /// No server is among its configured peers, so an operator has to bootstrap. The same command on B at the same time joins the
+    /// same cluster; a later one is refused.
+    static let bootstrap = GoldenScript(
+        "a cluster is bootstrapped once",
         """
         > cluster ABC of XYZ
         > hide heartbeat heard written writes
@@ -43,9 +43,9 @@ extension GoldenScript {
         > settle
           B answered 2: done
         > found A 3
-          A answered 3: refused, this server belongs to a cluster already
+          A answered 3: refused, this server already belongs to a cluster
         > found C 4
-          C answered 4: refused, this server belongs to a cluster already
+          C answered 4: refused, this server already belongs to a cluster
         > state C
           C: follower in term 1, holds 1.0, settled 1.0, voters 1:ABC
         """)
@@ -87,7 +87,7 @@ extension GoldenScript {
         > settle
           A answered 3: done
         > add A 4 F
-          A answered 4: refused, no server called F is linked with the leader: start it, then add it
+          A answered 4: refused, no server called F is linked to the leader: start it, then add it
         > state A
           A: leader in term 1, holds 1.2, settled 1.2, voters 3:ABCDE
         """)
@@ -118,7 +118,7 @@ extension GoldenScript {
         > timeout A
         > settle
           A answered 2: refused, without B only 1 of 2 voters would be up: start or remove the others first
-          A answered 3: refused, no server called X has or had a vote
+          A answered 3: refused, no server called X is or was a voter
         > remove A 4 C
           A is leader in term 1, serving, voters 3:AB
           A→BD write 1.1 → 1.2: voters 3:AB
@@ -185,8 +185,8 @@ extension GoldenScript {
           B: 20000 w1 #1.1
         """)
 
-    /// C was down when it was removed and believes itself a voter. Nobody listens to it; it learns what is so, and stands no
-    /// more.
+    /// C was down when it was removed and still considers itself a voter. The others ignore it; it learns the current state and
+    /// stops campaigning.
     static let comesBack = GoldenScript(
         "a removed voter that comes back has no vote",
         """
@@ -268,7 +268,7 @@ extension GoldenScript {
         > wipe C
         > restart C
           C writes term 0, vote -, holds 0.0, settled 0.0
-          C writes life 2, term 0, vote -, holds 0.0, settled 0.0
+          C writes generation 2, term 0, vote -, holds 0.0, settled 0.0
         > silence B-C
         > wait C 1000
         > wait A 1100

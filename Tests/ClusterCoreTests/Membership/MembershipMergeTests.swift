@@ -4,21 +4,21 @@ import TunnelWire
 
 @testable import ClusterCore
 
-@Suite("Merging what is said of members")
+@Suite("Merging member updates")
 struct MembershipMergeTests {
     private func record(_ update: MemberUpdate) -> MemberRecord {
         MemberRecord(update, configuration: MembershipConfiguration(), now: moment(0))
     }
 
-    @Test("Worse news of one incarnation, then the next incarnation, then the next life")
+    @Test("Updates are ordered by state, then counter, then generation")
     func order() {
         let rising = [
-            memberNews("b", .alive, counter: 1), memberNews("b", .restarting(within: 9), counter: 1),
-            memberNews("b", .suspect(by: ["a"]), counter: 1),
-            memberNews("b", .dead(forgetIn: 9), counter: 1), memberNews("b", .alive, counter: 2),
-            memberNews("b", .dead(forgetIn: 9), counter: 2),
-            memberNews("b", .left(forgetIn: 9), counter: 1), memberNews("b", .alive, generation: 2),
-            memberNews("b", .dead(forgetIn: 9), generation: 2),
+            memberUpdate("b", .alive, counter: 1), memberUpdate("b", .restarting(within: 9), counter: 1),
+            memberUpdate("b", .suspect(by: ["a"]), counter: 1),
+            memberUpdate("b", .dead(forgetIn: 9), counter: 1), memberUpdate("b", .alive, counter: 2),
+            memberUpdate("b", .dead(forgetIn: 9), counter: 2),
+            memberUpdate("b", .left(forgetIn: 9), counter: 1), memberUpdate("b", .alive, generation: 2),
+            memberUpdate("b", .dead(forgetIn: 9), generation: 2),
         ].map(self.record)
         for (low, one) in rising.enumerated() {
             for (high, other) in rising.enumerated() {
@@ -36,13 +36,13 @@ struct MembershipMergeTests {
             .alive, .alive, .suspect(by: suspecters), .suspect(by: suspecters), .dead(forgetIn: span), .left(forgetIn: span),
             .restarting(within: span),
         ]
-        return memberNews(
+        return memberUpdate(
             names[Int.random(in: 0...2, using: &rng)], statuses[Int.random(in: 0..<statuses.count, using: &rng)],
             generation: .random(in: 1...3, using: &rng), counter: .random(in: 0...2, using: &rng),
-            life: .random(in: 1...2, using: &rng))
+            process: .random(in: 1...2, using: &rng))
     }
 
-    /// What one that heard these in this order holds, timers and its own doubts aside.
+    /// The table after merging these updates in this order, without timers and local suspicions.
     private func table(_ updates: [MemberUpdate]) -> [ServerName: MemberRecord] {
         var script = MembershipScript("a")
         for update in updates { script.hear(update, from: "z") }
@@ -53,7 +53,7 @@ struct MembershipMergeTests {
         }
     }
 
-    @Test("In any order, and repeated at will, the same news give the same table", arguments: 0..<400)
+    @Test("The same updates give the same table in any order and with duplicates", arguments: 0..<400)
     func confluence(seed: UInt64) {
         var rng = SeededGenerator(seed: seed)
         let updates = (0..<Int.random(in: 1...14, using: &rng)).map { _ in self.anything(&rng) }
@@ -64,7 +64,7 @@ struct MembershipMergeTests {
         }
     }
 
-    @Test("Tables that were passed on instead of single news agree as well", arguments: 0..<200)
+    @Test("Forwarding whole tables instead of single updates also converges", arguments: 0..<200)
     func relayed(seed: UInt64) {
         var rng = SeededGenerator(seed: seed)
         let updates = (0..<12).map { _ in self.anything(&rng) }
@@ -73,9 +73,9 @@ struct MembershipMergeTests {
         #expect(self.table(relay(Array(updates[..<half])) + relay(Array(updates[half...]))) == self.table(updates))
     }
 
-    @Test("Others are not believed to suspect more than a few")
+    @Test("The list of suspecters is bounded")
     func bounded() {
-        let many = (0..<9).map { memberNews("b", .suspect(by: ["s\($0)"])) }
+        let many = (0..<9).map { memberUpdate("b", .suspect(by: ["s\($0)"])) }
         #expect(self.table(many)["b"]?.suspecters == ["s0", "s1", "s2", "s3"])
         #expect(self.table(many.reversed())["b"]?.suspecters == ["s0", "s1", "s2", "s3"])
     }
@@ -83,11 +83,11 @@ struct MembershipMergeTests {
     @Test("Members beyond the limit are refused; those known still change")
     func crowd() {
         var script = MembershipScript("a")
-        for number in 0..<400 { script.hear(memberNews("m\(number)"), from: "z") }
+        for number in 0..<400 { script.hear(memberUpdate("m\(number)"), from: "z") }
         #expect(script.membership.members.count == Limits.clusterMembers)
         #expect(script.state("m254") == .alive)
         #expect(script.state("m255") == nil)
-        script.hear(memberNews("m3", .dead(forgetIn: 1_000)), from: "z")
+        script.hear(memberUpdate("m3", .dead(forgetIn: 1_000)), from: "z")
         #expect(script.state("m3") == .dead)
     }
 }

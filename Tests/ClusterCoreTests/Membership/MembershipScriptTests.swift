@@ -57,14 +57,14 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .suspect)
     }
 
-    @Test("Whoever never answers is suspected after half a second and dead after two more; with others who agree after one")
+    @Test("A silent member is suspected after 0.5 s and dead 2 s later, or 1 s later with confirmations")
     func silence() {
         for confirmed in [false, true] {
             var script = MembershipScript("a", with: ["b", "c", "d"])
             script.run(to: 500)
             for end in stride(from: 510, through: 3_300, by: 10) {
                 for name in ["c", "d"] { script.hear(.gossip(updates: []), from: name) }
-                if confirmed, end == 1_100 { script.hear(memberNews("b", .suspect(by: ["c", "d"])), from: "c") }
+                if confirmed, end == 1_100 { script.hear(memberUpdate("b", .suspect(by: ["c", "d"])), from: "c") }
                 script.run(to: end)
                 let expected: MemberView.State = end < 1_000 ? .alive : end < (confirmed ? 2_000 : 3_000) ? .suspect : .dead
                 #expect(script.state("b") == expected, "at \(end), confirmed \(confirmed)")
@@ -78,40 +78,40 @@ struct MembershipScriptTests {
 
     // MARK: Refutation
 
-    @Test("A suspicion of itself is contradicted with a higher counter, everywhere")
+    @Test("A suspicion of this server is refuted to all peers with a higher counter")
     func refutation() {
         var script = MembershipScript("a", with: ["b", "c"])
-        script.hear(memberNews("a", .suspect(by: ["c"]), counter: 4), from: "b")
+        script.hear(memberUpdate("a", .suspect(by: ["c"]), counter: 4), from: "b")
         #expect(script.membership.own == Incarnation(generation: 1, counter: 5))
         let actions = script.take()
         for name in ["b", "c"] {
-            #expect(actions.told(name, of: "a") == memberNews("a", counter: 5))
+            #expect(actions.told(name, of: "a") == memberUpdate("a", counter: 5))
         }
-        script.hear(memberNews("a", .dead(forgetIn: 1), counter: 4), from: "b")
-        #expect(script.membership.own.counter == 5, "old news change nothing")
-        script.hear(memberNews("a", .dead(forgetIn: 1), counter: 5), from: "b")
+        script.hear(memberUpdate("a", .dead(forgetIn: 1), counter: 4), from: "b")
+        #expect(script.membership.own.counter == 5, "an old update changes nothing")
+        script.hear(memberUpdate("a", .dead(forgetIn: 1), counter: 5), from: "b")
         #expect(script.membership.own.counter == 6)
     }
 
-    @Test("A contradiction ends a suspicion; one of the same incarnation does not end a death")
+    @Test("A refutation ends a suspicion; the same incarnation does not revive a dead member")
     func overriding() {
         var script = MembershipScript("a", with: ["b", "c"])
-        script.hear(memberNews("b", .suspect(by: ["c"])), from: "c")
+        script.hear(memberUpdate("b", .suspect(by: ["c"])), from: "c")
         #expect(script.state("b") == .suspect)
-        script.hear(memberNews("b"), from: "c")
+        script.hear(memberUpdate("b"), from: "c")
         #expect(script.state("b") == .suspect)
-        script.hear(memberNews("b", counter: 1), from: "c")
+        script.hear(memberUpdate("b", counter: 1), from: "c")
         #expect(script.state("b") == .alive)
         script.unlink("b", .announced)
-        script.hear(memberNews("b", .dead(forgetIn: 1_000), counter: 1), from: "c")
-        script.hear(memberNews("b", counter: 1), from: "c")
+        script.hear(memberUpdate("b", .dead(forgetIn: 1_000), counter: 1), from: "c")
+        script.hear(memberUpdate("b", counter: 1), from: "c")
         #expect(script.state("b") == .dead)
-        script.hear(memberNews("b", counter: 2), from: "c")
+        script.hear(memberUpdate("b", counter: 2), from: "c")
         #expect(script.state("b") == .alive)
     }
 
-    @Test("Any word of a member ends a suspicion begun here, and it is told so that it can contradict")
-    func signOfLife() {
+    @Test("Any message from a member ends a local suspicion, and the member is told so that it can refute")
+    func messageFromMember() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.run(to: 1_100)
         #expect(script.state("b") == .suspect)
@@ -121,10 +121,10 @@ struct MembershipScriptTests {
         #expect(script.take().told("b", of: "b")?.status == .suspect(by: ["a"]))
     }
 
-    @Test("Others' suspicion stays until it is contradicted, but nobody who is heard dies of it")
+    @Test("Another server's suspicion stays until it is refuted, but does not kill a member that answers")
     func othersSuspicion() {
         var script = MembershipScript("a", with: ["b", "c"])
-        script.hear(memberNews("b", .suspect(by: ["c"])), from: "c")
+        script.hear(memberUpdate("b", .suspect(by: ["c"])), from: "c")
         for end in stride(from: 100, through: 6_000, by: 100) {
             script.run(to: end)
             for name in ["b", "c"] { script.hear(.gossip(updates: []), from: name) }
@@ -133,30 +133,30 @@ struct MembershipScriptTests {
         #expect(script.take().told("b", of: "b")?.status == .suspect(by: ["c"]))
     }
 
-    @Test("Who was cut off holds all others dead: a member that is heard here is asked, and does not die of it")
+    @Test("A partitioned server reports all others dead: a member that answers here is only suspected")
     func deathsOfTheReturning() {
         var script = MembershipScript("a", with: ["b", "c"])
-        script.hear(memberNews("b", .dead(forgetIn: 60_000)), from: "c")
+        script.hear(memberUpdate("b", .dead(forgetIn: 60_000)), from: "c")
         let actions = script.take()
         #expect(script.state("b") == .suspect && actions.changes.map(\.state) == [.suspect])
         #expect(actions.pings(to: "b").count == 1 && actions.told("b", of: "b")?.status == .suspect(by: ["c"]))
-        script.hear(memberNews("b", counter: 1), from: "b")
+        script.hear(memberUpdate("b", counter: 1), from: "b")
         #expect(script.state("b") == .alive)
         // Nor of the same said again.
-        script.hear(memberNews("b", .dead(forgetIn: 60_000)), from: "c")
+        script.hear(memberUpdate("b", .dead(forgetIn: 60_000)), from: "c")
         #expect(script.state("b") == .alive)
     }
 
-    @Test("The word of another counts of who is not linked, was not heard for two rounds, or is in doubt here")
+    @Test("A reported death is accepted if the member is unlinked, silent for two rounds or already suspect")
     func deathsThatAreBelieved() {
         for how in 0..<3 {
             var script = MembershipScript("a", with: ["b", "c"])
             switch how {
             case 0: script.unlink("b", .announced)
             case 1: script.sleep(to: 1_001)
-            default: script.hear(memberNews("b", .suspect(by: ["c"])), from: "c")
+            default: script.hear(memberUpdate("b", .suspect(by: ["c"])), from: "c")
             }
-            script.hear(memberNews("b", .dead(forgetIn: 60_000)), from: "c")
+            script.hear(memberUpdate("b", .dead(forgetIn: 60_000)), from: "c")
             #expect(script.state("b") == .dead, "\(how)")
         }
     }
@@ -165,7 +165,7 @@ struct MembershipScriptTests {
     func deadSpeaks() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.unlink("b", .announced)
-        script.hear(memberNews("b", .dead(forgetIn: 5_000)), from: "c")
+        script.hear(memberUpdate("b", .dead(forgetIn: 5_000)), from: "c")
         _ = script.take()
         script.hear(.gossip(updates: []), from: "b")
         #expect(script.take().told("b", of: "b")?.status == .dead(forgetIn: 5_000))
@@ -176,7 +176,7 @@ struct MembershipScriptTests {
     func deadIsProbed() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.unlink("b", .announced)
-        script.hear(memberNews("b", .dead(forgetIn: 60_000)), from: "c")
+        script.hear(memberUpdate("b", .dead(forgetIn: 60_000)), from: "c")
         script.link("b")
         _ = script.take()
         script.run(to: 510)
@@ -188,10 +188,10 @@ struct MembershipScriptTests {
         #expect(script.take().pings(to: "b").isEmpty)
     }
 
-    // MARK: Evidence
+    // MARK: Crash detection
 
-    @Test("A broken link: suspected, dialled and asked about at once; dead when refused and nobody reaches it")
-    func evidence() {
+    @Test("A broken link starts a suspicion, a dial and indirect probes; the member is dead if all of them fail")
+    func crashCheck() {
         var script = MembershipScript("a", with: ["b", "c", "d"])
         script.run(to: 100)
         script.unlink("b", .broken)
@@ -211,7 +211,7 @@ struct MembershipScriptTests {
     }
 
     @Test("When not all helpers answer, 150 ms are waited for")
-    func evidenceWindow() {
+    func crashCheckWindow() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.run(to: 100)
         script.unlink("b", .broken)
@@ -222,8 +222,8 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .dead)
     }
 
-    @Test("With nobody to ask, a refused dial is enough; a broken link alone is not")
-    func evidenceOfTwo() {
+    @Test("Without helpers a refused dial is enough; a broken link alone is not")
+    func crashCheckWithTwoServers() {
         var script = MembershipScript("a", with: ["b"])
         script.run(to: 100)
         script.unlink("b", .broken)
@@ -234,7 +234,7 @@ struct MembershipScriptTests {
     }
 
     @Test("What others reach does not die of a broken link here")
-    func evidenceRefuted() {
+    func crashCheckRefuted() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.run(to: 100)
         script.unlink("b", .broken)
@@ -251,7 +251,7 @@ struct MembershipScriptTests {
         var script = MembershipScript("a", with: ["b"])
         script.refuse("b")
         #expect(script.state("b") == .alive)
-        script.hear(.gossip(updates: [memberNews("c")]), from: "b")
+        script.hear(.gossip(updates: [memberUpdate("c")]), from: "b")
         script.refuse("c")
         #expect(script.state("c") == .suspect)
         #expect(script.take().contains(.dial("c")))
@@ -260,7 +260,7 @@ struct MembershipScriptTests {
         #expect(script.state("c") == .dead)
     }
 
-    @Test("A new link clears the evidence")
+    @Test("A new link ends the crash check")
     func relinked() {
         var script = MembershipScript("a", with: ["b"])
         script.unlink("b", .broken)
@@ -270,7 +270,7 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .alive)
     }
 
-    @Test("An announced end is no evidence, a silent one is a failed probe")
+    @Test("An announced close starts no crash check; a silent link counts as a failed probe")
     func endings() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.unlink("b", .announced)
@@ -279,10 +279,10 @@ struct MembershipScriptTests {
         #expect(script.state("c") == .suspect)
     }
 
-    // MARK: Errands
+    // MARK: Indirect probes
 
-    @Test("Asked for help it pings; the answer, or that there was none, goes back")
-    func errands() {
+    @Test("A helper pings the target and reports an ack or a nack")
+    func pendingProbes() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.hear(.pingRequest(sequence: 50, target: "c", updates: []), from: "b")
         let sequence = script.take().pings(to: "c").first ?? 0
@@ -304,7 +304,7 @@ struct MembershipScriptTests {
 
     // MARK: This server's own lateness
 
-    @Test("Who slept through the end of a suspicion does not convict on waking up, but later")
+    @Test("A server that was paused past a suspicion's deadline does not declare the member dead at once")
     func pauseGrace() {
         for sleep in [1_030, 1_200, 1_900, 9_000] {
             var script = MembershipScript("a", with: ["b"])
@@ -320,8 +320,8 @@ struct MembershipScriptTests {
         }
     }
 
-    @Test("The timer that convicts has to be on time; a little late, it waits for what is to be read, but not for ever")
-    func convictionGrace() {
+    @Test("A slightly late timer postpones declaring a member dead, a bounded number of times")
+    func deadTimerGrace() {
         var script = MembershipScript("a", with: ["b"])
         script.run(to: 1_990)
         script.sleep(to: 2_030)
@@ -336,7 +336,7 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .dead)
     }
 
-    @Test("Who slept during a probe does not suspect on waking up")
+    @Test("A server that was paused during a probe does not suspect the member on resuming")
     func pausedProbe() {
         var script = MembershipScript("a", with: ["b"])
         script.run(to: 600)
@@ -348,7 +348,7 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .alive)
     }
 
-    @Test("A late server gives others more time, and less again when it is well")
+    @Test("A stalled server gives others more time, and less again once it is healthy")
     func health() {
         var script = MembershipScript("a", with: ["b"])
         for end in [1_200, 2_900, 4_900] {
@@ -366,7 +366,7 @@ struct MembershipScriptTests {
         #expect(script.membership.multiplier == 1)
     }
 
-    @Test("Helpers that talk, but not of what they were asked, tell that this server hears late")
+    @Test("Live helpers that send no nack show that this server receives late")
     func missingNacks() {
         for talks in [false, true] {
             var script = MembershipScript("a", with: ["b", "c"])

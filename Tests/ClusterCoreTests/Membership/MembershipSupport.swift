@@ -8,14 +8,14 @@ import TunnelWire
 func moment(_ milliseconds: Int) -> Instant { Instant(nanoseconds: Int64(milliseconds) * 1_000_000) }
 
 /// The number stands for the member's disk and process.
-func memberIdentity(_ name: ServerName, life: UInt64 = 1) -> PeerIdentity {
-    PeerIdentity(name: name, id: WireID(high: 1, low: life), instance: WireID(high: 2, low: life))
+func memberIdentity(_ name: ServerName, process: UInt64 = 1) -> PeerIdentity {
+    PeerIdentity(name: name, id: WireID(high: 1, low: process), instance: WireID(high: 2, low: process))
 }
 
-func memberNews(
-    _ name: ServerName, _ status: MemberUpdate.Status = .alive, generation: UInt64 = 1, counter: UInt64 = 0, life: UInt64 = 1
+func memberUpdate(
+    _ name: ServerName, _ status: MemberUpdate.Status = .alive, generation: UInt64 = 1, counter: UInt64 = 0, process: UInt64 = 1
 ) -> MemberUpdate {
-    let who = memberIdentity(name, life: life)
+    let who = memberIdentity(name, process: process)
     return MemberUpdate(
         name: name, incarnation: Incarnation(generation: generation, counter: counter), status: status,
         addresses: [PeerAddress(host: "\(name).example", port: 17_000)], id: who.id, instance: who.instance)
@@ -30,8 +30,8 @@ struct MembershipScript {
     /// When its driver last looked at the clock.
     private(set) var now = 0
 
-    init(_ name: ServerName = "a", life: UInt64 = 1, generation: UInt64 = 1) {
-        let who = memberIdentity(name, life: life)
+    init(_ name: ServerName = "a", process: UInt64 = 1, generation: UInt64 = 1) {
+        let who = memberIdentity(name, process: process)
         self.membership = Membership(
             own: name, addresses: [PeerAddress(host: "\(name).example", port: 17_000)], id: who.id, instance: who.instance,
             incarnation: Incarnation(generation: generation), now: moment(0))
@@ -42,7 +42,7 @@ struct MembershipScript {
         self.init(name)
         for other in others {
             self.link(other)
-            self.hear(.sync(members: [memberNews(other)], wantsAnswer: false), from: other)
+            self.hear(.sync(members: [memberUpdate(other)], wantsAnswer: false), from: other)
         }
         _ = self.take()
     }
@@ -60,8 +60,8 @@ struct MembershipScript {
 
     mutating func timer() { self.done += self.membership.onTimer(now: moment(self.now), rng: &self.rng) }
 
-    mutating func link(_ name: ServerName, life: UInt64 = 1) {
-        self.done += self.membership.linked(memberIdentity(name, life: life), now: moment(self.now), rng: &self.rng)
+    mutating func link(_ name: ServerName, process: UInt64 = 1) {
+        self.done += self.membership.linked(memberIdentity(name, process: process), now: moment(self.now), rng: &self.rng)
     }
 
     mutating func unlink(_ name: ServerName, _ ending: LinkEnding) {
@@ -117,7 +117,7 @@ extension [MembershipAction] {
         return requests
     }
 
-    /// What it answered for others, without the news that ride along.
+    /// Its answers to indirect probe requests, without the piggybacked updates.
     func answers(to name: ServerName) -> [MembershipMessage] {
         self.sent(to: name).compactMap { message in
             switch message {

@@ -10,7 +10,7 @@ import TunnelWire
 final class MembershipWorld {
     struct Server {
         var membership: Membership
-        var life: UInt64
+        var process: UInt64
         var generation: UInt64
         var isRunning = true
         /// Its process stands still until then.
@@ -21,7 +21,7 @@ final class MembershipWorld {
     }
 
     enum Happening {
-        case timer(life: UInt64)
+        case timer(process: UInt64)
         case message(MembershipMessage, from: Int, link: Int)
         case linked(peer: Int, link: Int)
         case unlinked(peer: Int, LinkEnding, link: Int)
@@ -58,7 +58,7 @@ final class MembershipWorld {
     var delay = 0.1...3.0
     /// Of so many messages one is lost once, and comes with TCP's retransmission; 0: none.
     var lossOneIn = 0
-    /// Who said when that somebody is dead.
+    /// Which server declared which member dead, and when.
     private(set) var verdicts: [(time: Instant, by: Int, about: Int)] = []
     /// A number that differs when anything differs.
     private(set) var trace: UInt64 = 14_695_981_039_346_656_037
@@ -66,7 +66,7 @@ final class MembershipWorld {
 
     init(servers count: Int, seed: UInt64) {
         self.rng = SeededGenerator(seed: seed)
-        for index in 0..<count { self.servers.append(self.born(index, life: UInt64(index) + 1, generation: 1)) }
+        for index in 0..<count { self.servers.append(self.makeServer(index, process: UInt64(index) + 1, generation: 1)) }
         for index in 0..<count {
             self.wake(index)
             for peer in 0..<index { self.at(self.some(0...200)) { $0.dial(from: index, to: peer) } }
@@ -78,13 +78,13 @@ final class MembershipWorld {
 
     private func index(_ name: ServerName) -> Int { Int(name.dropFirst()) ?? 0 }
 
-    private func born(_ index: Int, life: UInt64, generation: UInt64) -> Server {
-        let who = memberIdentity(Self.name(index), life: life)
+    private func makeServer(_ index: Int, process: UInt64, generation: UInt64) -> Server {
+        let who = memberIdentity(Self.name(index), process: process)
         let membership = Membership(
             own: who.name, addresses: [PeerAddress(host: "\(who.name).example", port: 17_000)], id: who.id,
             instance: who.instance,
             incarnation: Incarnation(generation: generation), now: self.now)
-        return Server(membership: membership, life: life, generation: generation)
+        return Server(membership: membership, process: process, generation: generation)
     }
 
     func some(_ range: ClosedRange<Double>) -> Double { Double.random(in: range, using: &self.rng) }
@@ -140,8 +140,8 @@ final class MembershipWorld {
     private func deliver(_ happening: Happening, to index: Int) {
         let actions: [MembershipAction]
         switch happening {
-        case .timer(let life):
-            guard self.servers[index].life == life else { return }
+        case .timer(let process):
+            guard self.servers[index].process == process else { return }
             self.servers[index].timerAt = nil
             guard let deadline = self.servers[index].membership.deadline, deadline <= self.now else { return }
             actions = self.servers[index].membership.onTimer(now: self.now, rng: &self.rng)
@@ -150,7 +150,7 @@ final class MembershipWorld {
             actions = self.servers[index].membership.received(message, from: Self.name(peer), now: self.now, rng: &self.rng)
         case .linked(let peer, let number):
             guard self.links[self.pair(index, peer)]?.number == number else { return }
-            let who = memberIdentity(Self.name(peer), life: self.servers[peer].life)
+            let who = memberIdentity(Self.name(peer), process: self.servers[peer].process)
             actions = self.servers[index].membership.linked(who, now: self.now, rng: &self.rng)
         case .unlinked(let peer, let ending, let number):
             guard self.links[self.pair(index, peer)]?.number == number else { return }
@@ -183,7 +183,7 @@ final class MembershipWorld {
         self.servers[index].timerAt = deadline
         let late = self.some(0...1.5) + self.some(0...1) * Double(self.servers[index].starvation)
         let time = max(deadline, self.now) + .microseconds(Int(late * 1_000))
-        self.post(time, index, .timer(life: self.servers[index].life))
+        self.post(time, index, .timer(process: self.servers[index].process))
     }
 
     // MARK: Network
@@ -197,7 +197,7 @@ final class MembershipWorld {
         var milliseconds = self.some(self.delay) + self.some(0...1) * Double(self.servers[to].starvation)
         if self.chance(self.lossOneIn) { milliseconds += self.chance(4) ? 600 : 200 }
         let direction = from < to ? 0 : 1
-        // What the cut holds back comes with the first retransmission after it, if the link lives to see it.
+        // Held messages arrive with the first retransmission after the cut, if the link survives.
         guard !link.isCut else { return self.retry(message, from, to, link.number) }
         link.arrival[direction] = max(link.arrival[direction], self.now + .microseconds(Int(milliseconds * 1_000)))
         self.links[self.pair(from, to)] = link
@@ -263,7 +263,7 @@ final class MembershipWorld {
     func start(_ index: Int, withDisk: Bool) {
         guard !self.servers[index].isRunning else { return }
         let old = self.servers[index]
-        self.servers[index] = self.born(index, life: old.life + 1_000, generation: withDisk ? old.generation + 1 : 1)
+        self.servers[index] = self.makeServer(index, process: old.process + 1_000, generation: withDisk ? old.generation + 1 : 1)
         self.wake(index)
     }
 

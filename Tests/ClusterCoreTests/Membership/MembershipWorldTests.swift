@@ -6,7 +6,7 @@ import TunnelWire
 
 @Suite("Memberships of whole clusters, in simulated time")
 struct MembershipWorldTests {
-    /// A cluster that has found together.
+    /// A cluster whose members all know each other.
     private func settled(_ servers: Int, seed: UInt64) -> MembershipWorld {
         let world = MembershipWorld(servers: servers, seed: seed)
         world.run(milliseconds: 3_000 + Int(seed % 500))
@@ -51,7 +51,7 @@ struct MembershipWorldTests {
         #expect(world.isHealthy, "after healing, seed \(seed)")
     }
 
-    @Test("Nobody is taken for dead because processes stand still for a second", arguments: 0..<150)
+    @Test("No member is declared dead when processes pause for a second", arguments: 0..<150)
     func pauses(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: 2_000 + seed)
@@ -70,7 +70,7 @@ struct MembershipWorldTests {
         #expect(world.isHealthy, "seed \(seed)")
     }
 
-    @Test("Nobody is taken for dead on starved machines, nor with loss that TCP gets over", arguments: 0..<60)
+    @Test("No member is declared dead on starved machines, or with packet loss that TCP recovers from", arguments: 0..<60)
     func starvation(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: 3_000 + seed)
@@ -136,7 +136,7 @@ struct MembershipWorldTests {
         #expect(run(1) != run(2))
     }
 
-    @Test("A hundred servers: a kill and a silent one are known to all, nobody else is taken for dead")
+    @Test("In 100 servers, a killed and a silent one are detected by all, and no other is declared dead")
     func hundred() {
         let world = MembershipWorld(servers: 100, seed: 6_000)
         world.run(milliseconds: 2_000)

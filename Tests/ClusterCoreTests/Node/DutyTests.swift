@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// What a leader does beside giving out ports, and who may be one.
+/// The leader's tasks besides assigning ports, and which servers may lead.
 @Suite struct DutyTests {
     /// An address that follows the lead would be at a server that refuses everything.
     @Test func aLeaderThatDrainsLetsAnotherLeadThatDoesNot() throws {
@@ -19,7 +19,7 @@ import TunnelWire
         #expect(group.leaders == [others[1]])
     }
 
-    /// It sent fifty heartbeats a second to nobody, each of which took the processor from traffic.
+    /// Frequent heartbeats without a recipient would take CPU time from traffic.
     @Test func aServerThatIsAloneHardlyWakesAndAnswersAtOnce() {
         var group = NodeGroup(["a"], peers: ["a": []], isAlone: true)
         // There are no ports to give, and to say so takes a round of heartbeats.
@@ -34,7 +34,8 @@ import TunnelWire
         #expect(group.answered == [1, 2])
     }
 
-    /// The lead changes between a turn and the word of it: the new leader gives the next turn only when it has heard.
+    /// The leader changes between granting a turn and the server's report of it: the new leader waits for that before the next
+    /// turn.
     @Test func aNewLeaderWaitsForWordOfTheTurnBefore() throws {
         var group = NodeGroup(["a", "b", "c"])
         group.run(.seconds(5))
@@ -53,7 +54,7 @@ import TunnelWire
         #expect(group.answered == [1, 2, 3])
     }
 
-    /// No client reaches the witnesses, which have no services: nobody is sent there for ever.
+    /// Witnesses have no services and no client reaches them, so clients are never sent there.
     @Test func clientsAreNotSentToAWitness() {
         var group = NodeGroup(["a", "b", "c", "d"])
         for name in ["a", "b"] { group.serve(at: name) }
@@ -66,8 +67,8 @@ import TunnelWire
         #expect(!group.spreads.isEmpty && group.spreads.allSatisfy { $0.to == "b" })
     }
 
-    /// A wrong address in the file of one server keeps the cluster from being founded, until it is corrected.
-    @Test func aCorrectedListOfPeersFoundsTheCluster() {
+    /// A wrong address in one server's configuration prevents the bootstrap until it is corrected.
+    @Test func aCorrectedListOfPeersBootstrapsTheCluster() {
         let right = ["a", "b", "c"].map(NodeGroup.address)
         let wrong = [right[0], PeerAddress(host: "bb.test", port: 17_000), right[2]]
         var group = NodeGroup(["a", "b", "c"], peers: ["c": wrong])

@@ -41,7 +41,7 @@ struct NodeGroup {
         return PeerIdentity(name: name, id: WireID(high: 1, low: number), instance: WireID(high: 2, low: number))
     }
 
-    /// Who says of himself that he leads.
+    /// The servers that consider themselves the leader.
     var leaders: [ServerName] { self.nodes.keys.sorted().filter { self.nodes[$0]?.leadership.role == .leader } }
 
     func mappedPorts(at name: ServerName) -> [MappedPort] { self.nodes[name]?.mappedPorts ?? [] }

@@ -39,23 +39,23 @@ import TunnelWire
         #expect(net.told("s0") == ["s2/a=1", "s2/b=2"])
     }
 
-    /// Found by the simulator: a server came back in another life, and for a moment the clients of the life before were there.
-    @Test func whatAnEarlierLifePublishedDoesNotComeBack() {
+    /// When a server returns with a new generation, the clients of its previous one must not reappear, even briefly.
+    @Test func entriesOfAnEarlierGenerationDoNotComeBack() {
         let net = self.afterDeath()
         _ = net.told("s0")
         let next = net.registry("s2").mine.generation + 1
         net.show("s2", generation: next, at: "s0")
         #expect(net.told("s0").isEmpty)
         #expect(net.registry("s0").entryCount == 0)
-        // Nor from another server that has not heard of the new life.
+        // Nor from another server that does not know of the new generation.
         net.show("s2", at: "s1")
         net.settle()
         #expect(net.told("s0").isEmpty)
     }
 
-    /// The same without a death in between: s0 hears of the next life first, and then from s1 what the one before had
-    /// published last.
-    @Test func whatAnEarlierLifePublishedIsNotLearntAnyMore() {
+    /// The same without a death in between: s0 learns of the new generation first, and then gets the old one's last entries from
+    /// s1.
+    @Test func entriesOfAnEarlierGenerationAreNotAccepted() {
         let net = RegistryNet(3)
         net.set("s2", "a", 1)
         net.settle()
@@ -76,7 +76,7 @@ import TunnelWire
         net.timer("s0", &rng)
         net.settle()
         #expect(net.sent.bytes - before < 300, "s1 does not tell of it again and again")
-        // The next life, of which s0 hears from s1 alone, and which has published nothing.
+        // The next generation, which s0 knows of only through s1, and which has published nothing.
         net.start("s2", generation: 2)
         for name in ["s1", "s2"] { net.join(name, name == "s1" ? "s2" : "s1") }
         net.settle()
@@ -89,8 +89,9 @@ import TunnelWire
         #expect(net.told("s0") == ["s2/c=3"])
     }
 
-    /// It was dead here when its earlier life published last; that is forgotten, and s1, which remembers, is asked in vain.
-    @Test func theForgottenComeBackInTheirNextLifeAlone() {
+    /// It was dead here when its earlier generation last published. That is forgotten, and not accepted from s1, which still has
+    /// it.
+    @Test func aForgottenOwnerReturnsOnlyWithItsNextGeneration() {
         let net = self.afterDeath()
         var rng = SeededGenerator(seed: 2)
         net.show("s2", at: "s1")
@@ -147,13 +148,13 @@ import TunnelWire
         #expect(net.registry("s0").heldCount == 0)
         net.heal("s0", "s2")
         net.settle()
-        #expect(net.registry("s0").heldCount == 0, "a link alone is no life")
+        #expect(net.registry("s0").heldCount == 0, "a link alone does not revive an owner")
         net.show("s2", at: "s0")
         net.settle()
         #expect(net.visible(at: "s0") == ["s2/a=1"])
     }
 
-    @Test func aLaterLifeOfTheForgottenIsKept() {
+    @Test func aLaterGenerationOfAForgottenOwnerIsKept() {
         let net = self.afterDeath()
         var rng = SeededGenerator(seed: 3)
         for _ in 0..<22 { net.round(&rng) }

@@ -122,7 +122,7 @@ final class RegistryNet {
         self.act(envelope.to) { $0.received(envelope.message, from: envelope.from, peers: $1, now: $2) }
     }
 
-    /// Delivers in order until nobody has anything to say. Returns false if they do not come to rest.
+    /// Delivers messages in order until there are none left. Returns false if that does not end.
     @discardableResult func settle(limit: Int = 20_000) -> Bool {
         var delivered = 0
         while !self.waiting.isEmpty {

@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Short stories, told step by step.
+/// Scripted exchanges between registries.
 @Suite struct RegistryScriptTests {
     private func part(
         of owner: ServerName = "s1", generation: UInt64 = 1, _ range: ClosedRange<UInt64>, asOf: UInt64? = nil,
@@ -101,7 +101,7 @@ import TunnelWire
         #expect(net.registry("s1").owners(of: .sample("a")).map(\.owner) == ["s2"])
     }
 
-    @Test func aLaterLifeTakesThePlaceOfTheEarlierOne() {
+    @Test func aLaterGenerationReplacesTheEarlierOne() {
         let net = RegistryNet(2)
         net.set("s1", "a", 1)
         net.set("s1", "b", 2)
@@ -110,7 +110,7 @@ import TunnelWire
         self.receive(net, self.part(generation: 3, 0...1, [(1, "b", 2)]))
         #expect(net.told("s0") == ["s1/a gone"])
         self.receive(net, self.part(generation: 2, 0...9, [(9, "c", 9)]))
-        #expect(net.visible(at: "s0") == ["s1/b=2"], "what is said of an earlier life is ignored")
+        #expect(net.visible(at: "s0") == ["s1/b=2"], "what is said of an earlier generation is ignored")
     }
 
     @Test func aServerThatRestartedWithNothingIsEmptyEverywhere() {
@@ -128,7 +128,7 @@ import TunnelWire
         let net = RegistryNet(2)
         net.set("s1", "a", 1)
         net.settle()
-        // It lost its disk: nobody believes its first generation until it exceeds the one that they know.
+        // It lost its disk: its generation is ignored until it exceeds the one that the peers know.
         net.start("s1", generation: 1)
         net.act("s0") { $0.raise(generation: 1, peers: $1, now: $2) }
         #expect(net.waiting.isEmpty, "no higher generation, no change")
@@ -219,7 +219,7 @@ import TunnelWire
     @Test func theVersionsOfAKeyOnlyGrow() {
         let net = RegistryNet(2)
         self.receive(net, self.part(0...5, [(4, "b", 4), (5, "a", 5)]))
-        // Whoever says that a is at 2 as of 8 contradicts the owner, who had it at 5.
+        // A claim that a is at 2 as of 8 contradicts the owner, which had it at 5.
         self.receive(net, self.part(0...3, asOf: 8, collected: 6, [(2, "a", 9)]))
         #expect(net.visible(at: "s0") == ["s1/a=5", "s1/b=4"])
     }

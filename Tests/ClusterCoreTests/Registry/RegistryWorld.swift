@@ -3,7 +3,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// A cluster of registries under faults, with a judge who knows what each owner ever published.
+/// A cluster of registries under faults, with a checker that knows what each owner has published.
 struct RegistryWorld {
     /// What happened often enough for the run to mean something.
     struct Coverage: CustomStringConvertible {
@@ -55,7 +55,7 @@ struct RegistryWorld {
 
     let net: RegistryNet
     private var rng: SeededGenerator
-    private var judge = RegistryJudge()
+    private var checker = RegistryChecker()
     private var generations: [ServerName: UInt64] = [:]
     private var values = 0
     private(set) var coverage = Coverage()
@@ -118,7 +118,7 @@ struct RegistryWorld {
         self.note("set \(name) \(key) \(value.map(String.init) ?? "-")")
         self.coverage.changes += 1
         self.net.set(name, key, value)
-        self.judge.published(by: name, self.net.registry(name).mine)
+        self.checker.published(by: name, self.net.registry(name).mine)
     }
 
     private mutating func deliver() {
@@ -164,7 +164,7 @@ struct RegistryWorld {
         let generation = self.generations[name, default: 0] + 1
         self.generations[name] = generation
         self.net.waiting.removeAll { [$0.from, $0.to].contains(name) }
-        self.judge.restarted(name)
+        self.checker.restarted(name)
         self.net.start(name, generation: generation)
     }
 
@@ -174,7 +174,7 @@ struct RegistryWorld {
         let generation = self.generations[name, default: 0] + 1
         self.generations[name] = generation
         self.net.act(name) { $0.raise(generation: generation, peers: $1, now: $2) }
-        self.judge.published(by: name, self.net.registry(name).mine)
+        self.checker.published(by: name, self.net.registry(name).mine)
     }
 
     private mutating func count(_ envelope: RegistryNet.Envelope) {
@@ -223,11 +223,11 @@ struct RegistryWorld {
         if self.net.sent.messages != before + self.net.names.count { self.violation = "they agree and still talk" }
     }
 
-    // MARK: - Judgement
+    // MARK: - Checking
 
     private mutating func check(_ name: ServerName) {
         if self.violation == nil {
-            self.violation = self.judge.verdict(on: self.net.registry(name), view: self.net.views[name] ?? [:])
+            self.violation = self.checker.verdict(on: self.net.registry(name), view: self.net.views[name] ?? [:])
         }
     }
 

@@ -66,7 +66,7 @@ import TunnelWire
         let voter = Voter(name: "ab", id: WireID(high: 1, low: 2))
         let id = hex("0000000000000001 0000000000000002")
         let request = VoteRequest(
-            term: 3, candidate: voter, cluster: nil, epoch: 4, isPrevote: true, isTransfer: true, founders: 5)
+            term: 3, candidate: voter, cluster: nil, epoch: 4, isPrevote: true, isTransfer: true, bootstrapPeers: 5)
         #expect(
             self.bytes(.election(.voteRequest(request))).bytes
                 == hex("03 01 0000000000000003 02 6162") + id + hex("00 0000000000000004 03 0000000000000005"))
@@ -145,8 +145,8 @@ import TunnelWire
             var random = SeededGenerator(seed: seed)
             let message = random.agreementMessage()
             switch message {
-            case .assignments(.install), .assignments(.fetched): #expect(message.lane == .data)
-            default: #expect(message.lane == .control)
+            case .assignments(.install), .assignments(.fetched): #expect(message.channel == .data)
+            default: #expect(message.channel == .control)
             }
         }
     }

@@ -35,7 +35,7 @@ extension SeededGenerator {
             .voteRequest(
                 VoteRequest(
                     term: self.number(), candidate: self.voter(), cluster: self.optionalID(), epoch: self.number(),
-                    isPrevote: Bool.random(using: &self), isTransfer: Bool.random(using: &self), founders: self.number()))
+                    isPrevote: Bool.random(using: &self), isTransfer: Bool.random(using: &self), bootstrapPeers: self.number()))
         case 1:
             .voteReply(
                 VoteReply(
@@ -95,7 +95,7 @@ extension SeededGenerator {
         case 1: .end(self.port(), token: self.ballot())
         case 2: .free(self.port(), token: self.ballot())
         case 3: .voters(self.voters())
-        case 4: .found(self.wireID(), self.voters())
+        case 4: .bootstrap(self.wireID(), self.voters())
         default: .forget(self.name())
         }
     }
@@ -116,7 +116,7 @@ extension SeededGenerator {
         case 2: .command(.removeVoter(self.name()))
         case 3: .command(.transfer(self.name()))
         case 4: .command(.transfer(nil))
-        case 5: .command(.found)
+        case 5: .command(.bootstrap)
         default: .drain
         }
     }

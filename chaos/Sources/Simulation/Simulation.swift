@@ -4,7 +4,7 @@ import TunnelWire
 
 /// Runs whole clusters from seeds.
 package enum Simulation {
-    /// One run: faults for as long as the plan says, then healing, and a demand for agreement.
+    /// One run: injects faults for the planned duration, heals them, and requires convergence.
     package static func run(_ plan: SimulationPlan) -> SimulationReport {
         var world = World(plan)
         world.run(until: plan.duration.wholeNanoseconds)
@@ -16,7 +16,7 @@ package enum Simulation {
             converged: convergence.map { .nanoseconds($0) }, trace: world.trace?.lines ?? [])
     }
 
-    /// The same for many seeds at once, on all cores. Each report is handed over as it comes; false ends the runs.
+    /// Runs many seeds, `lanes` at a time. `report` gets each result as it arrives, and returns false to stop.
     package static func run(
         seeds: ClosedRange<UInt64>, lanes: Int, plan: @escaping @Sendable (UInt64) -> SimulationPlan,
         report: @escaping (SimulationReport) -> Bool
@@ -26,27 +26,27 @@ package enum Simulation {
             for _ in 0..<max(1, lanes) {
                 if let seed = next.next() { group.addTask { Simulation.run(plan(seed)) } }
             }
-            var goesOn = true
+            var continues = true
             while let result = await group.next() {
-                if !report(result) { goesOn = false }
-                if goesOn, let seed = next.next() { group.addTask { Simulation.run(plan(seed)) } }
+                if !report(result) { continues = false }
+                if continues, let seed = next.next() { group.addTask { Simulation.run(plan(seed)) } }
             }
         }
     }
 }
 
-/// What came of one run.
+/// The result of one run.
 package struct SimulationReport: Sendable {
     package var seed: UInt64
     package var nodes: Int
     package var simulated: Duration
     package var events: UInt64
-    /// Of everything that happened: the same for the same seed.
+    /// A hash of all events; the same seed gives the same value.
     package var digest: UInt64
     package var coverage: Coverage
     package var violations: [Violation]
-    /// After healing, how long it took until all agreed; nil: they did not, or it did not come to that.
+    /// The time from healing to convergence; nil if the servers did not converge or the run ended earlier.
     package var converged: Duration?
-    /// Readable lines up to the end, if the plan asked for them.
+    /// The last lines of the trace, if the plan asked for one.
     package var trace: [String]
 }

@@ -1,22 +1,22 @@
 import ClusterCore
 import Support
 
-/// What one run of the simulator is made of.
+/// The parameters of one simulator run.
 package struct SimulationPlan: Sendable {
     package var seed: UInt64
-    /// How many servers found the cluster; nil: 3 to 7, by the seed.
+    /// How many servers bootstrap the cluster; nil lets the seed choose 3 to 7.
     package var nodes: Int?
-    /// How long faults go on, in the world's time.
+    /// How long faults are injected, in simulated time.
     package var duration: Duration
-    /// A fault in the code, in builds made for tests.
+    /// A deliberate bug; effective only in builds with FAULTS.
     package var mutant: ClusterMutant?
-    /// Keeps readable lines of what happened; slow.
+    /// Records a trace, which is slow.
     package var traces: Bool
     /// Gets each of these lines as it is written.
     package var traceSink: (@Sendable (String) -> Void)?
     /// How long a port outlives its registration; nil: by the seed.
     package var retention: Duration?
-    /// Faults, clients and operators do as the seed says; without, a script does all.
+    /// A script drives the run instead of random faults, clients and operators.
     package var isScripted = false
 
     package init(
@@ -29,7 +29,7 @@ package struct SimulationPlan: Sendable {
         self.traces = traces
     }
 
-    /// A world in which nothing happens by itself but what the servers do.
+    /// A run without random faults, clients or operators.
     package static func scripted(nodes: Int, seed: UInt64 = 1, mutant: ClusterMutant? = nil) -> SimulationPlan {
         var plan = SimulationPlan(seed: seed, nodes: nodes, mutant: mutant, traces: true)
         plan.isScripted = true

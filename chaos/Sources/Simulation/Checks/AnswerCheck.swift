@@ -2,7 +2,7 @@ import ClusterAPI
 import ClusterCore
 import TunnelWire
 
-/// Who was told what, and whether it was true while it was asked.
+/// Checks that every answer matches its request and was true at some time while the request was pending.
 struct AnswerCheck: Sendable {
     struct Question: Sendable {
         var place: Int
@@ -15,7 +15,7 @@ struct AnswerCheck: Sendable {
 
     mutating func asked(_ id: UInt64, _ question: Question) { self.open[id] = question }
 
-    /// Nobody waits for it any more.
+    /// The request was withdrawn.
     mutating func dropped(_ id: UInt64) { self.open[id] = nil }
     mutating func dropped(place: Int) { self.open = self.open.filter { $0.value.place != place } }
 
@@ -23,7 +23,7 @@ struct AnswerCheck: Sendable {
         _ id: UInt64, _ outcome: RequestOutcome, by place: Int, _ commits: CommitCheck
     ) -> String? {
         guard let question = self.open.removeValue(forKey: id), question.place == place else {
-            return "s\(place) answers the request \(id), which nobody there waits for"
+            return "s\(place) answers the request \(id), which is not pending there"
         }
         guard case .assigned(let mapped) = outcome, case .port(let request) = question.request else { return nil }
         guard mapped.client == request.client, mapped.exposure == request.exposure else {
@@ -32,12 +32,12 @@ struct AnswerCheck: Sendable {
         let key = CommitCheck.GrantKey(port: mapped.port, token: mapped.token)
         guard let grant = commits.grants[key] else {
             return
-                "\(request.client)/\(request.exposure) is told port \(mapped.port) with token \(mapped.token.text), which no quorum has"
+                "\(request.client)/\(request.exposure) is told port \(mapped.port) with token \(mapped.token.text), which is not committed"
         }
         if let end = grant.endedAt, end < question.askedAt {
             return """
                 \(request.client)/\(request.exposure) is told port \(mapped.port) with token \(mapped.token.text), \
-                which was over \((question.askedAt - end) / 1_000_000) ms before it asked
+                which had ended \((question.askedAt - end) / 1_000_000) ms before it asked
                 """
         }
         return nil

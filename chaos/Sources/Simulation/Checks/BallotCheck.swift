@@ -3,14 +3,14 @@ import ClusterCore
 import DequeModule
 import TunnelWire
 
-/// Whoever holds a state of one ballot holds the same state.
+/// Checks that all states of one ballot are equal.
 struct BallotCheck: Sendable {
     private var digests: [Ballot: UInt64] = [:]
-    /// The latest of them whole, with their ballots: what is settled later was held before.
+    /// The full states of the latest ballots: a state that is committed later was held earlier.
     private var states: [Ballot: AssignmentState] = [:]
     private var order: Deque<Ballot> = []
     private static let kept = 256
-    /// What each place was last seen with, so that nothing is looked at twice.
+    /// The last ballot seen on each machine, so that no state is hashed twice.
     private var last: [Ballot]
 
     init(count: Int) { self.last = Array(repeating: .zero, count: count) }

@@ -2,17 +2,17 @@ import ClusterAPI
 import ClusterCore
 import TunnelWire
 
-/// From one state that a quorum keeps to the next, nothing that was given out disappears.
+/// Checks that no grant is lost from one committed state to the next.
 struct CommitCheck: Sendable {
     private struct Commit: Sendable {
         var ballot: Ballot
         var state: AssignmentState
     }
 
-    /// By ballot, the newest at the end; only so many.
+    /// The latest commits, sorted by ballot.
     private var commits: [Commit] = []
     private static let kept = 64
-    /// Below, commits are forgotten.
+    /// Commits up to this ballot have been dropped.
     private var floor = Ballot.zero
     /// Every grant that was ever committed.
     private(set) var grants: [GrantKey: Grant] = [:]
@@ -25,7 +25,7 @@ struct CommitCheck: Sendable {
     struct Grant: Sendable {
         var client: String
         var exposure: String
-        /// Since when it is being taken back, or is given anew; in the world's time.
+        /// When it started to be reclaimed or was replaced, in simulated time.
         var endedAt: Int64?
     }
 
@@ -33,10 +33,10 @@ struct CommitCheck: Sendable {
 
     func isNew(_ ballot: Ballot) -> Bool { ballot > self.floor && !self.commits.contains { $0.ballot == ballot } }
 
-    /// A server takes a state for settled: a leader committed it, or it did so long ago.
+    /// Checks that a ballot that a server considers settled was committed by a leader, unless it is too old to tell.
     func isKnown(_ ballot: Ballot, by name: String) -> String? {
         guard ballot > self.floor, !self.commits.contains(where: { $0.ballot == ballot }) else { return nil }
-        return "\(name) takes ballot \(ballot.text) for settled, which no leader has committed"
+        return "\(name) considers ballot \(ballot.text) settled, which no leader has committed"
     }
 
     mutating func committed(_ ballot: Ballot, _ state: AssignmentState, at time: Int64) -> String? {
@@ -66,7 +66,7 @@ struct CommitCheck: Sendable {
         }
     }
 
-    /// One exposure with two ports.
+    /// Finds an exposure with two ports.
     private static func twice(_ state: AssignmentState) -> String? {
         var ports: [String: UInt16] = [:]
         for (port, grant) in state.grants.sorted(by: { $0.key < $1.key }) {
@@ -83,12 +83,13 @@ struct CommitCheck: Sendable {
                 return "port \(port) of \(grant.client)/\(grant.exposure) disappears"
             }
             let isSameOwner = next.client == grant.client && next.exposure == grant.exposure
-            // One that is being taken back may be freed and given to another in one write: the listeners tell whether it could.
+            // A port that is being reclaimed may be freed and reassigned in one write; `ListenerCheck` verifies that this was
+            // safe.
             if !isSameOwner, !grant.isEnding {
                 return "port \(port) goes from \(grant.client)/\(grant.exposure) to \(next.client)/\(next.exposure)"
             }
             if next.token < grant.token { return "port \(port) has a lower token than before" }
-            if next.token == grant.token, grant.isEnding, !next.isEnding { return "port \(port) is not taken back any more" }
+            if next.token == grant.token, grant.isEnding, !next.isEnding { return "port \(port) is no longer being reclaimed" }
         }
         let added = Set(new.voters.voters).subtracting(old.voters.voters).count
         let removed = Set(old.voters.voters).subtracting(new.voters.voters).count

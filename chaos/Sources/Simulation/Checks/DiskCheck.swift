@@ -1,14 +1,14 @@
 import ClusterCore
 import TunnelWire
 
-/// What is on a disk never goes back, and nothing is promised before it is there.
+/// Checks that stored state never regresses, and that no vote or write is acknowledged before it is on disk.
 struct DiskCheck: Sendable {
-    /// By state directory: what a process was told is durable.
+    /// By state directory: the state that was last confirmed as durable.
     private var floors: [WireID: StoredState] = [:]
-    /// By state directory: what the present process wanted stored last.
+    /// By state directory: the state that the current process last asked to store.
     private var latest: [WireID: StoredState] = [:]
 
-    /// A process begins with this.
+    /// A process starts with this state.
     mutating func started(_ place: Place, _ state: StoredState) -> String? {
         self.latest[place.disk.id] = nil
         guard let floor = self.floors[place.disk.id] else { return nil }
@@ -18,18 +18,18 @@ struct DiskCheck: Sendable {
         return Self.goesBack(place, from: floor, to: state, "after a restart")
     }
 
-    /// A process wants this stored.
+    /// A process asks to store this state.
     mutating func storing(_ place: Place, _ state: StoredState) -> String? {
         guard let last = self.latest.updateValue(state, forKey: place.disk.id) else { return nil }
         guard state.generation >= last.generation else {
             return "\(place.name) goes back from generation \(last.generation) to \(state.generation)"
         }
-        return Self.goesBack(place, from: last, to: state, "in one life")
+        return Self.goesBack(place, from: last, to: state, "within one process")
     }
 
     mutating func durable(_ place: Place) { self.floors[place.disk.id] = place.disk.durable }
 
-    /// Somebody put an older record there; what hangs on it is the fault's matter.
+    /// A fault has restored an older record, which is not the server's regression.
     mutating func rolledBack(_ place: Place) {
         self.floors[place.disk.id] = place.disk.durable
         if self.floors[place.disk.id] != nil { self.floors[place.disk.id]?.settled = .zero }
@@ -51,9 +51,9 @@ struct DiskCheck: Sendable {
         return nil
     }
 
-    // MARK: Promises
+    // MARK: Acknowledgements
 
-    func promises(_ message: ElectionMessage, _ place: Place, to name: ServerName) -> String? {
+    func checkDurable(_ message: ElectionMessage, _ place: Place, to name: ServerName) -> String? {
         switch message {
         case .voteReply(let reply) where reply.isGranted && !reply.isPrevote:
             guard let disk = place.disk.durable, disk.term == reply.term, disk.votedFor?.name == name else {
@@ -62,15 +62,15 @@ struct DiskCheck: Sendable {
             return nil
         case .voteRequest(let request) where !request.isPrevote:
             guard let disk = place.disk.durable, disk.term >= request.term else {
-                return "\(place.name) stands for term \(request.term) before its own vote is on disk"
+                return "\(place.name) is a candidate in term \(request.term) before its own vote is on disk"
             }
             return nil
         default: return nil
         }
     }
 
-    func promises(_ message: AssignmentsMessage, _ place: Place) -> String? {
-        // A ballot of another term than the message's promises nothing.
+    func checkDurable(_ message: AssignmentsMessage, _ place: Place) -> String? {
+        // A ballot of another term than the message's acknowledges nothing.
         guard case .written(let term, _, let ballot) = message, ballot.term == term else { return nil }
         guard let disk = place.disk.durable, disk.ballot >= ballot else {
             return "\(place.name) says that ballot \(ballot.text) is on disk before it is"

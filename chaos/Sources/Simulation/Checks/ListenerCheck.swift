@@ -1,7 +1,7 @@
 import ClusterAPI
 import TunnelWire
 
-/// Two servers that listen on one port lead it to the same target.
+/// Checks that two servers that listen on one port forward it to the same target.
 enum ListenerCheck {
     static func conflict(
         _ one: MappedPort, of name: ServerName, _ other: MappedPort, of otherName: ServerName

@@ -2,41 +2,41 @@ import ClusterAPI
 import ClusterCore
 import TunnelWire
 
-/// What servers say of each other's entries, against the world's own record of what each owner has set.
+/// Checks each server's view of the registry against the history of what each owner has set.
 struct RegistryCheck: Sendable {
-    /// One deed of an owner.
-    private struct Deed: Sendable {
+    /// One change by an owner.
+    private struct Change: Sendable {
         var stamp: UInt64
-        var life: Int
+        var incarnation: Int
         var record: RegistryRecord?
     }
 
     private struct Owner: Sendable {
-        var life = 0
-        /// The highest generation of all its lives.
+        var incarnation = 0
+        /// The highest generation that it has had.
         var generation: UInt64 = 0
-        /// It lost its disk, or found an old one: until it has learnt from others how far it was, what they keep of its earlier
-        /// lives may come back for a while. In the end it must be gone all the same.
+        /// It lost its disk or started from an old copy. Until it has learned its generation from its peers, entries of its
+        /// earlier incarnations may reappear; they must still be gone in the end.
         var isDoubtful = false
-        var deeds: [RegistryKey: [Deed]] = [:]
-        /// What it has now.
+        var history: [RegistryKey: [Change]] = [:]
+        /// Its current entries.
         var entries: [RegistryKey: RegistryRecord] = [:]
     }
 
     /// One entry as one server sees it.
-    private struct Sight: Sendable {
+    private struct SeenEntry: Sendable {
         var record: RegistryRecord?
-        /// The deed that it is from.
+        /// The stamp of the change that produced it.
         var stamp: UInt64
         /// The owner was shown as gone, so that the entry may come back unchanged.
         var isHidden: Bool
     }
 
     private struct View: Sendable {
-        var entries: [RegistryKey: Sight] = [:]
+        var entries: [RegistryKey: SeenEntry] = [:]
         var isGone = false
-        /// The latest life of the owner of which anything was seen.
-        var life = 0
+        /// The owner's latest incarnation of which an entry was seen.
+        var incarnation = 0
     }
 
     private let count: Int
@@ -51,10 +51,10 @@ struct RegistryCheck: Sendable {
         self.views = Array(repeating: View(), count: count * count)
     }
 
-    mutating func started(_ place: Int, life: Int, generation: UInt64 = .max) {
+    mutating func started(_ place: Int, incarnation: Int, generation: UInt64 = .max) {
         self.stamp += 1
         self.owners[place].isDoubtful = generation <= self.owners[place].generation
-        self.owners[place].life = life
+        self.owners[place].incarnation = incarnation
         self.owners[place].entries = [:]
         for owner in 0..<self.count { self.views[place * self.count + owner] = View() }
     }
@@ -65,7 +65,8 @@ struct RegistryCheck: Sendable {
 
     mutating func set(_ place: Int, _ key: RegistryKey, _ record: RegistryRecord?) {
         self.stamp += 1
-        self.owners[place].deeds[key, default: []].append(Deed(stamp: self.stamp, life: self.owners[place].life, record: record))
+        self.owners[place].history[key, default: []].append(
+            Change(stamp: self.stamp, incarnation: self.owners[place].incarnation, record: record))
         self.owners[place].entries[key] = record
     }
 
@@ -85,23 +86,24 @@ struct RegistryCheck: Sendable {
             self.views[index].entries[key]?.isHidden = isHidden
             return nil
         }
-        // The oldest deed that explains it: the same record may have been set more than once.
-        let deeds = self.owners[owner].deeds[key] ?? []
+        // Match the oldest possible change: the same record may have been set more than once.
+        let history = self.owners[owner].history[key] ?? []
         let isDoubtful = self.owners[owner].isDoubtful
         let floor = isDoubtful ? 0 : known.map { $0.isHidden || $0.record != nil ? $0.stamp : $0.stamp + 1 } ?? 0
-        let life = isDoubtful ? 0 : self.views[index].life
-        guard let deed = deeds.first(where: { $0.record == record && $0.stamp >= floor && $0.life >= life }) else {
-            let isOld = deeds.contains { $0.record == record }
+        let incarnation = isDoubtful ? 0 : self.views[index].incarnation
+        guard let change = history.first(where: { $0.record == record && $0.stamp >= floor && $0.incarnation >= incarnation })
+        else {
+            let isOld = history.contains { $0.record == record }
             return isOld
-                ? "\(name) has an entry of s\(owner) back that was over: \(key.kind) \(key.name)"
+                ? "\(name) has an obsolete entry of s\(owner) again: \(key.kind) \(key.name)"
                 : "\(name) has an entry that s\(owner) never set: \(key.kind) \(key.name)"
         }
-        self.views[index].entries[key] = Sight(record: record, stamp: deed.stamp, isHidden: false)
-        self.views[index].life = max(self.views[index].life, deed.life)
+        self.views[index].entries[key] = SeenEntry(record: record, stamp: change.stamp, isHidden: false)
+        self.views[index].incarnation = max(self.views[index].incarnation, change.incarnation)
         return nil
     }
 
-    /// What differs between what a server sees of an owner and what the owner has.
+    /// The difference between a server's view of an owner and the owner's entries.
     func difference(_ owner: Int, seenBy place: Int) -> String? {
         let seen = self.views[place * self.count + owner].entries.compactMapValues(\.record)
         let real = self.owners[owner].entries

@@ -3,7 +3,7 @@ import ClusterCore
 import TunnelWire
 
 extension Digest {
-    /// Of a state as a whole; the order of its ports does not matter.
+    /// A digest of the state that does not depend on the order of its ports.
     static func of(_ state: AssignmentState) -> UInt64 {
         var whole = Digest()
         whole.add(state.voters.epoch)

@@ -16,15 +16,14 @@ package enum Invariant: String, Sendable, CaseIterable {
     case liveness = "what is asked is answered, and timers come to an end"
 }
 
-/// Something that must never happen did.
 package struct Violation: Sendable {
     package var invariant: Invariant
-    /// Nanoseconds since the world began.
+    /// Simulated nanoseconds.
     package var at: Int64
     package var text: String
 }
 
-/// All that is checked in a run, each in a file of its own.
+/// All checkers of a run.
 struct Checks: Sendable {
     var leaders = LeaderCheck()
     var votes = VoteCheck()

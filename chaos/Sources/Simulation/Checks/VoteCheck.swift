@@ -2,7 +2,7 @@ import ClusterAPI
 import ClusterCore
 import TunnelWire
 
-/// No voter gives two votes in a term, its own included, whatever happens to its process.
+/// Checks that no voter votes twice in a term, including for itself and across restarts.
 struct VoteCheck: Sendable {
     private struct Vote: Hashable, Sendable {
         var voter: Voter

@@ -2,8 +2,7 @@ import ClusterAPI
 import ClusterCore
 import TunnelWire
 
-/// Who votes by which set: two sets by which leaders can be elected always share a voter, and what a leader takes for committed
-/// has been on the disks of a quorum.
+/// Checks that any two quorums that can elect a leader intersect, and that a committed state was on the disks of a quorum.
 struct VoterSetCheck: Sendable {
     private struct Holding: Sendable {
         var voter: Voter
@@ -11,14 +10,14 @@ struct VoterSetCheck: Sendable {
         var ballot: Ballot
     }
 
-    /// By place.
+    /// By machine.
     private var held: [Holding?]
     /// The highest ballot that was ever on the disk of a voter.
     private var ballots: [Voter: Ballot] = [:]
 
     init(count: Int) { self.held = Array(repeating: nil, count: count) }
 
-    /// True when the place had another set before.
+    /// Returns whether the machine's voter set has changed.
     mutating func holds(_ place: Int, _ voter: Voter, _ state: StoredState) -> Bool {
         let known = self.held[place]
         self.held[place] = Holding(voter: voter, voters: state.voters, ballot: state.ballot)
@@ -29,10 +28,10 @@ struct VoterSetCheck: Sendable {
         self.ballots[voter] = max(self.ballots[voter] ?? .zero, state.ballot)
     }
 
-    /// Whether anybody takes it for a voter, or it does not know yet itself.
+    /// Whether any server's voter set contains it.
     func isVoter(_ voter: Voter) -> Bool { self.held.contains { $0?.voters.contains(voter) ?? false } }
 
-    /// The different sets that are held.
+    /// The distinct voter sets that the servers hold.
     var sets: [VoterSet] {
         self.held.compactMap { $0?.voters }.reduce(into: []) { sets, set in
             if set.epoch > 0, !sets.contains(set) { sets.append(set) }
@@ -41,8 +40,8 @@ struct VoterSetCheck: Sendable {
 
     // MARK: Disjoint quorums
 
-    /// Whether the servers could fall apart into two groups of which each elects a leader that commits by itself. Every group is
-    /// tried: with more places than in `most`, none is.
+    /// Finds two disjoint groups of servers that could each elect a leader and commit. It tries every group, and is therefore
+    /// skipped with more than `most` machines.
     func disjoint() -> String? {
         guard self.held.count <= Self.most, self.sets.count > 1 else { return nil }
         var able: [(group: UInt16, set: VoterSet)] = []
@@ -58,14 +57,14 @@ struct VoterSetCheck: Sendable {
 
     private static let most = 9
 
-    /// The set by which this group elects a leader; nil: it cannot, or the leader could not commit in it.
+    /// The voter set by which this group elects a leader; nil if it cannot, or the leader could not commit.
     private func leads(_ group: UInt16) -> VoterSet? {
         let members = self.held.indices.compactMap { group >> UInt16($0) & 1 == 1 ? self.held[$0] : nil }
         for candidate in members where candidate.voters.contains(candidate.voter) {
             let set = candidate.voters
             let grants = members.filter { set.contains($0.voter) && $0.voters.epoch <= set.epoch }
             guard grants.count >= set.quorum, let latest = grants.max(by: { $0.ballot < $1.ballot })?.voters else { continue }
-            // It goes on with the latest state of those who voted, and with that state's voters.
+            // The winner adopts the latest state of its electors, and with it that state's voters.
             if members.count(where: { latest.contains($0.voter) }) >= latest.quorum { return set }
         }
         return nil
@@ -82,6 +81,6 @@ struct VoterSetCheck: Sendable {
         let holders = voters.voters.count { self.ballots[$0].map { $0 >= ballot } ?? false }
         guard holders < voters.quorum else { return nil }
         return
-            "\(leader) takes ballot \(ballot.text) for committed, which \(holders) of \(voters.voters.count) voters have on disk"
+            "\(leader) considers ballot \(ballot.text) committed, which \(holders) of \(voters.voters.count) voters have on disk"
     }
 }

@@ -1,6 +1,6 @@
 import Support
 
-/// What goes wrong in a run.
+/// The faults that the simulator injects.
 package enum FaultKind: String, Sendable, CaseIterable {
     case killedProcess = "processes killed"
     case deadMachine = "machines dead"
@@ -22,13 +22,13 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case allKilled = "all killed at once"
 }
 
-/// Which faults a seed has, and how often. Each seed takes some kinds and leaves others out: all at once hide each other.
+/// The faults of one seed and their frequency. Each seed uses a subset of the kinds, because all at once would mask each other.
 struct FaultPlan: Sendable {
-    /// A cut in force, as the ways that it cuts.
+    /// The active partitions, each as the directed paths that it cuts.
     var cuts: [Int: [(from: Int, to: Int)]] = [:]
     var lastCut = 0
     let kinds: [FaultKind]
-    /// Between two faults, on average.
+    /// The mean time between two faults.
     let spacing: Int64
     /// Healing has begun.
     var isOver = false

@@ -2,7 +2,7 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// What goes wrong, and how it comes right again.
+/// Injecting faults and healing them.
 extension World {
     mutating func nextFault() {
         guard !self.faults.isOver else { return }
@@ -12,7 +12,7 @@ extension World {
         self.inject(kind)
     }
 
-    /// Natural logarithm of a number in (0, 1], by its series: the same to the last bit on every machine.
+    /// The natural logarithm of a number in (0, 1], computed by its series so that it is bit-identical on every platform.
     private static func logarithm(_ number: Double) -> Double {
         var (mantissa, exponent) = (max(number, 0x1p-53), 0.0)
         while mantissa < 0.75 {
@@ -28,7 +28,7 @@ extension World {
         return 2 * sum + exponent * 0.693_147_180_559_945_3
     }
 
-    /// Has one fault happen, if it can.
+    /// Injects one fault, if it is applicable.
     mutating func inject(_ kind: FaultKind) {
         let running = self.places.indices.filter { self.places[$0].isRunning && !self.places[$0].isLeaving }
         guard let place = self.faultRandom.pick(running) else { return }
@@ -87,12 +87,12 @@ extension World {
         self.places[place].isLeaving = true
         self.feed(.leave, to: place)
         self.plan(
-            .stop(place: place, life: self.places[place].life),
+            .stop(place: place, incarnation: self.places[place].incarnation),
             after: self.faultRandom.span(.milliseconds(20) ... .milliseconds(300)))
         self.plan(.start(place: place, .own), after: self.faultRandom.span(.seconds(1) ... .seconds(15)))
     }
 
-    /// Whether enough voters keep their disks, by every voter set that anybody goes by.
+    /// Whether a quorum of every voter set in use would keep its disks.
     private func mayWipe(_ place: Int) -> Bool {
         guard self.now - self.operators.lastCommandAt > 30_000_000_000 else { return false }
         let intact = Set(self.places.filter { $0.index != place }.map(\.voter))
@@ -137,7 +137,7 @@ extension World {
         }
     }
 
-    /// Cuts ways; what travels there waits.
+    /// Cuts directed paths; messages on them are held until the repair.
     mutating func cut(_ ways: [(from: Int, to: Int)], for span: Int64?) {
         self.faults.lastCut += 1
         self.faults.cuts[self.faults.lastCut] = ways
@@ -158,7 +158,7 @@ extension World {
         }
     }
 
-    /// A leader is cut off. The others hear that its links broke and elect another; it does not hear anything, and clients ask
+    /// Isolates the leader. The others see its links break and elect another, while it notices nothing; clients send requests to
     /// both.
     private mutating func depose() {
         let leaders = self.places.filter { $0.process?.node.leadership.role == .leader && !$0.isPaused }
@@ -174,7 +174,7 @@ extension World {
 
     // MARK: Healing
 
-    /// No faults from now on: every way open, every process running, every disk as fast as it can.
+    /// Ends all faults: repairs every path, starts every process and restores every disk's speed.
     mutating func heal() {
         self.note { _ in "HEALING" }
         self.faults.isOver = true

@@ -2,7 +2,7 @@ import ClusterAPI
 import ClusterCore
 import TunnelWire
 
-/// What a run, or many, went through: a check proves little about what never happened.
+/// Counts what happened in one or more runs: a check proves little about cases that never occurred.
 package struct Coverage: Sendable, Equatable {
     package var messages = 0
     package var heldMessages = 0
@@ -18,7 +18,7 @@ package struct Coverage: Sendable, Equatable {
     package var falseDeaths = 0
     package var entryChanges = 0
     package var registryResets = 0
-    /// The highest term, of all runs together the sum.
+    /// The highest term of a run, summed over all runs.
     package var terms: UInt64 = 0
     package var commits = 0
     package var fetches = 0
@@ -76,7 +76,7 @@ package struct Coverage: Sendable, Equatable {
         self.silentLinks += other.silentLinks
     }
 
-    /// The counters by the words that people read.
+    /// The counters with their names in the report.
     private static var counters: [(name: String, path: WritableKeyPath<Coverage, Int>)] {
         [
             ("messages", \.messages), ("held messages", \.heldMessages), ("lost messages", \.lostMessages), ("links", \.links),

@@ -2,7 +2,7 @@ import ClusterAPI
 import ClusterCore
 import TunnelWire
 
-/// What happens to a node, for people and for the digest.
+/// Events and actions as text for the trace and as numbers for the digest.
 extension ClusterEvent {
     var kind: Int {
         switch self {
@@ -28,7 +28,7 @@ extension ClusterEvent {
         case .linked(let peer): "link with \(peer.name) is up"
         case .unlinked(let name, let ending): "link with \(name) is gone: \(ending)"
         case .dataLinked(let name): "data session with \(name) is up"
-        case .dialRefused(let name): "nobody listens at \(name)"
+        case .dialRefused(let name): "dial to \(name) refused"
         case .received(let message, let name): "\(name): \(message.text)"
         case .stored(let ticket): "stored \(ticket)"
         case .set(let key, let record): "\(record == nil ? "drop" : "set") \(key.kind) \(key.name)"

@@ -1,9 +1,9 @@
 import ClusterCore
 import TunnelWire
 
-/// What peers say, for people and for the digest.
+/// Messages as text for the trace and as numbers for the digest.
 extension ClusterMessage {
-    /// Tells messages apart by their kind and their most telling number.
+    /// Identifies a message by its kind and its most significant number.
     var kind: Int {
         switch self {
         case .membership(let message): 0x10 | message.kind
@@ -43,8 +43,8 @@ extension MembershipMessage {
     }
 
     fileprivate var text: String {
-        let news = self.updates.map { "\($0.name) \($0.status.text) \($0.incarnation.generation).\($0.incarnation.counter)" }
-        let tail = news.isEmpty ? "" : " (\(news.joined(separator: ", ")))"
+        let updates = self.updates.map { "\($0.name) \($0.status.text) \($0.incarnation.generation).\($0.incarnation.counter)" }
+        let tail = updates.isEmpty ? "" : " (\(updates.joined(separator: ", ")))"
         switch self {
         case .ping(let sequence, _): return "ping \(sequence)\(tail)"
         case .ack(let sequence, _): return "ack \(sequence)\(tail)"
@@ -133,7 +133,7 @@ extension AssignmentChange {
         case .end(let port, let token): "end \(port) of \(token.text)"
         case .free(let port, let token): "free \(port) of \(token.text)"
         case .voters(let voters): voters.text
-        case .found(_, let voters): "found with \(voters.text)"
+        case .bootstrap(_, let voters): "bootstrap with \(voters.text)"
         case .forget(let name): "forget \(name)"
         }
     }

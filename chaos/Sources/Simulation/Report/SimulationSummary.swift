@@ -1,6 +1,6 @@
 import Support
 
-/// What came of many runs, for people.
+/// The printable summary of many runs.
 package struct SimulationSummary {
     private let from: UInt64
     private let wanted: UInt64
@@ -9,7 +9,7 @@ package struct SimulationSummary {
     private var events: UInt64 = 0
     private var simulated = Duration.zero
     private var serverSeconds = 0.0
-    /// Of all digests; the order of the seeds does not matter.
+    /// The sum of all runs' digests, so the order of the seeds does not matter.
     private var digest: UInt64 = 0
     private var converged: [Duration] = []
     package private(set) var violated: [UInt64: [Violation]] = [:]

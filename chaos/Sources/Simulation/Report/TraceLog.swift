@@ -1,4 +1,4 @@
-/// The readable lines of what happened in a world: the last ones are kept, all are handed on.
+/// The trace of a run. It keeps the last lines and passes all of them to the sink.
 package struct TraceLog: Sendable {
     private let sink: (@Sendable (String) -> Void)?
     private var ring: [String] = []

@@ -10,17 +10,17 @@ struct SimulatedClient: Sendable {
     var servers: Set<Int> = []
 }
 
-/// The clients of a run and how lively they are.
+/// The clients of a run and their level of activity.
 struct ClientPlan: Sendable {
     var clients: [SimulatedClient] = []
-    /// What the leader gives out: few enough that ports are used again.
+    /// The range of dynamic ports: small enough that ports are reused.
     let ports: ClosedRange<UInt16>
     let retention: Duration
-    /// Between two deeds.
+    /// The time between two client actions.
     let spacing: ClosedRange<Duration>
     /// Makes every record different from all before.
     var stamp: UInt64 = 0
-    /// Who came back with another installation while a leader was cut off, and the one before.
+    /// The clients that got a new installation while a leader was isolated, each with its previous installation.
     var rushed: [(client: String, installation: WireID)] = []
     var isOver = false
 

@@ -1,4 +1,4 @@
-/// When a place dials a peer next.
+/// When a machine next dials a peer.
 struct DialState: Sendable {
     var nextAt: Int64?
     var backoff: Int64 = Self.shortest

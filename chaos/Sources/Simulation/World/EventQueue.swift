@@ -1,4 +1,4 @@
-/// What will happen, soonest first; of two things at the same time, the one that was planned first.
+/// Scheduled events, earliest first; simultaneous ones keep the order in which they were scheduled.
 ///
 /// A binary heap of keys; the events themselves stay where they are.
 struct EventQueue<Event> {

@@ -3,33 +3,33 @@ import DequeModule
 import TunnelWire
 
 /// What travels on a link.
-enum Parcel: Sendable {
+enum Packet: Sendable {
     case message(ClusterMessage)
     /// The sender has closed the link, or its machine did when the process ended.
     case finish(announced: Bool)
 }
 
-/// One control link with the data session beside it, from the first dial until both ends know that it is over.
+/// A control link and its data session, from the first dial until both ends have seen it close.
 ///
-/// Each direction has two lanes. A lane is a stream: bytes never overtake each other, they wait while the path is cut, and are
-/// lost only with the link.
+/// Each direction has two channels. A channel is a stream: messages stay in order, are held while the path is cut, and are lost
+/// only with the link.
 final class Link {
-    struct Lane: Sendable {
+    struct Channel: Sendable {
         /// Nothing arrives before what was sent earlier.
         var lastArrival: Int64 = 0
-        /// What would have arrived, had the path not been cut.
-        var held: Deque<Parcel> = []
+        /// The messages held back by a cut path.
+        var held: Deque<Packet> = []
     }
 
     struct End: Sendable {
         let place: Int
-        /// The process that has it.
-        let life: Int
+        /// The incarnation of the process that owns this end.
+        let incarnation: Int
         var isUp = false
-        /// Its data session stands.
+        /// Its data session is up.
         var hasDataSession = false
         var isClosed = false
-        /// When the other end was last heard: its heartbeats are not played one by one.
+        /// When the other end was last heard; heartbeats are not simulated individually.
         var heardAt: Int64
     }
 
@@ -37,7 +37,7 @@ final class Link {
     var dialler: End
     var acceptor: End
     /// From the dialler, then from the acceptor; of each, control, then data.
-    private var lanes: (Lane, Lane, Lane, Lane) = (Lane(), Lane(), Lane(), Lane())
+    private var channels: (Channel, Channel, Channel, Channel) = (Channel(), Channel(), Channel(), Channel())
     /// What travels in this direction is lost: from the dialler, from the acceptor.
     var isReset = (false, false)
 
@@ -57,32 +57,32 @@ final class Link {
         }
     }
 
-    subscript(from place: Int, lane: ClusterChannel) -> Lane {
+    subscript(from place: Int, channel: ClusterChannel) -> Channel {
         get {
-            switch (self.isDialler(place), lane) {
-            case (true, .control): self.lanes.0
-            case (true, .data): self.lanes.1
-            case (false, .control): self.lanes.2
-            case (false, .data): self.lanes.3
+            switch (self.isDialler(place), channel) {
+            case (true, .control): self.channels.0
+            case (true, .data): self.channels.1
+            case (false, .control): self.channels.2
+            case (false, .data): self.channels.3
             }
         }
         _modify {
-            switch (self.isDialler(place), lane) {
-            case (true, .control): yield &self.lanes.0
-            case (true, .data): yield &self.lanes.1
-            case (false, .control): yield &self.lanes.2
-            case (false, .data): yield &self.lanes.3
+            switch (self.isDialler(place), channel) {
+            case (true, .control): yield &self.channels.0
+            case (true, .data): yield &self.channels.1
+            case (false, .control): yield &self.channels.2
+            case (false, .data): yield &self.channels.3
             }
         }
     }
 
     func isReset(from place: Int) -> Bool { self.isDialler(place) ? self.isReset.0 : self.isReset.1 }
 
-    /// What is on its way from there never arrives.
+    /// Drops everything in flight from this end.
     func reset(from place: Int) {
         if self.isDialler(place) { self.isReset.0 = true } else { self.isReset.1 = true }
     }
 
-    /// Neither end knows of it any more.
+    /// Both ends are closed.
     var isOver: Bool { self.dialler.isClosed && self.acceptor.isClosed }
 }

@@ -1,8 +1,8 @@
 import Support
 
-/// The ways between machines: which are cut, and how long a message takes.
+/// The directed network paths between machines: which are cut, and their latency.
 struct Paths: Sendable {
-    /// How a seed's network is.
+    /// The latency profile of a seed's network.
     enum Profile: Int, Sendable, CaseIterable {
         /// 0.1 to 1 ms.
         case local
@@ -14,11 +14,11 @@ struct Paths: Sendable {
 
     let profile: Profile
     private let count: Int
-    /// How many faults cut each way.
+    /// The number of faults that cut each path.
     private var cuts: [Int]
-    /// Nanoseconds that the way takes at least.
+    /// The minimum latency of each path, in nanoseconds.
     private var base: [Int64]
-    /// No spikes any more.
+    /// Disables latency spikes.
     var isCalm = false
 
     init(count: Int, profile: Profile, random: inout SeededGenerator) {
@@ -38,7 +38,7 @@ struct Paths: Sendable {
     func isOpenBothWays(_ one: Int, _ other: Int) -> Bool { self.isOpen(one, other) && self.isOpen(other, one) }
 
     mutating func cut(_ from: Int, _ to: Int) { self.cuts[from * self.count + to] += 1 }
-    /// True when nothing cuts that way any more.
+    /// Returns whether the path is open again.
     mutating func repair(_ from: Int, _ to: Int) -> Bool {
         let index = from * self.count + to
         self.cuts[index] = max(0, self.cuts[index] - 1)

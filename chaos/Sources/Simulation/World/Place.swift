@@ -4,41 +4,39 @@ import DequeModule
 import Support
 import TunnelWire
 
-/// What runs of a server: in one place, for it is large and is asked and told something all the time.
+/// A running server. A class, because the node is large and is accessed on every event.
 final class Process {
     var node: ClusterNode
 
     init(_ node: ClusterNode) { self.node = node }
 
-    /// When the timer is due that the node wants.
     var deadline: Instant? { self.node.deadlineInPlace() }
 }
 
 extension ClusterNode {
-    /// As something that might change the node it is read where it stands, without a copy of the whole.
+    /// `mutating`, so that the node is read in place instead of being copied.
     fileprivate mutating func deadlineInPlace() -> Instant? { self.deadline }
 }
 
-/// One machine: its clock and disk, and the server that runs on it or does not.
+/// One machine: its clock, its disk and its server process, if that is running.
 struct Place {
     let index: Int
     let name: ServerName
     let address: PeerAddress
     var clock: SimulatedClock
     var disk: SimulatedDisk
-    /// How many processes there have been.
-    var life = 0
-    /// Its process, if there is one.
+    /// How many processes have been started.
+    var incarnation = 0
     var process: Process?
     var instance = WireID(high: 0, low: 0)
-    /// False: the machine itself is dead, nothing answers.
+    /// False when the machine itself is down and answers nothing.
     var isMachineUp = true
     var isPaused = false
-    /// It says good-bye and stops soon.
+    /// It has announced its shutdown and stops soon.
     var isLeaving = false
     /// What arrived while it was paused.
     var backlog: Deque<WorldEvent> = []
-    /// When the timer is due that counts.
+    /// When the current timer is due; other scheduled timers are obsolete.
     var timerAt: Int64?
     /// How often in a row a timer was due again at once.
     var spins = 0
@@ -47,8 +45,8 @@ struct Place {
     static let calmWrites: ClosedRange<Duration> = .milliseconds(1) ... .milliseconds(5)
     /// The next write fails.
     var failsNextWrite = false
-    /// An old copy of the disk was put back: its map of ports, settled up to here, is not to be trusted, and nothing short of a
-    /// newer one shows it. Until then nothing is bound: that is a promise which no such copy can keep.
+    /// The settled ballot of a restored old copy of the disk. Its ports may be outdated, which only a newer ballot reveals, so
+    /// nothing is bound until then: no server could keep the listener invariant with such a copy.
     var untrusted: Ballot?
     /// Listeners on mapped ports.
     var bound: [UInt16: MappedPort] = [:]
@@ -66,7 +64,6 @@ struct Place {
     }
 
     var isRunning: Bool { self.process != nil }
-    /// A copy, to look at.
     var node: ClusterNode? { self.process?.node }
     var voter: Voter { Voter(name: self.name, id: self.disk.id) }
 

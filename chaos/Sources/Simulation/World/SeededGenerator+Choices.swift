@@ -1,7 +1,7 @@
 import Support
 
 extension SeededGenerator {
-    /// A source of its own: what is drawn from it does not move this one.
+    /// An independent generator: drawing from it does not advance this one.
     mutating func fork() -> SeededGenerator { SeededGenerator(seed: self.next()) }
 
     /// A number from 0 up to, not including, 1.
@@ -12,7 +12,7 @@ extension SeededGenerator {
     /// A number from 0 up to, not including, `bound`, which is at least 1.
     mutating func below(_ bound: Int) -> Int { Int(truncatingIfNeeded: self.next() % UInt64(max(1, bound))) }
 
-    /// A span in nanoseconds.
+    /// A duration in nanoseconds.
     mutating func span(_ range: ClosedRange<Duration>) -> Int64 {
         let low = range.lowerBound.wholeNanoseconds
         let high = range.upperBound.wholeNanoseconds

@@ -10,7 +10,7 @@ struct SimulatedClock: Sendable {
         Instant(nanoseconds: self.offset + Int64((Double(time) * self.rate).rounded(.down)))
     }
 
-    /// The first time of the world at which it shows `moment` or later.
+    /// The earliest simulated time at which it shows `moment` or later.
     func time(of moment: Instant) -> Int64 {
         // Far-away moments stay far away without overflowing.
         let shown = Double(moment.nanoseconds) - Double(self.offset)

@@ -1,7 +1,7 @@
 import ClusterCore
 import TunnelWire
 
-/// What one server has on disk: one record, written whole. Writes reach the disk in order; one that waits is overtaken by a
+/// One server's disk: a single record that is written atomically. Writes complete in order, and a queued one is replaced by a
 /// newer one.
 struct SimulatedDisk: Sendable {
     struct Write: Sendable {
@@ -31,7 +31,7 @@ struct SimulatedDisk: Sendable {
     }
 
     /// The write under way is durable. Returns its ticket, and whether another one begins.
-    mutating func finish() -> (ticket: UInt64, goesOn: Bool)? {
+    mutating func finish() -> (ticket: UInt64, continues: Bool)? {
         guard let done = self.writing else { return nil }
         self.durable = done.state
         self.writing = self.waiting
@@ -39,7 +39,7 @@ struct SimulatedDisk: Sendable {
         return (done.ticket, self.writing != nil)
     }
 
-    /// The process is gone. What was being written is on disk or is not; what waited is lost.
+    /// The process has died. The write in progress may or may not be on disk; the queued one is lost.
     mutating func crash(keepsWrite: Bool) {
         if keepsWrite, let write = self.writing { self.durable = write.state }
         self.writing = nil
@@ -48,7 +48,7 @@ struct SimulatedDisk: Sendable {
 
     mutating func keepCopy() { self.old = self.durable }
 
-    /// Puts another record in the place of the present one.
+    /// Overwrites the durable record.
     mutating func replace(with state: StoredState) { self.durable = state }
 
     /// A new, empty state directory.

@@ -3,7 +3,7 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// What processes want done.
+/// Performing the nodes' actions.
 extension World {
     mutating func perform(_ action: ClusterAction, _ place: Int) {
         self.digest.add(action.kind)
@@ -25,7 +25,7 @@ extension World {
         case .portsChanged(let ports): self.bind(place, ports)
         case .unbind(let port, let token): self.unbind(place, port, token)
         case .answered(let id, let outcome): self.answered(id, outcome, place)
-        // Clients that are asked to go, or to show that they live: no matter of agreement.
+        // These only affect client sessions, which are not simulated.
         case .challenge, .spread: break
         }
     }
@@ -37,18 +37,19 @@ extension World {
         self.digest.add(peer << 8 | message.kind)
         self.coverage.count(message)
         switch message {
-        case .election(.voteReply), .election(.voteRequest), .assignments(.written): self.checkPromise(message, place, name)
+        case .election(.voteReply), .election(.voteRequest), .assignments(.written):
+            self.checkAcknowledgement(message, place, name)
         default: break
         }
         self.transmit(message, from: place, to: peer)
     }
 
-    private mutating func checkPromise(_ message: ClusterMessage, _ place: Int, _ name: ServerName) {
+    private mutating func checkAcknowledgement(_ message: ClusterMessage, _ place: Int, _ name: ServerName) {
         switch message {
         case .election(let message):
             self.violate(.oneVote, self.checks.votes.sent(message, by: self.places[place].voter, to: name))
-            self.violate(.monotonic, self.checks.disks.promises(message, self.places[place], to: name))
-        case .assignments(let message): self.violate(.monotonic, self.checks.disks.promises(message, self.places[place]))
+            self.violate(.monotonic, self.checks.disks.checkDurable(message, self.places[place], to: name))
+        case .assignments(let message): self.violate(.monotonic, self.checks.disks.checkDurable(message, self.places[place]))
         case .membership, .registry, .duty: break
         }
     }
@@ -61,12 +62,12 @@ extension World {
             return self.violate(.registry, "\(self.places[place].name) knows a member \(view.name), which does not exist")
         }
         self.checks.registry.member(view.state, subject, seenBy: place)
-        let isWell = self.places[subject].isRunning && !self.places[subject].isLeaving
+        let isUp = self.places[subject].isRunning && !self.places[subject].isLeaving
         switch view.state {
-        case .suspect: if isWell { self.coverage.falseSuspicions += 1 } else { self.coverage.suspicions += 1 }
+        case .suspect: if isUp { self.coverage.falseSuspicions += 1 } else { self.coverage.suspicions += 1 }
         case .dead:
-            if isWell { self.coverage.falseDeaths += 1 } else { self.coverage.deaths += 1 }
-            if isWell {
+            if isUp { self.coverage.falseDeaths += 1 } else { self.coverage.deaths += 1 }
+            if isUp {
                 self.violate(.convergence, self.checks.convergence.dead(view.name, saidBy: self.places[place].name, at: self.now))
             }
         case .alive, .left, .restarting: break
@@ -83,7 +84,7 @@ extension World {
         self.violate(.registry, self.checks.registry.changed(index, key, record, seenBy: self.places[place].name, place))
     }
 
-    /// A server's own entry is another one now.
+    /// Changes one of a server's own entries.
     mutating func set(_ key: RegistryKey, _ record: RegistryRecord?, at place: Int) {
         guard self.places[place].isRunning else { return }
         self.checks.registry.set(place, key, record)
@@ -101,12 +102,14 @@ extension World {
     private mutating func lead(_ leadership: Leadership, _ place: Int) {
         guard leadership.role == .leader else { return }
         let server = self.places[place]
-        self.violate(.oneLeader, self.checks.leaders.leads(place, life: server.life, name: server.name, term: leadership.term))
+        self.violate(
+            .oneLeader,
+            self.checks.leaders.leads(place, incarnation: server.incarnation, name: server.name, term: leadership.term))
     }
 
     // MARK: Agreement
 
-    /// What was agreed on in this step is looked at before anybody is told of it: a leader commits and answers at once.
+    /// Checks this step's commits before its actions are performed, because a leader commits and answers in the same step.
     mutating func agree(_ actions: [ClusterAction], _ place: Int) {
         var isSettled = false
         for action in actions {
@@ -120,13 +123,15 @@ extension World {
         if isSettled { self.settled(place) }
     }
 
-    /// What is known to be kept by a quorum is another state now; the leader knows it first.
+    /// A server's committed state has changed; the leader is the first to know.
     private mutating func settled(_ place: Int) {
         guard let ballot = self.places[place].process?.node.stored.settled, ballot > .zero,
             let state = self.checks.ballots.state(of: ballot)
         else { return }
         let server = self.places[place]
-        if self.checks.leaders.isLeader(place, life: server.life, of: ballot.term), self.checks.commits.isNew(ballot) {
+        if self.checks.leaders.isLeader(place, incarnation: server.incarnation, of: ballot.term),
+            self.checks.commits.isNew(ballot)
+        {
             self.coverage.commits += 1
             self.violate(.quorum, self.checks.voters.hasQuorum(ballot, state.voters, leader: server.name))
             self.violate(.assignments, self.checks.commits.committed(ballot, state, at: self.now))
@@ -135,7 +140,7 @@ extension World {
         }
     }
 
-    /// A voter set that a server goes by from now on, in memory.
+    /// Records the voter set that a server now holds in memory.
     mutating func hold(_ place: Int, _ state: StoredState) {
         guard self.checks.voters.holds(place, self.places[place].voter, state) else { return }
         self.coverage.voterSets += 1

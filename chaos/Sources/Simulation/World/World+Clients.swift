@@ -3,9 +3,9 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// What clients do.
+/// The simulated clients.
 extension World {
-    mutating func nextClientDeed() {
+    mutating func nextClientAction() {
         guard !self.clients.isOver else { return }
         self.plan(.clients, after: self.clientRandom.span(self.clients.spacing))
         let running = self.places.indices.filter {
@@ -17,8 +17,8 @@ extension World {
         self.act(client, server, self.clientRandom.below(100))
     }
 
-    /// Clients come back with a new installation at some server, and with the old one at `place`: whoever was asked before is
-    /// asked there again.
+    /// A client requests a port with a new installation on another server, while earlier clients repeat their requests with their
+    /// old installations on `place`.
     mutating func rush(_ place: Int) {
         let running = self.places.indices.filter {
             self.places[$0].isRunning && !self.places[$0].isLeaving && !self.places[$0].isPaused
@@ -49,7 +49,7 @@ extension World {
         case 50..<60: if let old = self.clientRandom.pick(servers) { self.connect(client, old) }
         case 60..<90: self.requestPort(client, self.clientRandom.pick(servers) ?? server)
         case 90..<94:
-            // The same question at two servers at once.
+            // The same request on two servers at once.
             self.requestPort(client, server)
             if let other = self.clientRandom.pick(servers) { self.requestPort(client, other) }
         case 94..<97: self.withdrawSome()
@@ -106,7 +106,7 @@ extension World {
         return id
     }
 
-    /// An operator wants something at a server.
+    /// An operator runs a command on a server.
     @discardableResult
     mutating func administer(_ command: ClusterCommand, at place: Int) -> UInt64 {
         self.lastRequest += 1

@@ -1,7 +1,7 @@
 import ClusterCore
 import TunnelWire
 
-/// How links come to be and end.
+/// Establishing and ending links.
 extension World {
     func slot(_ place: Int, _ peer: Int) -> Int { self.ends[place * self.count + peer] }
 
@@ -27,7 +27,7 @@ extension World {
         self.queue.push(.dial(from: from, to: to, at: at), at: at)
     }
 
-    /// Again after the backoff, which doubles.
+    /// Redials after the backoff, which doubles.
     mutating func planRedial(_ from: Int, _ to: Int, after span: Int64 = 0) {
         let index = from * self.count + to
         let backoff = self.dials[index].backoff
@@ -48,11 +48,11 @@ extension World {
         }
         let trip = self.delay(from, to) + self.delay(to, from)
         guard self.places[to].isRunning else {
-            self.plan(.refused(from: from, life: self.places[from].life, by: to), after: trip)
+            self.plan(.refused(from: from, incarnation: self.places[from].incarnation, by: to), after: trip)
             return self.planRedial(from, to, after: trip)
         }
         let reference = self.newLink(from, to)
-        // One round trip for TCP, one for TLS; the dialler proves first.
+        // One round trip for TCP, one for TLS; the dialler authenticates first.
         let handshake = trip * 2 + self.delay(from, to)
         self.dials[index].settingUpUntil = self.now + handshake * 2
         self.dials[to * self.count + from].settingUpUntil = self.now + handshake * 2
@@ -63,8 +63,9 @@ extension World {
     private mutating func newLink(_ from: Int, _ to: Int) -> LinkReference {
         self.linkSerial += 1
         let link = Link(
-            serial: self.linkSerial, dialler: Link.End(place: from, life: self.places[from].life, heardAt: self.now),
-            acceptor: Link.End(place: to, life: self.places[to].life, heardAt: self.now))
+            serial: self.linkSerial,
+            dialler: Link.End(place: from, incarnation: self.places[from].incarnation, heardAt: self.now),
+            acceptor: Link.End(place: to, incarnation: self.places[to].incarnation, heardAt: self.now))
         if let slot = self.freeLinks.popLast() {
             self.links[slot] = link
             return LinkReference(slot: slot, serial: link.serial)
@@ -76,7 +77,8 @@ extension World {
     // MARK: Up
 
     mutating func linkUp(_ reference: LinkReference, _ place: Int) {
-        guard let link = self.link(reference), !link[end: place].isClosed, self.isAlive(place, link[end: place].life) else {
+        guard let link = self.link(reference), !link[end: place].isClosed, self.isAlive(place, link[end: place].incarnation)
+        else {
             return
         }
         let peer = link.other(place)
@@ -95,8 +97,8 @@ extension World {
             self.dials[peer * self.count + place].backoff = DialState.shortest
         } else {
             let trip = self.delay(place, peer)
-            for lane in [ClusterChannel.control, .data] {
-                self.links[reference.slot]?[from: place, lane].lastArrival = self.now + trip
+            for channel in [ClusterChannel.control, .data] {
+                self.links[reference.slot]?[from: place, channel].lastArrival = self.now + trip
             }
             self.plan(.linkUp(link: reference, at: peer), after: trip)
         }
@@ -120,11 +122,13 @@ extension World {
         self.feed(.dataLinked(self.places[link.other(place)].name), to: place)
     }
 
-    /// A new link takes the place of one whose end the process has not heard of. True when the process need not know:
-    /// between the first link and the last nothing is said.
+    /// Replaces a link whose end the process has not noticed. Returns true if the process is not told, as happens when the links
+    /// overlap: it hears only of the first link and the last.
     private mutating func replace(_ place: Int, _ peer: Int, with link: Link) -> Bool {
-        guard let old = self.reference(place, peer), let life = self.link(old)?[end: peer].life else { return false }
-        let isSilent = life == link[end: peer].life && self.networkRandom.chance(0.5)
+        guard let old = self.reference(place, peer), let incarnation = self.link(old)?[end: peer].incarnation else {
+            return false
+        }
+        let isSilent = incarnation == link[end: peer].incarnation && self.networkRandom.chance(0.5)
         if isSilent {
             self.coverage.silentReplacements += 1
             self.close(old, place)
@@ -134,9 +138,9 @@ extension World {
         return isSilent
     }
 
-    // MARK: Over
+    // MARK: Down
 
-    /// The process gets to know that its link is gone.
+    /// Tells the process that its link has ended.
     mutating func end(_ reference: LinkReference, _ place: Int, _ ending: LinkEnding) {
         guard let link = self.link(reference), link[end: place].isUp, !link[end: place].isClosed else { return }
         let peer = link.other(place)
@@ -158,7 +162,7 @@ extension World {
         self.freeLinks.append(reference.slot)
     }
 
-    /// The other end hears of the end: behind all that was sent, or at once while that is lost.
+    /// Notifies the other end of the close: after all data in flight, or at once if that data is dropped.
     mutating func finish(_ reference: LinkReference, _ place: Int, announced: Bool, isOrdered: Bool) {
         guard let link = self.link(reference), !link[end: link.other(place)].isClosed else { return }
         let peer = link.other(place)
@@ -171,7 +175,7 @@ extension World {
         self.plan(.arrival(link: reference, from: place, .control, .finish(announced: announced)), after: after)
     }
 
-    /// A link breaks on its way: both ends hear of it, or one does and the other finds out.
+    /// Breaks a link. Either both ends are notified, or one is and the other has to detect it.
     mutating func breakLink(_ one: Int, _ other: Int, bothHear: Bool) {
         guard let reference = self.reference(one, other) else { return }
         self.links[reference.slot]?.reset(from: one)
@@ -182,7 +186,7 @@ extension World {
 
     // MARK: Silence
 
-    /// An end that hears nothing for this long gives its link up.
+    /// An end closes its link after this long without a message.
     static let silence: Int64 = 4_000_000_000
 
     mutating func watch() {

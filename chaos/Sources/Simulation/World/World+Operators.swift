@@ -3,20 +3,20 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// What operators do: they change voters one at a time, and only so that enough of those who remain have their disks.
+/// The simulated operators. They change one voter at a time, and only if a quorum of the new set has its disks.
 extension World {
-    mutating func nextOperatorDeed() {
+    mutating func nextOperatorAction() {
         guard !self.operators.isOver else { return }
         self.plan(.operators, after: self.clientRandom.span(.seconds(4) ... .seconds(40)))
         let running = self.places.indices.filter {
             self.places[$0].isRunning && !self.places[$0].isPaused && !self.places[$0].isLeaving
         }
         guard let place = self.clientRandom.pick(running), let voters = self.checks.commits.latest?.voters else { return }
-        let strangers = self.places.filter { $0.isRunning && !voters.contains($0.voter) }
+        let learners = self.places.filter { $0.isRunning && !voters.contains($0.voter) }
         let draw = self.clientRandom.below(10)
         var command: ClusterCommand?
-        if draw < 6, let stranger = self.clientRandom.pick(strangers), self.isSafe(voters, adding: stranger) {
-            command = .addVoter(stranger.name)
+        if draw < 6, let learner = self.clientRandom.pick(learners), self.isSafe(voters, adding: learner) {
+            command = .addVoter(learner.name)
         } else if draw < 8, let voter = self.clientRandom.pick(voters.voters), self.isSafe(voters, removing: voter) {
             command = .removeVoter(voter.name)
         } else if draw >= 8 {
@@ -29,7 +29,7 @@ extension World {
         self.administer(command, at: place)
     }
 
-    /// A command that was not answered is not left lying about until it does harm.
+    /// Withdraws unanswered commands, which might no longer be safe when they finally run.
     private mutating func withdrawOldCommands() {
         for (id, question) in self.checks.answers.open.sorted(by: { $0.key < $1.key }) {
             guard case .command = question.request, !self.places[question.place].isPaused else { continue }

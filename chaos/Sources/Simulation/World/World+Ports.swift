@@ -3,7 +3,7 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// The listeners on mapped ports, as a server's driver keeps them.
+/// The listeners on mapped ports, as a real server manages them.
 extension World {
     /// Listens on every port of the map, and on no other but those that are being closed.
     mutating func bind(_ place: Int, _ ports: [MappedPort]) {
@@ -27,7 +27,7 @@ extension World {
         for mapped in ports where bound[mapped.port] == mapped { self.checkListeners(place, mapped) }
     }
 
-    /// No two servers lead one port to different targets.
+    /// Checks that no two servers forward one port to different targets.
     private mutating func checkListeners(_ place: Int, _ mapped: MappedPort) {
         for other in self.places where other.index != place && other.isRunning {
             guard let theirs = other.bound[mapped.port] else { continue }
@@ -40,7 +40,7 @@ extension World {
         self.coverage.unbinds += 1
         self.places[place].closing[port] = token
         let after = self.networkRandom.span(.zero ... .seconds(2))
-        self.plan(.closed(place: place, life: self.places[place].life, port: port, token: token), after: after)
+        self.plan(.closed(place: place, incarnation: self.places[place].incarnation, port: port, token: token), after: after)
     }
 
     mutating func closed(_ place: Int, _ port: UInt16, _ token: Ballot) {

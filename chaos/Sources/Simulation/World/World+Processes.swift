@@ -2,23 +2,23 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// How processes start, work and end.
+/// Starting, running and stopping processes.
 extension World {
     // MARK: Starting
 
     mutating func start(_ place: Int, _ choice: DiskChoice) {
         guard !self.places[place].isRunning else { return }
-        if self.places[place].life > 0 { self.coverage.restarts += 1 }
+        if self.places[place].incarnation > 0 { self.coverage.restarts += 1 }
         self.prepareDisk(place, choice)
         self.places[place].isMachineUp = true
-        self.places[place].life += 1
+        self.places[place].incarnation += 1
         self.places[place].instance = .random(using: &self.nodeRandom)
         let node = ClusterNode(
             configuration: self.configuration(of: place), stored: self.places[place].disk.durable,
             now: self.places[place].clock.reading(at: self.now), rng: &self.nodeRandom)
-        self.note { "\($0.places[place].name) starts (life \($0.places[place].life), disk: \(choice))" }
+        self.note { "\($0.places[place].name) starts (incarnation \($0.places[place].incarnation), disk: \(choice))" }
         self.violate(.monotonic, self.checks.disks.started(self.places[place], node.stored))
-        self.checks.registry.started(place, life: self.places[place].life, generation: node.stored.generation)
+        self.checks.registry.started(place, incarnation: self.places[place].incarnation, generation: node.stored.generation)
         self.checks.ballots.started(place)
         self.places[place].process = Process(node)
         self.bind(place, node.mappedPorts)
@@ -34,13 +34,15 @@ extension World {
         let server = self.places[place]
         return ClusterConfiguration(
             name: server.name, id: server.disk.id, instance: server.instance, addresses: [server.address],
-            peers: self.places.prefix(self.founders).map(\.address), ports: [self.clients.ports],
+            peers: self.places.prefix(self.bootstrapCount).map(\.address), ports: [self.clients.ports],
             portRetention: self.plan.retention ?? self.clients.retention, software: "simulated",
             mutation: Mutation(self.plan.mutant))
     }
 
-    /// Founders dial each other; those who join later dial everybody.
-    private func dials(_ place: Int, _ peer: Int) -> Bool { peer != place && (peer < self.founders || place >= self.founders) }
+    /// Bootstrap peers dial each other; servers that join later dial all others.
+    private func dials(_ place: Int, _ peer: Int) -> Bool {
+        peer != place && (peer < self.bootstrapCount || place >= self.bootstrapCount)
+    }
 
     private mutating func prepareDisk(_ place: Int, _ choice: DiskChoice) {
         switch choice {
@@ -58,8 +60,8 @@ extension World {
         self.coverage.wipedDisks += 1
     }
 
-    /// An old copy of a voter's disk breaks every consensus. So only what no promise hangs on is rolled back: the generation;
-    /// and all of it on a server that has no vote, wherever one looks.
+    /// An old copy of a voter's disk breaks any consensus protocol. So a voter has only its generation rolled back, and the whole
+    /// state is rolled back only on a server that is in no voter set.
     private mutating func rollBack(_ place: Int) {
         guard let present = self.places[place].disk.durable, let old = self.places[place].disk.old else { return }
         var state = present
@@ -76,7 +78,7 @@ extension World {
 
     // MARK: Ending
 
-    /// The process ends without a word. Its machine says that for it, unless that is dead as well.
+    /// Kills the process. Its machine closes the connections, unless it dies too.
     mutating func kill(_ place: Int, withMachine: Bool) {
         guard self.places[place].isRunning else { return }
         self.note { "\($0.places[place].name) \(withMachine ? "is gone with its machine" : "is killed")" }
@@ -91,7 +93,7 @@ extension World {
         self.checks.answers.dropped(place: place)
     }
 
-    /// It has said good-bye to all and stops.
+    /// Stops a process that has announced its shutdown.
     mutating func finishLeaving(_ place: Int) {
         self.note { "\($0.places[place].name) stops" }
         self.endLinks(of: place) { world, reference in
@@ -114,9 +116,9 @@ extension World {
         }
     }
 
-    // MARK: Working
+    // MARK: Running
 
-    /// Tells a process something, and does what it wants.
+    /// Passes an event to a process and performs its actions.
     mutating func feed(_ event: ClusterEvent, to place: Int) {
         let reading = self.places[place].clock.reading(at: self.now)
         guard let actions = self.places[place].process?.node.on(event, now: reading, rng: &self.nodeRandom) else { return }
@@ -161,20 +163,20 @@ extension World {
 
     private mutating func beginWrite(_ place: Int) {
         let span = self.networkRandom.span(self.places[place].writeTime)
-        self.plan(.written(place: place, life: self.places[place].life), after: span)
+        self.plan(.written(place: place, incarnation: self.places[place].incarnation), after: span)
     }
 
-    mutating func written(_ place: Int, _ life: Int) {
-        guard self.isAlive(place, life) else { return }
+    mutating func written(_ place: Int, _ incarnation: Int) {
+        guard self.isAlive(place, incarnation) else { return }
         if self.places[place].failsNextWrite {
             self.coverage.count(.failedWrite)
             self.note { "\($0.places[place].name): a write fails" }
             self.kill(place, withMachine: false)
             return self.plan(.start(place: place, .own), after: self.faultRandom.span(.milliseconds(100) ... .seconds(5)))
         }
-        guard let (ticket, goesOn) = self.places[place].disk.finish() else { return }
-        if goesOn { self.beginWrite(place) }
+        guard let (ticket, continues) = self.places[place].disk.finish() else { return }
+        if continues { self.beginWrite(place) }
         self.durable(place)
-        self.plan(.tell(place: place, life: life, .stored(ticket: ticket)), after: 0)
+        self.plan(.tell(place: place, incarnation: incarnation, .stored(ticket: ticket)), after: 0)
     }
 }

@@ -3,9 +3,9 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// What scripts do with a world in which nothing happens by itself.
+/// Helpers for scripted runs.
 extension World {
-    /// Goes on until `holds`, for `limit` at most. False: it never did.
+    /// Runs until `holds` is true, for at most `limit`. Returns whether it became true.
     mutating func run(upTo limit: Duration, until holds: (World) -> Bool) -> Bool {
         let end = self.now + limit.wholeNanoseconds
         while !holds(self) {
@@ -15,18 +15,18 @@ extension World {
         return true
     }
 
-    /// The place that leads and serves, if there is exactly one.
+    /// The machine of the serving leader, if there is exactly one.
     var leader: Int? {
         let leaders = self.places.filter { $0.node?.leadership.role == .leader && $0.node?.leadership.isServing == true }
         return leaders.count == 1 ? leaders.first?.index : nil
     }
 
-    /// A place hears this as if a peer had sent it just now.
+    /// Delivers a message to a machine as if a peer had just sent it.
     mutating func inject(_ message: ClusterMessage, from peer: Int, to place: Int) {
         self.feed(.received(message, from: self.places[peer].name), to: place)
     }
 
-    /// Cuts both ways between a place and all others. The number is for `mend`.
+    /// Cuts all paths between a machine and the others. Returns the number to pass to `repair`.
     mutating func isolate(_ place: Int) -> Int {
         let others = self.places.indices.filter { $0 != place }
         self.cut(others.flatMap { [($0, place), (place, $0)] }, for: nil)

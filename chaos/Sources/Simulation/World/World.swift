@@ -3,21 +3,21 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// A cluster in one process: machines with clocks that differ, disks that are slow, links with TCP's faults, clients,
-/// operators, and faults. Everything comes from one seed: a seed replayed gives the same run, event for event.
+/// A cluster in one process: machines with drifting clocks and slow disks, links with TCP's failure modes, clients, operators and
+/// faults. Everything derives from one seed, so a seed replays the same run, event for event.
 package struct World {
     let plan: SimulationPlan
-    /// Nanoseconds since the world began.
+    /// Simulated nanoseconds.
     package internal(set) var now: Int64 = 0
     var places: [Place] = []
     var indices: [ServerName: Int] = [:]
-    /// How many places the configuration names as peers; those behind them join later.
-    let founders: Int
+    /// How many machines are configured as peers; the remaining ones join later.
+    let bootstrapCount: Int
     var paths: Paths
     var links: [Link?] = []
     var freeLinks: [Int] = []
     var linkSerial: UInt64 = 0
-    /// The slot of the link that a place's process has with a peer; -1: none. Row by row.
+    /// For each (machine, peer), the slot of their link, or -1. Row-major.
     var ends: [Int]
     var dials: [DialState]
     var queue = EventQueue<WorldEvent>()
@@ -34,19 +34,19 @@ package struct World {
     package internal(set) var events: UInt64 = 0
     package internal(set) var violations: [Violation] = []
     package internal(set) var trace: TraceLog?
-    /// Every message that was sent, for scripts.
+    /// Whether to record every message that is sent, for scripts.
     package var recordsMessages = false
     package internal(set) var messages: [SentMessage] = []
-    /// What `set`, `request` and `administer` were told.
+    /// The answers to `request` and `administer` in a scripted run.
     package internal(set) var answers: [UInt64: RequestOutcome] = [:]
     var lastRequest: UInt64 = 0
 
     package init(_ plan: SimulationPlan) {
         self.plan = plan
         var random = SeededGenerator(seed: plan.seed &* 0x9e37_79b9 &+ 0x51ed)
-        self.founders = plan.nodes ?? 3 + random.below(5)
-        let extra = plan.isScripted || self.founders > 20 ? 0 : random.below(3)
-        let count = self.founders + extra
+        self.bootstrapCount = plan.nodes ?? 3 + random.below(5)
+        let extra = plan.isScripted || self.bootstrapCount > 20 ? 0 : random.below(3)
+        let count = self.bootstrapCount + extra
         let profile = plan.isScripted ? .local : Paths.Profile.allCases[random.below(3)]
         self.paths = Paths(count: count, profile: profile, random: &random)
         self.ends = Array(repeating: -1, count: count * count)
@@ -86,7 +86,7 @@ package struct World {
 
     mutating func plan(_ event: WorldEvent, after span: Int64) { self.queue.push(event, at: self.now + max(0, span)) }
 
-    /// Goes on until `time`, or until something is wrong.
+    /// Runs until `time`, or until an invariant is violated.
     mutating func run(until time: Int64) {
         while self.violations.isEmpty, let at = self.queue.nextAt, at <= time, let (_, event) = self.queue.pop() {
             self.now = at
@@ -104,7 +104,7 @@ package struct World {
         self.note { _ in "VIOLATION of \(invariant.rawValue): \(what)" }
     }
 
-    /// Nothing is put into words unless somebody reads it.
+    /// The text is built only if there is a trace.
     mutating func note(_ text: (World) -> String) {
         guard self.trace != nil else { return }
         let line = text(self)
@@ -120,39 +120,41 @@ package struct World {
         }
         switch event {
         case .timer(let place, let at): self.timer(place, at)
-        case .arrival(let link, let from, let lane, let parcel): self.arrive(link, from, lane, parcel)
-        case .read(let link, let from, let parcel): self.read(link, from, parcel)
+        case .arrival(let link, let from, let channel, let packet): self.arrive(link, from, channel, packet)
+        case .read(let link, let from, let packet): self.read(link, from, packet)
         case .flush(let link, let from): self.flush(link, from)
         case .linkUp(let link, let place): self.linkUp(link, place)
         case .dataUp(let link, let place): self.dataUp(link, place)
         case .linkEnd(let link, let place, let ending): self.end(link, place, ending)
         case .dial(let from, let to, let at): self.dial(from, to, at)
-        case .refused(let from, let life, let to):
-            if self.isAlive(from, life) { self.feed(.dialRefused(self.places[to].name), to: from) }
+        case .refused(let from, let incarnation, let to):
+            if self.isAlive(from, incarnation) { self.feed(.dialRefused(self.places[to].name), to: from) }
         case .watch: self.watch()
-        case .written(let place, let life): self.written(place, life)
+        case .written(let place, let incarnation): self.written(place, incarnation)
         case .resume(let place): self.resume(place)
         case .start(let place, let choice): self.start(place, choice)
-        case .stop(let place, let life): if self.isAlive(place, life) { self.finishLeaving(place) }
+        case .stop(let place, let incarnation): if self.isAlive(place, incarnation) { self.finishLeaving(place) }
         case .repair(let cut): self.repair(cut)
         case .calmDisk(let place): self.places[place].writeTime = Place.calmWrites
-        case .tell(let place, let life, let event): if self.isAlive(place, life) { self.feed(event, to: place) }
-        case .closed(let place, let life, let port, let token):
-            if self.isAlive(place, life) { self.closed(place, port, token) }
+        case .tell(let place, let incarnation, let event): if self.isAlive(place, incarnation) { self.feed(event, to: place) }
+        case .closed(let place, let incarnation, let port, let token):
+            if self.isAlive(place, incarnation) { self.closed(place, port, token) }
         case .fault: self.nextFault()
-        case .clients: self.nextClientDeed()
+        case .clients: self.nextClientAction()
         case .rush(let place): self.rush(place)
-        case .operators: self.nextOperatorDeed()
+        case .operators: self.nextOperatorAction()
         }
     }
 
-    func isAlive(_ place: Int, _ life: Int) -> Bool { self.places[place].life == life && self.places[place].isRunning }
+    func isAlive(_ place: Int, _ incarnation: Int) -> Bool {
+        self.places[place].incarnation == incarnation && self.places[place].isRunning
+    }
 
     private mutating func resume(_ place: Int) {
         guard self.places[place].isPaused else { return }
         self.places[place].isPaused = false
-        self.note { "\($0.places[place].name) goes on, \($0.places[place].backlog.count) events late" }
-        // Its driver reads what has come in before it judges that a link is silent.
+        self.note { "\($0.places[place].name) resumes, \($0.places[place].backlog.count) events late" }
+        // The real driver reads pending input before it declares a link silent.
         self.hearEverybody(place)
         while !self.places[place].isPaused, let event = self.places[place].backlog.popFirst() {
             self.events += 1
@@ -162,14 +164,14 @@ package struct World {
 }
 
 extension WorldEvent {
-    /// The place whose process has to run for this to happen.
+    /// The machine whose process must be running to handle this event.
     fileprivate var process: Int? {
         switch self {
         case .timer(let place, _), .linkUp(_, let place), .dataUp(_, let place), .linkEnd(_, let place, _),
             .stop(let place, _), .tell(let place, _, _), .closed(let place, _, _, _):
             place
         case .dial(let from, _, _), .refused(let from, _, _): from
-        // Whose process reads is known only with the link.
+        // The reading process can only be found through the link.
         case .arrival, .read, .flush, .watch, .written, .resume, .start, .repair, .calmDisk, .fault, .clients, .rush, .operators:
             nil
         }

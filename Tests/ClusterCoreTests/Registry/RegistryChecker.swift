@@ -4,15 +4,15 @@ import TunnelWire
 @testable import ClusterCore
 
 /// Knows all that the owners ever published, and what each server was seen to hold.
-struct RegistryJudge {
-    private struct Life: Hashable {
+struct RegistryChecker {
+    private struct Generation: Hashable {
         var owner: ServerName
         var generation: UInt64
     }
 
     private struct Place: Hashable {
         var observer: ServerName
-        var life: Life
+        var origin: Generation
         var key: RegistryKey
     }
 
@@ -21,9 +21,9 @@ struct RegistryJudge {
         var record: RegistryRecord?
     }
 
-    /// By life, then version.
-    private var history: [Life: [UInt64: Published]] = [:]
-    private var latest: [Life: [RegistryKey: UInt64]] = [:]
+    /// By generation, then version.
+    private var history: [Generation: [UInt64: Published]] = [:]
+    private var latest: [Generation: [RegistryKey: UInt64]] = [:]
     /// The highest version of a key that a server was seen to hold, and whether it holds it still.
     private var held: [Place: (version: UInt64, isHeld: Bool)] = [:]
     private var generations: [[ServerName]: UInt64] = [:]
@@ -31,10 +31,10 @@ struct RegistryJudge {
 
     /// To be called after each change by an owner.
     mutating func published(by owner: ServerName, _ mine: OwnerEntries) {
-        let life = Life(owner: owner, generation: mine.generation)
+        let origin = Generation(owner: owner, generation: mine.generation)
         for (key, entry) in mine.entries {
-            self.history[life, default: [:]][entry.version] = Published(key: key, record: entry.record)
-            self.latest[life, default: [:]][key] = entry.version
+            self.history[origin, default: [:]][entry.version] = Published(key: key, record: entry.record)
+            self.latest[origin, default: [:]][key] = entry.version
         }
     }
 
@@ -55,8 +55,8 @@ struct RegistryJudge {
     }
 
     private mutating func verdict(_ observer: ServerName, _ owner: ServerName, _ entries: OwnerEntries) -> String? {
-        let life = Life(owner: owner, generation: entries.generation)
-        if entries.generation < self.generations[[observer, owner], default: 0] { return "an earlier life came back" }
+        let origin = Generation(owner: owner, generation: entries.generation)
+        if entries.generation < self.generations[[observer, owner], default: 0] { return "an earlier generation came back" }
         self.generations[[observer, owner]] = entries.generation
         if let before = self.versions[[observer, owner]], before.generation == entries.generation,
             before.version > entries.knownVersion.version
@@ -66,18 +66,18 @@ struct RegistryJudge {
         self.versions[[observer, owner]] = entries.knownVersion
         if entries.liveCount != entries.sortedKeys().count { return "the count is wrong" }
         for (key, entry) in entries.entries {
-            let published = self.history[life]?[entry.version]
+            let published = self.history[origin]?[entry.version]
             guard published == Published(key: key, record: entry.record) else {
                 return "\(key.name) at \(entry.version) was never published so"
             }
         }
-        return self.watch(observer, life, entries)
+        return self.watch(observer, origin, entries)
     }
 
     /// Versions of a key only grow, and what is gone comes back only with a higher one.
-    private mutating func watch(_ observer: ServerName, _ life: Life, _ entries: OwnerEntries) -> String? {
+    private mutating func watch(_ observer: ServerName, _ origin: Generation, _ entries: OwnerEntries) -> String? {
         for number in 0..<10 {
-            let place = Place(observer: observer, life: life, key: .sample("k\(number)"))
+            let place = Place(observer: observer, origin: origin, key: .sample("k\(number)"))
             let entry = entries.entries[place.key]
             guard let before = self.held[place] else {
                 if let entry { self.held[place] = (entry.version, true) }
@@ -93,23 +93,23 @@ struct RegistryJudge {
             }
             self.held[place] = (entry.version, true)
         }
-        return self.missing(life, entries)
+        return self.missing(origin, entries)
     }
 
     /// An owner that is forgotten as a whole may come back as a whole, as it was.
     private mutating func forgive(_ observer: ServerName, _ owner: ServerName) {
-        let life = Life(owner: owner, generation: self.generations[[observer, owner], default: 0])
+        let origin = Generation(owner: owner, generation: self.generations[[observer, owner], default: 0])
         for number in 0..<10 {
-            self.held[Place(observer: observer, life: life, key: .sample("k\(number)"))]?.isHeld = true
+            self.held[Place(observer: observer, origin: origin, key: .sample("k\(number)"))]?.isHeld = true
         }
     }
 
     /// A server that has settled at a version holds what the owner had then; it may lack what was overtaken later.
-    private func missing(_ life: Life, _ entries: OwnerEntries) -> String? {
+    private func missing(_ origin: Generation, _ entries: OwnerEntries) -> String? {
         guard entries.isSettled else { return nil }
-        for (key, version) in self.latest[life] ?? [:] where version <= entries.version {
+        for (key, version) in self.latest[origin] ?? [:] where version <= entries.version {
             let entry = entries.entries[key]
-            if entry == nil, self.history[life]?[version]?.record == nil { continue }
+            if entry == nil, self.history[origin]?[version]?.record == nil { continue }
             if entry?.version != version {
                 return "\(key.name) at \(version) is missing, although all up to \(entries.version) is said to be here"
             }

@@ -4,9 +4,9 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Watches a world and says what must never happen.
-struct AgreementJudge {
-    private struct Promise: Hashable {
+/// Checks a world's safety invariants.
+struct AgreementChecker {
+    private struct Vote: Hashable {
         var voter: Voter
         var term: UInt64
     }
@@ -14,12 +14,12 @@ struct AgreementJudge {
     private(set) var violations: [String] = []
     /// How many assignments were told, and how many terms had a leader: a run in which nothing happens proves nothing.
     private(set) var told: [UInt16: [MappedPort]] = [:]
-    private(set) var leaders: [UInt64: (name: ServerName, life: Int)] = [:]
-    private var votes: [Promise: ServerName] = [:]
+    private(set) var leaders: [UInt64: (name: ServerName, incarnation: Int)] = [:]
+    private var votes: [Vote: ServerName] = [:]
     private var settled: [Ballot: AssignmentState] = [:]
-    /// With what a life of a server began: not all that was settled was known to be.
-    private var begun: [ServerName: (life: Int, settled: Ballot)] = [:]
-    /// Ports are taken back in this run.
+    /// Each server's settled ballot at its start, when it may not have known of every commit.
+    private var begun: [ServerName: (incarnation: Int, settled: Ballot)] = [:]
+    /// Ports are reclaimed in this run.
     let isReusing: Bool
 
     init(isReusing: Bool) { self.isReusing = isReusing }
@@ -44,19 +44,19 @@ struct AgreementJudge {
     }
 
     private mutating func led(_ name: ServerName, _ term: UInt64, _ world: AgreementWorld) {
-        let life = world.places[name]?.lives ?? 0
-        if let other = self.leaders[term], other != (name, life) {
+        let incarnation = world.places[name]?.incarnations ?? 0
+        if let other = self.leaders[term], other != (name, incarnation) {
             self.complain("\(other.name) and \(name) both led term \(term)")
         }
-        self.leaders[term] = (name, life)
+        self.leaders[term] = (name, incarnation)
     }
 
     private mutating func voted(_ reply: VoteReply, for candidate: ServerName) {
-        let promise = Promise(voter: reply.voter, term: reply.term)
-        if let other = self.votes[promise], other != candidate {
+        let vote = Vote(voter: reply.voter, term: reply.term)
+        if let other = self.votes[vote], other != candidate {
             self.complain("\(reply.voter.name) voted for \(other) and \(candidate) in term \(reply.term)")
         }
-        self.votes[promise] = candidate
+        self.votes[vote] = candidate
     }
 
     // MARK: Assignments
@@ -75,9 +75,9 @@ struct AgreementJudge {
 
     private mutating func settled(_ name: ServerName, _ world: AgreementWorld) {
         self.compareListeners(name, world)
-        guard let assignments = world.node(name)?.assignments, let life = world.places[name]?.lives else { return }
+        guard let assignments = world.node(name)?.assignments, let incarnation = world.places[name]?.incarnations else { return }
         let ballot = assignments.settledBallot
-        if self.begun[name]?.life != life { self.begun[name] = (life, ballot) }
+        if self.begun[name]?.incarnation != incarnation { self.begun[name] = (incarnation, ballot) }
         guard self.begun[name]?.settled != ballot else { return }
         if let known = self.settled[ballot] {
             if known != assignments.settled { self.complain("\(name) settled another state of \(ballot.inWords) than others") }

@@ -6,7 +6,7 @@ import TunnelWire
 @testable import ClusterCore
 
 @Suite("Joining, leaving and coming back")
-struct MembershipLifeTests {
+struct MembershipLifecycleTests {
     @Test("A new link begins with the whole table, and counts as synced when the other's has come")
     func sync() {
         var script = MembershipScript("a", with: ["b"])
@@ -15,10 +15,10 @@ struct MembershipLifeTests {
             Issue.record("no table")
             return
         }
-        #expect(members == [memberNews("a"), memberNews("b")])
+        #expect(members == [memberUpdate("a"), memberUpdate("b")])
         script.hear(.ack(sequence: 0, updates: []), from: "c")
         #expect(!script.membership.hasSynced(with: "c"))
-        script.hear(.sync(members: [memberNews("c"), memberNews("d")], wantsAnswer: true), from: "c")
+        script.hear(.sync(members: [memberUpdate("c"), memberUpdate("d")], wantsAnswer: true), from: "c")
         #expect(script.membership.hasSynced(with: "c"))
         #expect(script.membership.members.map(\.name) == ["a", "b", "c", "d"])
         let answers = script.take().sent(to: "c").filter { if case .sync(_, false) = $0 { true } else { false } }
@@ -41,7 +41,7 @@ struct MembershipLifeTests {
     func largeTable() {
         var script = MembershipScript("a", with: ["b"])
         let suffix = String(repeating: "x", count: 60)
-        for number in 0..<250 { script.hear(memberNews("m\(number).\(suffix)"), from: "b") }
+        for number in 0..<250 { script.hear(memberUpdate("m\(number).\(suffix)"), from: "b") }
         _ = script.take()
         script.link("c")
         let parts = script.take().sent(to: "c")
@@ -52,10 +52,10 @@ struct MembershipLifeTests {
         #expect(script.take().sent(to: "c").count >= parts.count)
     }
 
-    @Test("News ride along with other messages, bounded and not for ever")
+    @Test("Updates are piggybacked on other messages, a bounded number of times")
     func piggyback() {
         var script = MembershipScript("a", with: ["b"])
-        for number in 0..<200 { script.hear(memberNews("m\(number)"), from: "b") }
+        for number in 0..<200 { script.hear(memberUpdate("m\(number)"), from: "b") }
         _ = script.take()
         var told: [ServerName: Int] = [:]
         for sequence in 0..<2_000 {
@@ -70,7 +70,7 @@ struct MembershipLifeTests {
         #expect(told.values.allSatisfy { $0 <= 3 * 8 })
     }
 
-    @Test("Who leaves says so to all and probes nobody; it still answers")
+    @Test("A leaving server tells all peers and stops probing, but still answers")
     func leaving() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.leave()
@@ -78,30 +78,30 @@ struct MembershipLifeTests {
         for name in ["b", "c"] { #expect(actions.told(name, of: "a")?.status == .left(forgetIn: 86_400_000)) }
         #expect(script.membership.deadline == nil)
         #expect(script.state("a") == .left)
-        script.hear(memberNews("a", .suspect(by: ["b"])), from: "b")
+        script.hear(memberUpdate("a", .suspect(by: ["b"])), from: "b")
         #expect(script.take().isEmpty)
         script.hear(.ping(sequence: 9, updates: []), from: "b")
         #expect(script.take().told("b", of: "a")?.status == .left(forgetIn: 86_400_000))
     }
 
-    @Test("Good-bye is final for a life, and the next life is welcome")
+    @Test("Leaving is final for a generation, and the next generation is accepted")
     func left() {
         var script = MembershipScript("a", with: ["b", "c"])
-        script.hear(memberNews("b", .left(forgetIn: 86_400_000)), from: "b")
-        script.hear(memberNews("b", counter: 9), from: "c")
+        script.hear(memberUpdate("b", .left(forgetIn: 86_400_000)), from: "b")
+        script.hear(memberUpdate("b", counter: 9), from: "c")
         #expect(script.state("b") == .left)
         script.unlink("b", .broken)
         script.refuse("b")
         #expect(script.state("b") == .left)
         #expect(!script.take().contains(.dial("b")))
-        script.hear(memberNews("b", generation: 2, life: 2), from: "c")
+        script.hear(memberUpdate("b", generation: 2, process: 2), from: "c")
         #expect(script.state("b") == .alive)
     }
 
-    @Test("Who announced a restart is not suspected before it is over, whatever happens")
+    @Test("A member is not suspected during its announced restart")
     func restart() {
         var script = MembershipScript("a", with: ["b", "c"])
-        script.hear(memberNews("b", .restarting(within: 5_000), counter: 1), from: "b")
+        script.hear(memberUpdate("b", .restarting(within: 5_000), counter: 1), from: "b")
         script.unlink("b", .broken)
         script.refuse("b")
         for end in stride(from: 10, through: 5_400, by: 10) {
@@ -114,7 +114,7 @@ struct MembershipLifeTests {
             script.hear(.gossip(updates: []), from: "c")
         }
         #expect(script.state("b") == .dead)
-        script.hear(memberNews("b", generation: 2, life: 2), from: "c")
+        script.hear(memberUpdate("b", generation: 2, process: 2), from: "c")
         #expect(script.state("b") == .alive)
     }
 
@@ -122,69 +122,70 @@ struct MembershipLifeTests {
     func ownRestart() {
         var script = MembershipScript("a", with: ["b"])
         script.restart(until: 700)
-        #expect(script.take().told("b", of: "a") == memberNews("a", .restarting(within: 700), counter: 1))
+        #expect(script.take().told("b", of: "a") == memberUpdate("a", .restarting(within: 700), counter: 1))
         script.run(to: 600)
         #expect(script.state("a") == .restarting)
         _ = script.take()
         script.run(to: 1_000)
-        #expect(script.take().told("b", of: "a") == memberNews("a", counter: 2))
+        #expect(script.take().told("b", of: "a") == memberUpdate("a", counter: 2))
     }
 
-    @Test("A server that lost its disk hears of its former life and takes a higher generation")
+    @Test("A server that lost its disk learns its former generation and takes a higher one")
     func lostDisk() {
-        var later = MembershipScript("a", life: 2, generation: 1)
+        var later = MembershipScript("a", process: 2, generation: 1)
         later.link("b")
         later.hear(
             .sync(
-                members: [memberNews("b"), memberNews("a", .dead(forgetIn: 9), generation: 6, counter: 3)], wantsAnswer: false),
+                members: [memberUpdate("b"), memberUpdate("a", .dead(forgetIn: 9), generation: 6, counter: 3)], wantsAnswer: false
+            ),
             from: "b")
         #expect(later.membership.own == Incarnation(generation: 7))
         let actions = later.take()
         #expect(actions.contains(.raisedGeneration(7)))
-        #expect(actions.told("b", of: "a") == memberNews("a", generation: 7, life: 2))
+        #expect(actions.told("b", of: "a") == memberUpdate("a", generation: 7, process: 2))
 
-        var same = MembershipScript("a", life: 2, generation: 1)
+        var same = MembershipScript("a", process: 2, generation: 1)
         same.link("b")
-        same.hear(memberNews("a", generation: 1), from: "b")
+        same.hear(memberUpdate("a", generation: 1), from: "b")
         #expect(same.take().contains(.raisedGeneration(2)), "another process with its generation")
-        same.hear(memberNews("a", .suspect(by: ["b"]), generation: 1, counter: 8), from: "b")
-        #expect(same.membership.own == Incarnation(generation: 2), "of the former life")
+        same.hear(memberUpdate("a", .suspect(by: ["b"]), generation: 1, counter: 8), from: "b")
+        #expect(same.membership.own == Incarnation(generation: 2), "of the former process")
     }
 
     @Test("A member that comes with a former generation is told so")
     func lostDiskOfAnother() {
-        for (known, life) in [(6, 1), (1, 1), (1, 9)] {
+        for (known, process) in [(6, 1), (1, 1), (1, 9)] {
             var script = MembershipScript("a", with: ["b"])
-            script.hear(memberNews("c", generation: UInt64(known), life: UInt64(life)), from: "b")
-            script.link("c", life: 5)
+            script.hear(memberUpdate("c", generation: UInt64(known), process: UInt64(process)), from: "b")
+            script.link("c", process: 5)
             _ = script.take()
-            script.hear(.sync(members: [memberNews("c", generation: 1, life: 5)], wantsAnswer: true), from: "c")
+            script.hear(.sync(members: [memberUpdate("c", generation: 1, process: 5)], wantsAnswer: true), from: "c")
             let told = script.take().sent(to: "c").flatMap(\.updates).contains {
-                $0.name == "c" && $0.instance == memberIdentity("c", life: UInt64(life)).instance
+                $0.name == "c" && $0.instance == memberIdentity("c", process: UInt64(process)).instance
             }
-            #expect(told, "generation \(known), life \(life)")
+            #expect(told, "generation \(known), process \(process)")
         }
     }
 
     @Test("The highest generation that can be heard of can still be exceeded")
     func highest() {
-        var script = MembershipScript("a", life: 2)
-        script.hear(memberNews("a", generation: .max, counter: .max), from: "b")
+        var script = MembershipScript("a", process: 2)
+        script.hear(memberUpdate("a", generation: .max, counter: .max), from: "b")
         #expect(script.membership.own.generation == Limits.incarnation)
     }
 
-    @Test("The dead are forgotten in their time, by the shortest memory, and nobody brings them back")
+    @Test("Dead members are forgotten at the earliest expiry and do not come back")
     func forgetting() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.unlink("c", .announced)
-        script.hear(memberNews("c", .dead(forgetIn: 60_000)), from: "b")
+        script.hear(memberUpdate("c", .dead(forgetIn: 60_000)), from: "b")
         script.run(to: 59_000)
         #expect(script.state("c") == .dead)
-        script.hear(memberNews("c", .dead(forgetIn: 86_400_000)), from: "b")
+        script.hear(memberUpdate("c", .dead(forgetIn: 86_400_000)), from: "b")
         script.run(to: 71_000)
         #expect(script.state("c") == nil)
-        #expect(script.take().contains(.forgotten("c")), "nobody is to look for it any more")
-        script.hear(memberNews("c", .dead(forgetIn: 0)), from: "b")
+        #expect(script.take().contains(.forgotten("c")), "it is no longer dialled")
+        script.hear(memberUpdate("c", .dead(forgetIn: 0)), from: "b")
         #expect(script.state("c") == nil)
         #expect(script.membership.members.map(\.name) == ["a", "b"])
     }
@@ -192,10 +193,10 @@ struct MembershipLifeTests {
     @Test("Each change is reported once")
     func changes() {
         var script = MembershipScript("a", with: ["b"])
-        script.hear(memberNews("c"), from: "b")
-        script.hear(memberNews("c"), from: "b")
-        script.hear(memberNews("c", .suspect(by: ["b"])), from: "b")
-        script.hear(memberNews("c", .suspect(by: ["d"])), from: "b")
+        script.hear(memberUpdate("c"), from: "b")
+        script.hear(memberUpdate("c"), from: "b")
+        script.hear(memberUpdate("c", .suspect(by: ["b"])), from: "b")
+        script.hear(memberUpdate("c", .suspect(by: ["d"])), from: "b")
         #expect(script.take().changes.map(\.state) == [.alive, .suspect])
     }
 }

@@ -6,7 +6,7 @@ import TunnelWire
 @testable import ClusterCore
 
 /// A server does nothing before its new generation is on disk; what it is asked meanwhile is not forgotten.
-@Suite struct BirthTests {
+@Suite struct StartupTests {
     private struct Lone {
         var node: ClusterNode
         var now = Instant(nanoseconds: 0)
@@ -46,16 +46,16 @@ import TunnelWire
         }
     }
 
-    /// Found by the simulator: an operator's command within the first write of a server was never answered.
+    /// An operator's command that arrives during the server's first write must still be answered.
     @Test func whatIsAskedBeforeIsAnsweredAfterwards() {
         var lone = Lone()
         lone.feed(.timer)
         lone.feed(.administer(id: 7, .removeVoter("a")))
-        lone.feed(.administer(id: 8, .found))
+        lone.feed(.administer(id: 8, .bootstrap))
         lone.feed(
             .request(id: 9, PortRequest(client: "w1", installation: WireID(high: 0, low: 3), exposure: "kubelet")))
         lone.feed(.requestDrain(id: 10))
-        #expect(lone.answers.keys.sorted() == [8], "founding cannot wait")
+        #expect(lone.answers.keys.sorted() == [8], "a bootstrap is not queued")
         lone.run(200)
         #expect(lone.answers.keys.sorted() == [7, 8, 9, 10])
     }
@@ -98,7 +98,7 @@ import TunnelWire
                 switch action {
                 case .store(_, let ticket): self.tickets[name, default: []].append(ticket)
                 case .send(let message, let peer):
-                    if message.lane == .control || self.haveDataSessions { self.mail.append((message, name, peer)) }
+                    if message.channel == .control || self.haveDataSessions { self.mail.append((message, name, peer)) }
                 case .entryChanged(_, let key, .some) where key.kind == .service: self.heard[name, default: []].append(key.name)
                 default: break
                 }
@@ -118,14 +118,14 @@ import TunnelWire
         /// - Parameter isDataFirst: control links and data sessions are connections of their own, and either may be faster.
         mutating func deliver(isDataFirst: Bool = false) {
             while !self.mail.isEmpty {
-                let next = isDataFirst ? self.mail.firstIndex { $0.message.lane == .data } : nil
+                let next = isDataFirst ? self.mail.firstIndex { $0.message.channel == .data } : nil
                 let letter = self.mail.remove(at: next ?? 0)
                 self.feed(.received(letter.message, from: letter.from), to: letter.to)
             }
         }
     }
 
-    /// What another server says while this one waits for its disk is lost. It took seconds until that server knew what is here.
+    /// Messages that arrive while this server waits for its disk are dropped, so it must ask for them again at once.
     @Test(arguments: [false, true]) func nothingIsUnknownForLongAfterAStart(isDataFirst: Bool) {
         var two = Two()
         two.store("b")

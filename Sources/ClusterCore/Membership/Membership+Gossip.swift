@@ -2,21 +2,21 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// What is said of members: heard, merged, passed on.
+/// Receiving, merging and gossiping member updates.
 extension Membership {
-    /// Takes in what a peer says of a member.
+    /// Merges a peer's update about a member.
     mutating func hear(_ update: MemberUpdate, from peer: ServerName, _ now: Instant) {
         guard update.name != self.me.name else { return self.hearOfSelf(update, now) }
         var heard = MemberRecord(update, configuration: self.configuration, now: now)
         guard var record = self.records[update.name] else { return self.meet(heard, now) }
         if self.knowsBetter(than: heard, record, now) {
-            // Whoever comes back from where it could reach nobody holds everybody dead. The member is asked, and contradicts.
+            // A server that returns from a partition considers all others dead. Only suspect the member, so that it can refute.
             (heard.state, heard.until, heard.suspecters) = (.suspect, nil, [peer])
         }
         let before = record
         guard record.merge(heard) else {
             self.records[update.name] = record
-            // Of an older life than the one known here: the member may have lost its disk, and has to hear of it.
+            // Its generation is older than the one known here: it may have lost its disk, and must be told.
             if update.name == peer, heard.instance != record.instance { self.tell(peer, now) }
             return
         }
@@ -27,7 +27,7 @@ extension Membership {
         self.spread(update.name)
     }
 
-    /// Whether a member that another holds dead has just been heard here itself, in this very life of it.
+    /// Whether a member that a peer reports dead has recently sent this server a message, in the same incarnation.
     private func knowsBetter(than heard: MemberRecord, _ record: MemberRecord, _ now: Instant) -> Bool {
         guard heard.state == .dead, record.state == .alive, self.links.contains(record.name),
             heard.incarnation == record.incarnation, heard.instance == record.instance, let last = record.heardAt
@@ -35,7 +35,7 @@ extension Membership {
         return now - last <= self.configuration.probeInterval * 2
     }
 
-    /// A member that was not known.
+    /// Adds a new member.
     private mutating func meet(_ record: MemberRecord, _ now: Instant) {
         guard self.records.count + 1 < Limits.clusterMembers else { return }
         if record.isGone, let until = record.until, until <= now { return }
@@ -48,7 +48,7 @@ extension Membership {
         self.spread(record.name)
     }
 
-    /// Puts a member's new record in its place, and does what follows from it.
+    /// Stores a member's new record and acts on the change.
     mutating func replace(_ before: MemberRecord, with record: MemberRecord, _ now: Instant) {
         self.records[record.name] = record
         self.mustMeasure = true
@@ -64,29 +64,29 @@ extension Membership {
             self.inquiries[name] = nil
         case .alive:
             self.inquiries[name]?.suspicion = nil
-            self.inquiries[name]?.evidence = nil
+            self.inquiries[name]?.crashCheck = nil
             self.dropIfIdle(name)
         case .suspect:
             guard self.inquiries[name]?.suspicion == nil else { return }
             self.inquiries[name, default: Inquiry()].suspicion = Suspicion(
                 begun: now, isOwn: record.suspecters == [self.me.name], multiplier: self.multiplier)
-            // Whether it is silent here too decides how long it has.
+            // Probe it: a confirmation from this server shortens the suspicion timeout.
             if self.inquiries[name]?.probe == nil { self.beginProbe(of: name, now) }
         }
     }
 
     func isInQuestion(_ name: ServerName, _ now: Instant) -> Bool {
         guard let record = self.records[name] else { return false }
-        return !record.isGone && !record.isExcused(now: now)
+        return !record.isGone && !record.isRestartPending(now: now)
     }
 
     mutating func dropIfIdle(_ name: ServerName) {
         if self.inquiries[name]?.isEmpty == true { self.inquiries[name] = nil }
     }
 
-    // MARK: Of this server itself
+    // MARK: Updates about this server
 
-    /// What others say of this server. Whatever is wrong it contradicts with a higher incarnation.
+    /// Refutes an incorrect update about this server with a higher incarnation.
     private mutating func hearOfSelf(_ update: MemberUpdate, _ now: Instant) {
         let heard = MemberRecord(update, configuration: self.configuration, now: now)
         guard heard.incarnation.generation >= self.own.generation else { return }
@@ -97,37 +97,37 @@ extension Membership {
             self.announce(now)
         } else if heard.incarnation.counter > self.own.counter
             || heard.incarnation.counter == self.own.counter
-                && MemberRecord.badness(heard.state) > MemberRecord.badness(self.me.state)
+                && MemberRecord.severity(heard.state) > MemberRecord.severity(self.me.state)
         {
             self.me.incarnation.counter = min(heard.incarnation.counter, Limits.incarnation - 1) + 1
             self.announce(now)
         }
     }
 
-    /// Tells everybody what this server says of itself now.
+    /// Gossips this server's current record.
     mutating func announce(_ now: Instant) {
         self.actions.append(.changed(self.me.view))
         self.spread(self.me.name)
         self.broadcast(self.me.update(now: now), now)
     }
 
-    // MARK: Passing on
+    // MARK: Gossip
 
     mutating func send(_ message: MembershipMessage, to name: ServerName) { self.actions.append(.send(message, to: name)) }
 
-    /// Has news of a member ride along with the next messages.
+    /// Queues a member's record to be piggybacked on the next messages.
     mutating func spread(_ name: ServerName) {
-        self.news.put(name, times: BroadcastQueue.repetitions(members: self.names.count + 1))
+        self.broadcasts.put(name, times: BroadcastQueue.repetitions(members: self.names.count + 1))
     }
 
-    /// Tells up to `fanOut` peers at once.
+    /// Sends an update to up to `fanOut` peers at once.
     mutating func broadcast(_ update: MemberUpdate, _ now: Instant) {
         for name in self.someLinked(self.configuration.fanOut, besides: update.name) {
             self.send(.gossip(updates: [update]), to: name)
         }
     }
 
-    /// Tells a member what is said of it, so that it can contradict; not with every message.
+    /// Sends a member its own record, so that it can refute. Rate-limited.
     mutating func tell(_ name: ServerName, _ now: Instant) {
         guard let record = self.records[name] else { return }
         if let last = record.toldAt, now < last + self.configuration.probeInterval / 2 { return }
@@ -135,21 +135,21 @@ extension Membership {
         self.send(.gossip(updates: [record.update(now: now)]), to: name)
     }
 
-    /// News for a message to this member; first what is said of itself, when it should contradict.
-    mutating func newsFor(_ name: ServerName, _ now: Instant) -> [MemberUpdate] {
+    /// The updates to piggyback on a message to this member, starting with its own record if it has to refute.
+    mutating func piggyback(_ name: ServerName, _ now: Instant) -> [MemberUpdate] {
         var updates: [MemberUpdate] = []
         if let record = self.records[name], record.state == .suspect || record.isGone { updates.append(record.update(now: now)) }
-        guard !self.news.isEmpty else { return updates }
+        guard !self.broadcasts.isEmpty else { return updates }
         let (me, records) = (self.me, self.records)
         let update = { (member: ServerName) in (member == me.name ? me : records[member])?.update(now: now) }
-        let taken = self.news.take(count: Self.newsPerMessage, room: MembershipMessage.updateRoom / 2) {
+        let taken = self.broadcasts.take(count: Self.updatesPerMessage, room: MembershipMessage.updateRoom / 2) {
             update($0)?.encodedLength ?? 0
         }
-        // What is said of itself is in front already.
+        // Its own record is already first.
         return updates + taken.filter { $0 != name }.compactMap(update)
     }
 
-    private static var newsPerMessage: Int { 24 }
+    private static var updatesPerMessage: Int { 24 }
 
     /// The whole table, this server first.
     mutating func sendTable(to peer: ServerName, wantsAnswer: Bool, _ now: Instant) {
@@ -164,7 +164,7 @@ extension Membership {
         }
     }
 
-    /// Up to `count` peers with a link, each in its turn.
+    /// Up to `count` linked peers, round-robin.
     mutating func someLinked(
         _ count: Int, besides: ServerName, where isFit: (MemberRecord?) -> Bool = { _ in true }
     ) -> [ServerName] {
