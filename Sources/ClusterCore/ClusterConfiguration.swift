@@ -1,5 +1,4 @@
 import ClusterAPI
-import Support
 import TunnelWire
 
 /// A server's cluster settings. All but `peers` are fixed for the lifetime of the process.

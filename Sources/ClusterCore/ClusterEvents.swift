@@ -1,5 +1,4 @@
 import ClusterAPI
-import Support
 import TunnelWire
 
 /// How the last link to a peer ended.

@@ -1,6 +1,5 @@
 import ClusterAPI
 import DequeModule
-import TunnelWire
 
 /// The order in which a server's state reaches its disk, and what waits for it.
 ///

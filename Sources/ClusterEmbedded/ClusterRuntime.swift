@@ -6,7 +6,6 @@ import Logging
 import NIOCore
 import Support
 import Systemd
-import TunnelTransport
 import TunnelWire
 
 /// The driver of `ClusterNode`: its control links, disk and timer. Bound to the control plane's event loop, which carries no

@@ -1,8 +1,6 @@
-import Identity
 import NIOCore
 import Synchronization
 import TunnelTransport
-import TunnelWire
 
 /// The identity and credentials with which this server dials its peers. New secrets and a new cluster id apply from the next
 /// dial.

@@ -1,5 +1,4 @@
 import ClusterAPI
-import TunnelWire
 
 extension AssignmentState {
     /// - Parameter ballot: of the write that contains the change.

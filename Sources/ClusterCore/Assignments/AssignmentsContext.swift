@@ -1,5 +1,4 @@
 import ClusterAPI
-import Support
 import TunnelWire
 
 /// What the assignments need to know about the rest of the server to handle an event.

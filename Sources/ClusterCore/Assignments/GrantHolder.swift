@@ -1,5 +1,3 @@
-import TunnelWire
-
 /// The holder of a dynamic port. It omits the installation, so that a client that lost its disk keeps its port.
 package struct GrantHolder: Hashable, Sendable {
     package var client: String

@@ -33,7 +33,7 @@ package struct VoteGrant: Equatable, Sendable {
 package struct Election: Sendable {
     /// ```
     /// follower → prevoting → candidate → leading → follower
-    ///    ↑___________|___________|
+    ///    ↑___________|____________|
     /// ```
     enum Role: Equatable, Sendable {
         /// Can transition to: prevoting, candidate (on a leadership transfer).

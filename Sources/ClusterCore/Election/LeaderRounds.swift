@@ -1,6 +1,5 @@
 import ClusterAPI
 import Support
-import TunnelWire
 
 /// A leader's heartbeat rounds in its term, and which of them a quorum has acknowledged.
 struct LeaderRounds: Equatable, Sendable {

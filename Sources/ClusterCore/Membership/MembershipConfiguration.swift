@@ -1,5 +1,3 @@
-import TunnelWire
-
 /// The timeouts and limits of the membership. With the defaults, a killed server is detected everywhere within 300 ms and a
 /// silent one within 3 s, and one that pauses for 1 s is not declared dead.
 package struct MembershipConfiguration: Sendable, Equatable {

@@ -1,7 +1,6 @@
 import ClusterAPI
 import DequeModule
 import Support
-import TunnelWire
 
 /// The entries of one owner, as the owner itself or another server has them.
 ///

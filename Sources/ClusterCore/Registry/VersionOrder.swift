@@ -1,5 +1,4 @@
 import ClusterAPI
-import TunnelWire
 
 /// The keys of one owner by the version of their entries, lowest first.
 ///

@@ -1,11 +1,9 @@
 import AdminModel
 import ClusterAPI
 import Daemon
-import Observability
 import Settings
 import Support
 import Synchronization
-import TunnelSession
 import TunnelTransport
 import TunnelWire
 

@@ -1,7 +1,6 @@
 import ClusterAPI
 import Logging
 import NIOCore
-import Support
 import Synchronization
 import TunnelWire
 

@@ -1,6 +1,5 @@
 import Daemon
 import Foundation
-import Identity
 import NIOCore
 import TunnelTransport
 import TunnelWire

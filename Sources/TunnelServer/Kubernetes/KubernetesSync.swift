@@ -6,7 +6,6 @@ import NIOPosix
 import Observability
 import Settings
 import Support
-import TunnelWire
 
 /// Runs the watch of `server.kubernetes` and keeps the tunnelled Nodes on disk.
 struct KubernetesSync: Sendable {

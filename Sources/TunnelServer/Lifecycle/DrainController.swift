@@ -1,6 +1,5 @@
 import AdminModel
 import ClusterAPI
-import Daemon
 import Logging
 import Settings
 import Support

@@ -3,7 +3,6 @@ import Logging
 import NIOCore
 import NIOPosix
 import Settings
-import Support
 import Synchronization
 import TunnelTransport
 

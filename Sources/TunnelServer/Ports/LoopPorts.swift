@@ -3,7 +3,6 @@ import Identity
 import Logging
 import NIOCore
 import TunnelTransport
-import TunnelWire
 
 #if canImport(Glibc)
 import Glibc

@@ -2,7 +2,6 @@ import ClusterAPI
 import Dispatch
 import Logging
 import Synchronization
-import TunnelWire
 
 /// Keeps the `ReservationFile` up to date on a queue of its own: no registration waits for the disk.
 final class ReservationWriter: Sendable {

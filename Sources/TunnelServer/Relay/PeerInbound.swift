@@ -1,6 +1,5 @@
 import Identity
 import NIOCore
-import TunnelSession
 import TunnelTransport
 import TunnelWire
 

@@ -1,6 +1,5 @@
 import Logging
 import NIOCore
-import TunnelSession
 import TunnelTransport
 import TunnelWire
 

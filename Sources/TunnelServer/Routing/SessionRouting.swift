@@ -52,7 +52,7 @@ final class SessionRouting {
         self.applyRules()
     }
 
-    /// Publishes the claims that the rules in force allow.
+    /// Publishes the claims that the current rules allow.
     func applyRules() {
         let (allowed, refused) = self.review()
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }

@@ -2,7 +2,6 @@ import Daemon
 import Identity
 import NIOCore
 import Support
-import TunnelSession
 import TunnelTransport
 import TunnelWire
 

@@ -3,9 +3,7 @@ import NIOCore
 import NIOSSL
 import Settings
 import Support
-import TunnelSession
 import TunnelTransport
-import TunnelWire
 
 /// Performs single health checks: TCP, HTTP or HTTPS.
 struct HealthProbe: Sendable {

@@ -1,11 +1,9 @@
-import Daemon
 import Logging
 import NIOCore
 import Observability
 import Settings
 import Synchronization
 import Systemd
-import TunnelWire
 
 /// The services that this server offers, shared by its event loops: the driver of each `ServiceState` and of its checks.
 final class ServiceRegistry: Sendable {

@@ -3,7 +3,6 @@ import Logging
 import NIOCore
 import Settings
 import Support
-import TunnelSession
 import TunnelTransport
 import TunnelWire
 

@@ -1,5 +1,4 @@
 import NIOCore
-import TunnelTransport
 import TunnelWire
 
 /// Refusals that sessions of clients and of peers have in common.

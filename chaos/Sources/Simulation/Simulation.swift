@@ -1,6 +1,4 @@
-import ClusterCore
 import Support
-import TunnelWire
 
 /// Runs whole clusters from seeds.
 package enum Simulation {

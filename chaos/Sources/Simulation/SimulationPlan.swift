@@ -1,5 +1,4 @@
 import ClusterCore
-import Support
 
 /// The parameters of one simulator run.
 package struct SimulationPlan: Sendable {

@@ -1,6 +1,5 @@
 import ClusterAPI
 import ClusterCore
-import TunnelWire
 
 /// Checks that every answer matches its request and was true at some time while the request was pending.
 struct AnswerCheck: Sendable {

@@ -1,7 +1,6 @@
 import ClusterAPI
 import ClusterCore
 import DequeModule
-import TunnelWire
 
 /// Checks that all states of one ballot are equal.
 struct BallotCheck: Sendable {

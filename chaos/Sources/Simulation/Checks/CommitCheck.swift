@@ -1,6 +1,5 @@
 import ClusterAPI
 import ClusterCore
-import TunnelWire
 
 /// Checks that no grant is lost from one committed state to the next.
 struct CommitCheck: Sendable {

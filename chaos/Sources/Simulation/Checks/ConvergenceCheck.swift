@@ -1,4 +1,3 @@
-import ClusterCore
 import TunnelWire
 
 /// Checks that no running server is declared dead after healing.

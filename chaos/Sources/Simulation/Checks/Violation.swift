@@ -1,5 +1,3 @@
-import Support
-
 /// What has to hold in every run.
 package enum Invariant: String, Sendable, CaseIterable {
     case oneLeader = "at most one leader in each term"

@@ -1,6 +1,4 @@
 import ClusterCore
-import Support
-import TunnelWire
 
 /// Injecting faults and healing them.
 extension World {

@@ -1,6 +1,5 @@
 import ClusterAPI
 import ClusterCore
-import TunnelWire
 
 /// Counts what happened in one or more runs: a check proves little about cases that never occurred.
 package struct Coverage: Sendable, Equatable {

@@ -1,5 +1,4 @@
 import ClusterCore
-import TunnelWire
 
 /// Messages as text for the trace and as numbers for the digest.
 extension ClusterMessage {

@@ -1,6 +1,5 @@
 import ClusterCore
 import DequeModule
-import TunnelWire
 
 /// What travels on a link.
 enum Packet: Sendable {

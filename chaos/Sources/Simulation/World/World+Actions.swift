@@ -1,6 +1,5 @@
 import ClusterAPI
 import ClusterCore
-import Support
 import TunnelWire
 
 /// Performing the nodes' actions.

@@ -1,5 +1,4 @@
 import ClusterCore
-import Support
 import TunnelWire
 
 /// The second phase: faults have ended, and all servers must converge.

@@ -1,5 +1,4 @@
 import ClusterCore
-import TunnelWire
 
 /// Establishing and ending links.
 extension World {

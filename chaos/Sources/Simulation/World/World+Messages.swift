@@ -1,5 +1,4 @@
 import ClusterCore
-import TunnelWire
 
 /// Message delivery.
 extension World {

@@ -1,7 +1,5 @@
 import ClusterAPI
 import ClusterCore
-import Support
-import TunnelWire
 
 /// The simulated operators. They change one voter at a time, and only if a quorum of the new set has its disks.
 extension World {

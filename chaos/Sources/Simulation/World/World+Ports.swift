@@ -1,7 +1,5 @@
 import ClusterAPI
 import ClusterCore
-import Support
-import TunnelWire
 
 /// The listeners on mapped ports, as a real server manages them.
 extension World {

@@ -1,5 +1,4 @@
 import ClusterCore
-import Support
 import TunnelWire
 
 /// Starting, running and stopping processes.

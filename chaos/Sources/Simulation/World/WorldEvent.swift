@@ -1,6 +1,5 @@
 import ClusterAPI
 import ClusterCore
-import TunnelWire
 
 /// What can happen in a simulated world.
 enum WorldEvent: Sendable {
