@@ -89,7 +89,7 @@ package struct AdminClient: Sendable {
     /// The daemon waits up to 15 s for a leader to apply the change.
     package func administer(_ change: ClusterChange) async throws -> ActionResult {
         switch change {
-        case .found: try await post("/v1/cluster/init")
+        case .bootstrap: try await post("/v1/cluster/init")
         case .add(let name): try await post("/v1/cluster/add", ServerRequest(server: name), timeout: timeout)
         case .remove(let name): try await post("/v1/cluster/remove", ServerRequest(server: name), timeout: timeout)
         case .transfer(let name): try await post("/v1/cluster/transfer", ServerRequest(server: name), timeout: timeout)

@@ -33,7 +33,7 @@ package protocol AdminSource: Sendable {
 /// An operator's change to the cluster.
 package enum ClusterChange: Sendable, Equatable {
     /// Bootstrap the cluster with the servers that are connected now.
-    case found
+    case bootstrap
     case add(voter: String)
     case remove(voter: String)
     /// Transfer leadership; nil for any voter.

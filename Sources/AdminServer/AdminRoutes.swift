@@ -114,7 +114,7 @@ struct AdminRoutes {
     /// No timeout here: the daemon bounds its wait for a leader.
     private func addClusterActions(to router: Router<Context>) {
         let source = source
-        post("/v1/cluster/init", router) { _, _ in try await source.administer(.found) }
+        post("/v1/cluster/init", router) { _, _ in try await source.administer(.bootstrap) }
         post("/v1/cluster/add", router) { request, _ in
             try await source.administer(.add(voter: try await serverName(in: request)))
         }

@@ -22,7 +22,7 @@ struct ClusterCommands: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            report(try await connection.client.administer(.found))
+            report(try await connection.client.administer(.bootstrap))
         }
     }
 

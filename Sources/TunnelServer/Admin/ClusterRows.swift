@@ -33,7 +33,7 @@ extension ClusterView {
 extension ClusterChange {
     var command: ClusterCommand {
         switch self {
-        case .found: .bootstrap
+        case .bootstrap: .bootstrap
         case .add(let name): .addVoter(name)
         case .remove(let name): .removeVoter(name)
         case .transfer(let name): .transfer(name)
@@ -42,7 +42,7 @@ extension ClusterChange {
 
     var success: String {
         switch self {
-        case .found: "the cluster is bootstrapped; see gotunnelctl leader"
+        case .bootstrap: "the cluster is bootstrapped; see gotunnelctl leader"
         case .add(let name): "\(name) is a voter"
         case .remove(let name): "\(name) is no longer a voter"
         case .transfer(let name): "\(name ?? "another voter") was asked to take over as leader; see gotunnelctl leader"
