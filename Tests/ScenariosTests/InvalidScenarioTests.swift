@@ -17,12 +17,12 @@ import Testing
             "at: the fault has no time; write one of at: 10s, every: 5s, random: 3s..10s"
         ),
         ("{do: kill, who: leader, at: 1s, every: 2s, for: 1s}", "at: the fault has more than one time: at, every; write one of"),
-        ("{do: kill, who: leader, at: 1s, first: 2s, for: 1s}", "first: unknown key; known here: at, do, for, who"),
+        ("{do: kill, who: leader, at: 1s, first: 2s, for: 1s}", "first: unknown key; valid keys: at, do, for, who"),
         ("{do: kill, who: leader, at: soon, for: 1s}", "at: expected a duration from 1ms to 24h, found \"soon\"; write at: 5s"),
         ("{do: kill, who: leader, at: 1s, for: 5s..2s}", "for: expected a duration, or a range such as 2s..4s, found \"5s..2s\""),
         ("{do: kill, who: leader, at: 1s, for: 2s..4s..6s}", "for: expected a duration, or a range such as 2s..4s"),
         ("{do: kill, who: leader, at: 1s, for: 2s.4s}", "for: expected a duration, or a range such as 2s..4s"),
-        ("{do: kill, who: leader, at: 1s, for: 1s, colour: red}", "colour: unknown key; known here: at, do, for, who"),
+        ("{do: kill, who: leader, at: 1s, for: 1s, colour: red}", "colour: unknown key; valid keys: at, do, for, who"),
         (
             "{do: kill, between: [leader, worker-1], at: 1s, for: 1s}",
             "between: kill has no two sides; write who: leader instead"

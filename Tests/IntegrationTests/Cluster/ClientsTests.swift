@@ -28,7 +28,7 @@ extension Integration.Cluster {
                 let stopped = group.servers[1]
                 for gone in group.servers.prefix(2) {
                     try await Integration.Cluster.VoterTests.change(
-                        group.servers[3], "remove", gone.name, says: "\(gone.name) is no voter")
+                        group.servers[3], "remove", gone.name, says: "\(gone.name) is no longer a voter")
                 }
                 try stopped.signal(SIGTERM)
                 #expect(try await stopped.program.exit(within: .seconds(40)) == .exit(0))
@@ -67,7 +67,7 @@ extension Integration.Cluster {
                         return true
                     }
                 }
-                #expect(try old.program.log.contains("the client is at another server with another instance"))
+                #expect(try old.program.log.contains("another instance of the client is linked to another server"))
                 try await old.proxy?.heal()
                 try await group.whenMapped([group.mapped])
             }

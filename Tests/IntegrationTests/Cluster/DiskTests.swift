@@ -17,7 +17,7 @@ extension Integration.Cluster {
                 try await server.kill()
                 let before = try StateFileTests.bytes("\(disk.path)/cluster.state")
                 try disk.fill()
-                try await Self.expectEnd(server, group, "cluster.state", "No space left on device", ": make room")
+                try await Self.expectEnd(server, group, "cluster.state", "No space left on device", ": free disk space")
                 #expect(try StateFileTests.bytes("\(disk.path)/cluster.state") == before)
                 disk.free()
                 try disk.setReadOnly(true)
@@ -60,13 +60,13 @@ extension Integration.Cluster {
                 try await Task.sleep(for: .seconds(2))
                 let lines = try server.program.logLines.filter { $0.contains("cluster state cannot be written") }
                 #expect(lines.count == 1 && lines[0].contains("ERROR"), "\(lines)")
-                for part in ["cluster.state", "No space left on device", "make room"] {
+                for part in ["cluster.state", "No space left on device", "free disk space"] {
                     #expect(lines.first?.contains(part) == true, "expected \(part) in \(lines)")
                 }
                 disk.free()
                 try await group.agreement(voters: group.servers, least: second.term)
                 try await eventually("the server to say that it can write") {
-                    try server.program.log.contains("cluster state is written again")
+                    try server.program.log.contains("cluster state can be written again")
                 }
                 #expect(try await server.admin.status()["role"].text != "learner", "expected it to have its vote as before")
                 try await group.whenMapped([group.mapped, port])

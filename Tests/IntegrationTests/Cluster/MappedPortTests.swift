@@ -93,7 +93,7 @@ extension Integration.Cluster {
                     guard reasons.count == 1, !reasons[0].contains("waiting") else { throw TestError("\(rows)") }
                     return reasons
                 }
-                let says = "no mapped port is free in the range that \(ServerGroup.clientName) may have"
+                let says = "no mapped port is free in the range allowed for \(ServerGroup.clientName)"
                 #expect(reasons.allSatisfy { $0.hasSuffix(": \(says)") }, "\(reasons)")
                 #expect(try await group.exposure("picked-4", at: group.linked()[0])["reason"].text == says)
                 #expect(try await group.exposure("picked", at: group.servers[0])["port"].int == before)

@@ -16,7 +16,7 @@ extension Integration.Cluster {
                 #expect(starts.count == 1 && starts[0].contains("NOTICE"), "\(starts)")
                 #expect(
                     starts.allSatisfy {
-                        $0.contains("when this server is down, everything is") && $0.contains("mend=\"add peers\"")
+                        $0.contains("this server is a single point of failure") && $0.contains("mend=\"add peers\"")
                     })
                 let agreement = try await group.agreement(voters: [server])
                 let port = try await group.pickedPort()
@@ -66,7 +66,7 @@ extension Integration.Cluster {
                     let starts = try server.program.logLines.filter { $0.contains("cluster of two") }
                     #expect(starts.count == 1 && starts[0].contains("WARNING"), "\(starts)")
                     for part in [
-                        "without both, nothing new is agreed", "new mapped ports while one is down", "known mapped ports",
+                        "there is no majority while either server is down", "new mapped ports while one is down", "known mapped ports",
                     ] {
                         #expect(starts.allSatisfy { $0.contains(part) }, "\(starts)")
                     }
@@ -107,7 +107,7 @@ extension Integration.Cluster {
             setup.exposures = [.init(name: "late", target: "127.0.0.1:\(group.exposed.port)")]
             try group.writeClient(setup)
             #expect(try await group.clientAdmin.ctl("reload").end == .exit(0))
-            let waits = "waiting for the leader of the servers to give it a port"
+            let waits = "waiting for the cluster leader to assign a port"
             try await eventually("the client to say what it waits for", within: .seconds(20)) {
                 let row = try await group.clientAdmin.status()["exposures"].items.first { $0["name"].text == "late" } ?? .null
                 guard row["reason"].text == "\(survivor.name): \(waits)", row["port"].int == nil else {

@@ -16,8 +16,8 @@ extension Integration.Cluster {
             let change: @Sendable (_ bytes: [UInt8]) -> [UInt8]
         }
 
-        static let notSuchAFile = "does not begin as such a file does"
-        static let changed = "is cut short or was changed (its checksum is wrong)"
+        static let notSuchAFile = "has an invalid header"
+        static let changed = "is truncated or corrupt (checksum mismatch)"
 
         static let cases = [
             Case(testDescription: "empty", says: notSuchAFile) { _ in [] },

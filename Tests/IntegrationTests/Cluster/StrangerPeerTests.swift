@@ -25,7 +25,7 @@ extension Integration.Cluster {
                     "authentication", voters[1], "wrong or unknown token from server-4 from 127.0.0.1:")
                 try await stranger.comes(to: voters[2], name: "server-3")
                 try await stranger.expectRefusal(
-                    "forbidden", voters[2], "two servers are called server-3: give each a name of its own")
+                    "forbidden", voters[2], "two servers are called server-3: give each a unique name")
                 // A cluster of its own, which it founded alone.
                 try await stranger.bootstrapsAlone()
                 let own = try await stranger.server.admin.status()["cluster"].text ?? ""
@@ -51,7 +51,7 @@ extension Integration.Cluster {
                 let stranger = Stranger(server: group.servers[3], group: group)
                 try await stranger.comes(to: voters[2], name: "server-1")
                 try await stranger.expectRefusal(
-                    "forbidden", voters[2], "two servers are called server-1: give each a name of its own", isKnown: true)
+                    "forbidden", voters[2], "two servers are called server-1: give each a unique name", isKnown: true)
                 // Dialled again and again, it changes nothing.
                 try await Task.sleep(for: .seconds(2))
                 for server in voters {

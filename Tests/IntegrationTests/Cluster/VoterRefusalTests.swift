@@ -16,12 +16,12 @@ extension Integration.Cluster {
                 let (leader, other) = (agreement.leader, group.others(than: agreement.leader)[0])
                 for server in group.servers {
                     try await Voting.refuse(
-                        server, "add", "nobody", "no server called nobody is linked with the leader: start it, then add it")
-                    try await Voting.refuse(server, "init", nil, "this server belongs to a cluster already")
+                        server, "add", "nobody", "no server called nobody is linked to the leader: start it, then add it")
+                    try await Voting.refuse(server, "init", nil, "this server already belongs to a cluster")
                     try await Voting.refuse(server, "transfer", "nobody", "nobody is not a voter that the leader can reach")
                 }
                 #expect(try await group.agreement() == agreement, "expected nothing to have changed")
-                try await Voting.change(other, "remove", other.name, says: "\(other.name) is no voter")
+                try await Voting.change(other, "remove", other.name, says: "\(other.name) is no longer a voter")
                 try await group.agreement(voters: [leader])
                 for server in group.servers {
                     try await Voting.refuse(
@@ -44,7 +44,7 @@ extension Integration.Cluster {
                 try await Voting.refuse(
                     first.leader, "remove", others[1].name, "without \(others[1].name) only 1 of 2 voters would be up")
                 #expect(try await group.agreement(of: rest, voters: group.servers).leader === first.leader)
-                try await Voting.change(first.leader, "remove", others[0].name, says: "\(others[0].name) is no voter")
+                try await Voting.change(first.leader, "remove", others[0].name, says: "\(others[0].name) is no longer a voter")
                 try await group.agreement(of: rest, voters: rest)
             }
         }
@@ -59,7 +59,7 @@ extension Integration.Cluster {
                     try await group.state(of: group.servers[2], at: agreement.leader) == "dead"
                 }
                 try await Voting.refuse(
-                    voters[0], "add", "server-3", "no server called server-3 is linked with the leader: start it, then add it")
+                    voters[0], "add", "server-3", "no server called server-3 is linked to the leader: start it, then add it")
                 #expect(try await group.agreement(of: voters) == agreement)
             }
         }
@@ -68,7 +68,7 @@ extension Integration.Cluster {
         @Test func aNameThatNobodyHasIsNotRemoved() async throws {
             try await ServerGroup.with(GroupSetup(servers: 1, isCluster: true, links: 1)) { group in
                 let agreement = try await group.agreement(voters: group.servers)
-                try await Voting.refuse(group.servers[0], "remove", "sever-1", "no server called sever-1 has or had a vote")
+                try await Voting.refuse(group.servers[0], "remove", "sever-1", "no server called sever-1 is or was a voter")
                 #expect(try await group.agreement() == agreement)
             }
         }

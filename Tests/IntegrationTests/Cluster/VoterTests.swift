@@ -19,17 +19,17 @@ extension Integration.Cluster {
                 try await Self.change(fourth, "add", "server-4", says: "server-4 is a voter")
                 try await group.agreement(voters: group.servers)
                 try await Self.change(second, "add", "server-4", says: "server-4 is a voter")
-                try await Self.change(group.servers[0], "remove", "server-1", says: "server-1 is no voter")
+                try await Self.change(group.servers[0], "remove", "server-1", says: "server-1 is no longer a voter")
                 let others = Array(group.servers.dropFirst())
                 let second4 = try await group.agreement(voters: others)
                 #expect(second4.id == first.id)
                 #expect(try await group.servers[0].admin.status()["role"].text == "learner")
-                try await Self.change(second, "remove", "server-1", says: "server-1 is no voter")
+                try await Self.change(second, "remove", "server-1", says: "server-1 is no longer a voter")
                 // The new one counts: with it, two of the three are a majority.
                 try await Self.transfer(to: fourth, others, group)
                 try await second.kill()
                 try await group.agreement(of: group.others(than: second), voters: others)
-                try await Self.change(fourth, "remove", "server-2", says: "server-2 is no voter")
+                try await Self.change(fourth, "remove", "server-2", says: "server-2 is no longer a voter")
                 try await group.agreement(of: group.others(than: second), voters: [group.servers[2], fourth])
                 // A learner carries traffic.
                 #expect(try await group.whoAnswers() !== second)
@@ -41,7 +41,7 @@ extension Integration.Cluster {
                 for target in group.servers + [group.servers[0]] { try await Self.transfer(to: target, group.servers, group) }
                 let before = try await group.agreement()
                 let asked = group.others(than: before.leader)[0]
-                try await Self.change(asked, "transfer", nil, says: "another voter was asked to lead; see gotunnelctl leader")
+                try await Self.change(asked, "transfer", nil, says: "another voter was asked to take over as leader; see gotunnelctl leader")
                 let after = try await group.agreement(voters: group.servers, least: before.term + 1)
                 #expect(after.leader !== before.leader)
                 // A server that stops hands the lead over before.
@@ -75,7 +75,7 @@ extension Integration.Cluster {
                     let row = try await present[0].admin.status()["peers"].items.first { $0["state"].text == "unlinked" }
                     return row?["addr"].text == group.servers[2].address && row?["reason"].text?.contains("refused") == true
                 }
-                try await Self.change(present[1], "init", nil, says: "the cluster is founded; see gotunnelctl leader")
+                try await Self.change(present[1], "init", nil, says: "the cluster is bootstrapped; see gotunnelctl leader")
                 let agreement = try await group.agreement(of: present, voters: present)
                 try await group.start([group.servers[2]])
                 #expect(try await group.agreement(voters: present).id == agreement.id)
@@ -111,7 +111,7 @@ extension Integration.Cluster.VoterTests {
         let before = try await group.agreement()
         try await Self.change(
             group.others(than: before.leader)[0], "transfer", target.name,
-            says: "\(target.name) was asked to lead; see gotunnelctl leader")
+            says: "\(target.name) was asked to take over as leader; see gotunnelctl leader")
         let least = before.leader === target ? before.term : before.term + 1
         let after = try await group.agreement(voters: voters, least: least)
         #expect(after.leader === target && after.id == before.id)

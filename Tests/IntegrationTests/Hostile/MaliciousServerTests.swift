@@ -30,14 +30,14 @@ extension Integration.HostileTests {
     }
 
     static let mischiefs: [Mischief] = [
-        Mischief("a proof under another token", said: "does not know the token") { server, link in
+        Mischief("a proof under another token", said: "proof of the token is invalid") { server, link in
             let greeted = try await server.greet(link)
             var rng = SystemRandomNumberGenerator()
             let other = AuthenticationKey(Token.generate(using: &rng), for: .clientToken)
             try await link.send(Proof(link: greeted.transcript.proof(for: .acceptor, key: other).bytes))
             try await link.waitForEnd()
         },
-        Mischief("the client's own proof sent back", said: "does not know the token") { server, link in
+        Mischief("the client's own proof sent back", said: "proof of the token is invalid") { server, link in
             let greeted = try await server.greet(link)
             try await link.send(greeted.proof)
             try await link.waitForEnd()

@@ -58,7 +58,7 @@ extension Integration.HostileTests {
             var payload = try await session.link.next(.registered)
             let results = try Registered(reading: &payload).results
             #expect(results.count { $0.problem == nil } == 254)
-            #expect(results.last?.problem?.hasPrefix("a client may have 254 exposures") == true)
+            #expect(results.last?.problem?.hasPrefix("a client may have at most 254 exposures") == true)
             await session.link.close()
         }
     }

@@ -71,7 +71,7 @@ extension Integration {
                     try await pair.startServer()
                     try pair.startClient()
                     try await eventually("the server to say what is wrong with the certificate") {
-                        try pair.server.log.contains("the certificate is a server's, a client's is needed") ? true : nil
+                        try pair.server.log.contains("expected a client certificate, got a server certificate") ? true : nil
                     }
                     #expect(try await pair.serverAdmin.status()["clients"].int == 0)
                 }
@@ -120,7 +120,7 @@ extension Integration {
                         try pair.folder.write(file, text.replacing("tls: {", with: "tls: {\(keys)"))
                         return try await admin.ctl("reload").output
                     }
-                    #expect(try await reload(adding: "deny_names: [other], ").contains("deny_names: changed, in force now"))
+                    #expect(try await reload(adding: "deny_names: [other], ").contains("deny_names: changed, applied"))
                     try await stream.write("a")
                     #expect(try await stream.readText(1) == "a")
 
@@ -133,7 +133,7 @@ extension Integration {
                         way == "client_ca"
                         ? "" : way == "deny_serials" ? "deny_serials: [\(serial)], " : "deny_names: [\"*-1\"], "
                     #expect(
-                        try await reload(adding: keys).contains(".tls.\(isClient ? "deny_names" : way): changed, in force now"))
+                        try await reload(adding: keys).contains(".tls.\(isClient ? "deny_names" : way): changed, applied"))
                     #expect(try await stream.ending() == .reset)
                     let refusing = isClient ? try pair.client : try pair.server
                     try await eventually("the next link to be refused") {
@@ -220,5 +220,5 @@ extension Integration {
 
 extension ChildProcess {
     /// How often it has warned that a certificate ends.
-    fileprivate var warnings: Int { self.logLines.count { $0.contains("certificate ends soon") } }
+    fileprivate var warnings: Int { self.logLines.count { $0.contains("certificate expires soon") } }
 }

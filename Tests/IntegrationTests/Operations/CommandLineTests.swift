@@ -124,7 +124,7 @@ extension Integration {
                 #expect(missing.end == .exit(78))
                 #expect(
                     missing.errorLines == [
-                        "\(folder["none.yaml"]): cannot be read: there is no such file; create it or mend the path"
+                        "\(folder["none.yaml"]): cannot be read: no such file; create it or fix the path"
                     ])
             }
         }

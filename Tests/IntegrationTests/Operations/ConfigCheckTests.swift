@@ -48,7 +48,7 @@ extension Integration {
                 try await Command.output(of: [
                     Programs.ctl, "token", "new", "--client", "worker-1", "--append", tokens, "--output", own,
                 ])
-                #expect(try await pair.serverAdmin.ctl("reload").output.contains("server.tokens: changed, in force now"))
+                #expect(try await pair.serverAdmin.ctl("reload").output.contains("server.tokens: changed, applied"))
                 try pair.startClient()
                 try await pair.whenReady()
                 let list = try await Command.output(of: [Programs.ctl, "token", "list", "--config", pair.serverConfig])

@@ -91,7 +91,7 @@ extension Integration {
                 try pair.folder.write("client.yaml", text.replacing("name: \(TunnelPair.clientName)", with: "name: worker-9"))
                 let result = try await pair.clientAdmin.ctl("upgrade")
                 #expect(result.end == .exit(78) && result.errors.contains("nothing was changed"), "\(result)")
-                #expect(result.errors.contains("worker-9 could not go on with the connections of"), "\(result)")
+                #expect(result.errors.contains("worker-9 cannot take over the connections of"), "\(result)")
                 try await stream.write("a")
                 #expect(try await stream.readText(1) == "a")
             }
@@ -110,7 +110,7 @@ extension Integration {
                 _ = try await pair.clientAdmin.ctl("reload")
                 let result = try await pair.clientAdmin.ctl("upgrade")
                 #expect(result.end == .exit(0), "\(result)")
-                #expect(try pair.client.log.contains("a forward does not listen"))
+                #expect(try pair.client.log.contains("forward cannot listen"))
                 try await stream.write("a")
                 #expect(try await stream.readText(1) == "a")
             }

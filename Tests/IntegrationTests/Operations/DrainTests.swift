@@ -22,7 +22,7 @@ extension Integration {
                     return answer.status == 503 && answer.body == "not ready: draining\n" ? true : nil
                 }
                 try await eventually("the client to have heard GOAWAY") {
-                    try pair.client.log.contains("server drains") ? true : nil
+                    try pair.client.log.contains("server is draining") ? true : nil
                 }
                 // A new connection is not served by a server that drains, and is not left hanging.
                 #expect(try await TestConnection.fate(port: try pair.forward("data"), within: .seconds(15)) == .reset)
@@ -45,7 +45,7 @@ extension Integration {
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
                 let (port, client) = (try pair.forward("one"), try pair.client)
                 #expect(try await pair.serverAdmin.ctl("drain").end == .exit(0))
-                try await eventually("the client to have heard GOAWAY") { client.log.contains("server drains") ? true : nil }
+                try await eventually("the client to have heard GOAWAY") { client.log.contains("server is draining") ? true : nil }
                 #expect(try await pair.serverAdmin.ctl("upgrade").end == .exit(0))
                 try await eventually("new connections to be served") {
                     let stream = try await TestConnection.connect(port: port)
@@ -116,7 +116,7 @@ extension Integration {
                 try pair.server.signal(SIGTERM)
                 #expect(try await stream.ending(within: .seconds(15)) == .reset)
                 #expect(try await pair.server.exit(within: .seconds(15)) == .exit(0))
-                let line = "drain deadline reached; the streams left are reset event=drain-cut-short streams=1"
+                let line = "drain deadline reached; the remaining streams are reset event=drain-cut-short streams=1"
                 #expect(try pair.server.log.contains(line))
                 // The session ends after that, and tells a control plane that must still be there to be told.
                 #expect(try !pair.server.log.contains("EventLoop"), "a part was told something after its end")

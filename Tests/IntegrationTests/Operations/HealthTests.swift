@@ -120,7 +120,7 @@ extension Integration {
             let setup = TunnelSetup(
                 services: ["one": target.port], server: "dial_timeout: 700ms", serviceLines: ["one": Self.checksLate])
             try await TunnelPair.with(setup) { pair in
-                try await Self.expectRefusal(pair, code: "timed_out", reason: "no answer to the connection attempt")
+                try await Self.expectRefusal(pair, code: "timed_out", reason: "connection timed out")
             }
         }
 
@@ -141,7 +141,7 @@ extension Integration {
                 await echo.stop()
                 let target = try SilentTarget(port: echo.port)
                 try await Self.expectRefusal(
-                    pair, code: "timed_out", reason: "no answer to the connection attempt", port: try pair.exposure("web"))
+                    pair, code: "timed_out", reason: "connection timed out", port: try pair.exposure("web"))
                 withExtendedLifetime(target) {}
             }
         }

@@ -13,23 +13,23 @@ extension Integration {
     /// Every configuration of the guide is accepted, and each difference from the original is said in one line.
     @Suite struct OriginalConfigurationTests {
         private static let weak =
-            "this token is weak, and a weak token is refused at start: put one here from openssl rand -hex 32 or gotunnelctl "
+            "this token is weak, and will be rejected at startup: generate one with openssl rand -hex 32 or gotunnelctl "
             + "token new (the same on both ends), or write allow_weak_token: true"
         private static let serverVersion =
-            "server: both ends must be this version: clients of the original gotunnel are not understood"
+            "server: both ends must be this version: clients of the original gotunnel are not supported"
         private static let serverBind =
-            "server: mapped ports listen on 127.0.0.1, where the original took every address; exposures: {bind: \"0.0.0.0\"} "
-            + "brings that back"
+            "server: mapped ports listen on 127.0.0.1, not on every address as in the original; exposures: {bind: \"0.0.0.0\"} "
+            + "restores that"
         private static let clientVersion =
-            "client: both ends must be this version: a server of the original gotunnel is not understood"
+            "client: both ends must be this version: a server of the original gotunnel is not supported"
         private static let clientBeat =
             "client: heartbeat_interval, heartbeat_timeout, health_check_interval: shorter by default than the original's 10s, "
             + "30s and 30s"
         private static let portsBind =
             "client.local_ports: the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; the original "
-            + "took every address"
+            + "listened on every address"
         private static let portsMeaning =
-            "client.local_ports: 6443 here is this machine's own port, shown to the server; if its programs are to reach the "
+            "client.local_ports: 6443 exposes this machine's own port to the server; to let local programs reach the "
             + "controllers' kube-apiserver, write forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}] instead"
 
         private static let servers = [
@@ -143,7 +143,7 @@ extension Integration {
                     result.errorLines == [
                         "\(path):2: client.server_addrs: there is no server to connect to; write server_addrs: [\"203.0.113.11:17000\"]",
                         "\(path):2: client.token_file: there is no token; write token_file: /etc/gotunnel/token (gotunnelctl token "
-                            + "new makes a token) or set $GOTUNNEL_TOKEN",
+                            + "new generates one) or set $GOTUNNEL_TOKEN",
                     ])
             }
         }
@@ -155,7 +155,7 @@ extension Integration {
                 let result = try await Command.result(of: [Programs.server, "--config", path, "--check"])
                 #expect(result.end == .exit(0))
                 let says =
-                    "the file holds a secret and is readable by others than its owner; run chmod 600 \(path), or use token_file"
+                    "the file contains a secret and is readable by other users; run chmod 600 \(path), or use token_file"
                 #expect(result.output.contains("\(path):1: server: \(says)\n"), "\(result)")
             }
         }

@@ -52,7 +52,7 @@ extension Integration {
                 async let ending = stream.ending(within: .seconds(40))
                 try await eventually("the server to refuse what it has dialled", within: .seconds(40)) {
                     target.takeSome()
-                    return try pair.server.log.contains("this server offers no service one any more")
+                    return try pair.server.log.contains("this server no longer offers service one")
                 }
                 #expect(try await ending == .reset)
             }
@@ -110,7 +110,7 @@ extension Integration {
                 program.signal(SIGHUP)
                 try await eventually("the reload to fail with \(says)") {
                     program.logLines.contains {
-                        $0.contains("reload failed; the old configuration stays") && $0.contains(says.quoted)
+                        $0.contains("reload failed; keeping the old configuration") && $0.contains(says.quoted)
                     }
                         ? true : nil
                 }

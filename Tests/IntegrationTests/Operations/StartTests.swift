@@ -14,7 +14,7 @@ extension Integration {
             try await Self.withConfiguration(role) { folder, path, line in
                 try folder.write("token", sampleToken, mode: mode)
                 let says =
-                    "\(folder["token"]) is readable by others than its owner; run chmod 600 \(folder["token"])"
+                    "\(folder["token"]) is readable by other users; run chmod 600 \(folder["token"])"
                     + " (440 if its group needs it), or give a Kubernetes Secret defaultMode: 0440"
                 try await Self.expectRefusal(role, path, "\(path):\(line): \(role).token_file: \(says)")
             }
@@ -25,7 +25,7 @@ extension Integration {
                 let place = "\(path):\(line): server.token_file:"
                 let token = folder["token"]
                 try await Self.expectRefusal(
-                    "server", path, "\(place) cannot read \(token): there is no such file; create it or mend the path")
+                    "server", path, "\(place) cannot read \(token): no such file; create it or fix the path")
                 try folder.makeFolder("token")
                 try await Self.expectRefusal(
                     "server", path, "\(place) cannot read \(token): it is a directory; name the file inside it")
@@ -65,7 +65,7 @@ extension Integration {
             }
             // RFC 5737: nobody has it.
             let foreign = "203.0.113.9:17000"
-            let hint = "correct it, or start this when its network is up"
+            let hint = "correct the address, or start after its network interface is up"
             let says = "cannot listen on \(foreign): this machine has no such address; \(hint)"
             try await Self.withConfiguration("server", address: foreign) { folder, path, _ in
                 try folder.write("token", sampleToken)
@@ -81,7 +81,7 @@ extension Integration {
                 // Another process there may go away, and so 75: try again.
                 try await Self.expectEnd(
                     75, "server", path,
-                    "admin: cannot listen at \(busy): Address already in use; another process has it: stop that, or choose another address"
+                    "admin: cannot listen at \(busy): Address already in use; another process is using it: stop that process, or choose another address"
                 )
             }
             try await Self.withConfiguration("client", more: "forwards: [{listen: \"\(busy)\", service: a}]") { folder, path, _ in

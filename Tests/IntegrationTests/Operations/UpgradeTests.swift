@@ -90,7 +90,7 @@ extension Integration {
                 // gotunnelctl would wait for the next program to answer, which it cannot.
                 #expect(try await pair.serverAdmin.request("/v1/upgrade", method: "POST").status == 200)
                 try await eventually("the log to say it") {
-                    try pair.server.log.contains("the admin API does not listen") ? true : nil
+                    try pair.server.log.contains("admin API cannot listen; fix the cause") ? true : nil
                 }
                 // Longer than it takes a service that has ended to take the others with it.
                 for _ in 0..<10 {

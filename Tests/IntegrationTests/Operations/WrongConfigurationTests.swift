@@ -31,7 +31,7 @@ extension Integration {
             ),
             .init(
                 "services: {api_server: {targets: [\"a:1\"]}}",
-                "3: server.services.api_server: \"api_server\" is no name (letters, digits and hyphens, at most 63 bytes); write api-server:"
+                "3: server.services.api_server: \"api_server\" is not a valid name (letters, digits and hyphens, at most 63 bytes); write api-server:"
             ),
             .init(
                 "services: {a: {targets: [\"a:1\"], health: {type: htps}}}",
@@ -67,7 +67,7 @@ extension Integration {
                 "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
             .init(
                 "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
-                "3: server.cluster.engine: not built yet; write engine: embedded"),
+                "3: server.cluster.engine: not implemented; write engine: embedded"),
             .init(
                 "limits: {clients: 0}",
                 "3: server.limits.clients: expected a whole number from 1 to 1000000, found 0; write clients: 10000"),
@@ -84,10 +84,10 @@ extension Integration {
             ),
             .init(
                 "tls: {certificate: /none/a.crt}",
-                "3: server.tls.certificate: cannot read /none/a.crt: there is no such file; create it or mend the path"),
+                "3: server.tls.certificate: cannot read /none/a.crt: no such file; create it or fix the path"),
             .init(
                 "addr: a: b",
-                "3: not valid YAML: mapping values are not allowed in this context; quote text that holds a colon and a space, or mend the indentation"
+                "3: not valid YAML: mapping values are not allowed in this context; quote text that contains a colon and a space, or fix the indentation"
             ),
         ]
 
@@ -128,7 +128,7 @@ extension Integration {
                 "3: client.forwards[0].listen: \"6443\": it has no port; write listen: \"127.0.0.1:6443\""),
             .init(
                 "forwards: [{listen: [\"127.0.0.1:6443\", \"0.0.0.0:6443\"], service: b}]",
-                "3: client.forwards[0].listen[1]: the address 0.0.0.0:6443 is already used by client.forwards[0].listen[0] on line 3; give each listener an address or port of its own"
+                "3: client.forwards[0].listen[1]: the address 0.0.0.0:6443 is already used by client.forwards[0].listen[0] on line 3; give each listener its own address or port"
             ),
             .init(
                 "exposures: [{name: a, target: \"::1:22\"}]",
@@ -152,12 +152,12 @@ extension Integration {
                 "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; write remote_port: 20022"),
             .init(
                 "server_pins: [abcd]",
-                "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at its start"
+                "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at startup"
             ),
             .init("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
             .init(
                 "mirror_addresses: true",
-                "3: client.mirror_addresses: interception has replaced it; remove it and write kubernetes: {}"),
+                "3: client.mirror_addresses: this key was replaced by interception; remove it and write kubernetes: {}"),
         ]
 
         @Test(arguments: server)

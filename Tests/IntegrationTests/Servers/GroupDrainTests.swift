@@ -87,7 +87,7 @@ extension Integration {
         private static func whenDraining(_ server: GroupServer, _ group: ServerGroup) async throws {
             try await eventually("the client to show that \(server.name) drains") {
                 let link = try await group.link(to: server)
-                return link["state"].text == "standby" && link["reason"].text == "the server drains"
+                return link["state"].text == "standby" && link["reason"].text == "the server is draining"
             }
         }
     }

@@ -19,7 +19,7 @@ extension Integration {
                 try await group.restartClient()
                 try await group.whenLinked(to: Array(group.servers.dropFirst()))
                 #expect(try await [2, 3].contains(group.whoAnswers().number))
-                #expect(try !group.client.log.contains("servers learned earlier cannot be used"))
+                #expect(try !group.client.log.contains("cannot load the learned servers"))
             }
         }
 
@@ -31,7 +31,7 @@ extension Integration {
                 try await group.start(group.servers)
                 try group.startClient()
                 try await group.whenReady()
-                let warnings = try group.client.logLines.filter { $0.contains("servers learned earlier cannot be used") }
+                let warnings = try group.client.logLines.filter { $0.contains("cannot load the learned servers") }
                 #expect(warnings.count == 1, "\(warnings)")
                 #expect(
                     warnings.allSatisfy { $0.contains("WARNING") && $0.contains("/state-client/servers.json") }, "\(warnings)")
@@ -41,7 +41,7 @@ extension Integration {
                 }
                 try await group.restartClient()
                 try await group.whenReady()
-                let again = try group.client.logLines.count { $0.contains("servers learned earlier cannot be used") }
+                let again = try group.client.logLines.count { $0.contains("cannot load the learned servers") }
                 #expect(again == 1, "expected no warning of the second start")
             }
         }

@@ -112,9 +112,9 @@ extension Integration {
                 try group.writeClient(setup)
                 let reloaded = try await group.clientAdmin.ctl("reload")
                 #expect(reloaded.end == .exit(0), "\(reloaded)")
-                #expect(reloaded.output == "client.server_addrs: changed, in force now\n")
+                #expect(reloaded.output == "client.server_addrs: changed, applied\n")
                 try await group.whenLinked(to: group.servers)
-                #expect(try group.client.log.contains("client.server_addrs: changed, in force now"))
+                #expect(try group.client.log.contains("client.server_addrs: changed, applied"))
                 #expect(try await stream.finish() == .whole)
                 // The new one does what the old one did.
                 try await group.servers[0].kill()

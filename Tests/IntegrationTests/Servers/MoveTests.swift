@@ -23,7 +23,7 @@ extension Integration {
                 if try await !group.hasHedged() { #expect(old.allSatisfy { $0.number == active.number }) }
                 #expect(try await old.finish() == [.whole, .whole])
                 let log = try group.client.logLines
-                #expect(log.count { $0.contains("new streams go to another server, as asked") } == 3)
+                #expect(log.count { $0.contains("moved new streams to the requested server") } == 3)
             }
         }
 
@@ -85,7 +85,7 @@ extension Integration {
                     let clients = try JSON(try await third.admin.request("/v1/clients").body)
                     return clients[0]["servers"].items.compactMap(\.text) == names
                 }
-                let elsewhere = "worker-1 is linked with \(names.joined(separator: ", ")), not with this server: ask there"
+                let elsewhere = "worker-1 is linked to \(names.joined(separator: ", ")), not to this server: run the command there"
                 let evicted = try await third.admin.ctl("evict", ServerGroup.clientName)
                 let moved = try await third.admin.ctl("move", ServerGroup.clientName, names[0])
                 for result in [evicted, moved] {

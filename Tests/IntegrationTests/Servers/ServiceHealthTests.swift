@@ -84,7 +84,7 @@ extension Integration {
                     let forward = try await group.clientAdmin.status()["forwards"][0]
                     return forward["healthy"].bool == false ? forward : nil
                 }
-                #expect(forward["reason"].text == "the server says that the service is down")
+                #expect(forward["reason"].text == "the server reports that the service is down")
                 #expect(try await TestConnection.fate(port: group.forward) == .reset)
                 try await group.servers[1].backend.startAgain()
                 try await group.whenReady()

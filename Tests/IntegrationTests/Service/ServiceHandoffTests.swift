@@ -97,7 +97,7 @@ extension Integration {
                 let pid = try await pair.property("MainPID", of: .server)
                 async let upgraded = Command.result(
                     of: [Programs.ctl, "upgrade", "--socket", Topology.Role.server.socket], within: .seconds(60))
-                try await eventually("a drain") { try await pair.property("StatusText", of: .server).contains("drains") }
+                try await eventually("a drain") { try await pair.property("StatusText", of: .server).contains("draining") }
                 try await pair.talk(on: stream)
                 try await stream.close()
                 #expect(try await upgraded.end == .exit(0))

@@ -88,7 +88,7 @@ extension Integration {
                 try await pair.systemctl("stop", "--no-block", Topology.Role.server.name)
                 try await pair.expect("ActiveState", "deactivating", of: .server)
                 try await eventually("a status that says so") {
-                    try await pair.property("StatusText", of: .server).contains("drains")
+                    try await pair.property("StatusText", of: .server).contains("draining")
                 }
                 try await pair.talk(on: stream)
                 try await stream.close()
