@@ -67,7 +67,7 @@ package struct AdminClient: Sendable {
     package func upgrade() async throws -> ActionResult { try await post("/v1/upgrade") }
 
     /// Only test builds support it; see ``AdminLifecycle``.
-    package func breakOnPurpose(_ fault: String) async throws -> ActionResult {
+    package func injectFault(_ fault: String) async throws -> ActionResult {
         try await post("/v1/faults/\(Self.pathSegment(fault))")
     }
 

@@ -33,7 +33,7 @@ package final class GotunnelClient: Service {
     private let ending = AsyncStream.makeStream(of: String.self)
     private let draining = Atomic<Bool>(false)
     private let running = Atomic<Bool>(false)
-    private let reloads = ReloadTurns()
+    private let reloads = ReloadQueue()
 
     /// How long streams may continue after a shutdown begins.
     private static let drainTime = Duration.seconds(5)

@@ -38,7 +38,7 @@ package enum ConnectionLimit {
         return all.count - kept.count
     }
 
-    package static func complain(lost: Int, kept: Int, _ logger: Logger) {
+    package static func logResets(lost: Int, kept: Int, _ logger: Logger) {
         guard lost > 0 else { return }
         logger.error(
             "too many connections for the file descriptor store; the excess was reset",

@@ -40,7 +40,7 @@ package enum Faults {
         #endif
     }
 
-    package static func meet(_ name: Name) {
+    package static func crash(ifOn name: Name) {
         if Self.isOn(name) { kill(getpid(), SIGKILL) }
     }
 

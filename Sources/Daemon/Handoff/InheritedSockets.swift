@@ -110,7 +110,7 @@ package final class InheritedSockets: Sendable {
         for entry in self.takeRest().values { close(entry.descriptor) }
     }
 
-    package func complain(_ logger: Logger) {
+    func logProblems(_ logger: Logger) {
         for line in self.complaints { logger.warning("socket activation", metadata: ["problem": "\(line)"]) }
     }
 }

@@ -119,7 +119,7 @@ final class UpgradeCoordinator: AdminLifecycle {
         do {
             let store = if case .store(let request) = method { request } else { StopRequest() }
             let handoff = try await daemon.freeze(listeners: admin.duplicates(), store: store)
-            Faults.meet(.crashInFreeze)
+            Faults.crash(ifOn: .crashInFreeze)
             switch method {
             case .exec(let hasHandoff): try self.exec(handoff, isRead: hasHandoff, isEnding: daemon.phase == .ending)
             case .store: try self.storeAndExit(handoff)

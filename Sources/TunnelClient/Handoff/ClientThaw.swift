@@ -47,7 +47,7 @@ struct ClientThaw {
         }
         for (about, driver) in links {
             await self.thaw(about, driver)
-            Faults.meet(.crashInThaw)
+            Faults.crash(ifOn: .crashInThaw)
         }
         for opening in openings { await self.thaw(opening) }
     }

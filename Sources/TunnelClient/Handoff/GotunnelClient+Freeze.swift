@@ -33,7 +33,7 @@ extension GotunnelClient {
         try output.append(.clientState, FrozenExposures(registration: frozen.registration, podCIDRs: frozen.podCIDRs))
         try output.append(frozen.openings)
         try output.finish()
-        ConnectionLimit.complain(lost: lost, kept: connections.count, self.log)
+        ConnectionLimit.logResets(lost: lost, kept: connections.count, self.log)
         try? await Task.sleep(for: Self.closeFrameDelay)
         return Handoff(file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)
     }

@@ -45,7 +45,7 @@ extension GotunnelServer {
                 FrozenLoop(inbound: loop.inbound, outbound: loop.outbound, openings: loop.openings, splices: loop.splices))
         }
         try output.finish()
-        ConnectionLimit.complain(lost: lost, kept: connections.count, self.shared.logger)
+        ConnectionLimit.logResets(lost: lost, kept: connections.count, self.shared.logger)
         try? await Task.sleep(for: Self.flushTime)
         return Handoff(
             file: file, connections: connections, listeners: listeners, carried: connections.count, lost: lost)

@@ -49,7 +49,7 @@ struct ServerThaw: Sendable {
             case .splices: await self.thaw(splices: try input.readConnections())
             default: break
             }
-            Faults.meet(.crashInThaw)
+            Faults.crash(ifOn: .crashInThaw)
         }
     }
 

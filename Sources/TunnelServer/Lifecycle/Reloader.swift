@@ -21,7 +21,7 @@ final class Reloader: Sendable {
     private let cluster: ServerCluster
     private let announcer: Announcer
     private let tokens: Live<TokenRing>
-    private let turns = ReloadTurns()
+    private let turns = ReloadQueue()
 
     init(
         path: String, configEnvironment: ConfigEnvironment, credentials: ServerCredentials, shared: SharedState,

@@ -86,7 +86,7 @@ struct TestClusterExecutor: FaultExecutor {
             return { try await self.restart(victim, environment: [:]) }
         case .hang(let part):
             self.deployment.expectExit(of: victim)
-            _ = try? await self.deployment.admin(victim, timeout: .seconds(1)).breakOnPurpose("block-\(part)")
+            _ = try? await self.deployment.admin(victim, timeout: .seconds(1)).injectFault("block-\(part)")
             return { try await self.waitUntilBack(victim) }
         case .drain:
             let admin = self.deployment.admin(victim, timeout: .seconds(5))

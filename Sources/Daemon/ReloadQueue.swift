@@ -1,7 +1,7 @@
 import Synchronization
 
 /// Serializes reloads in request order. Otherwise one that is overtaken during a DNS lookup would restore old settings.
-package final class ReloadTurns: Sendable {
+package final class ReloadQueue: Sendable {
     private let last = Mutex<Task<[String], any Error>?>(nil)
 
     package init() {}

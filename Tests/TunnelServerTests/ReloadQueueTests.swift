@@ -2,7 +2,7 @@ import Daemon
 import Synchronization
 import Testing
 
-@Suite struct ReloadTurnsTests {
+@Suite struct ReloadQueueTests {
     private final class Steps: Sendable {
         let done = Mutex<[Int]>([])
 
@@ -11,12 +11,12 @@ import Testing
 
     /// The first reload waits, for example for DNS, while the file is fixed and reloaded again.
     @Test func theLastOneAskedForHasTheLastWord() async throws {
-        let turns = ReloadTurns()
+        let queue = ReloadQueue()
         let steps = Steps()
         let (gate, opening) = AsyncStream.makeStream(of: Void.self)
         let (begun, beginning) = AsyncStream.makeStream(of: Void.self)
         let first = Task {
-            try await turns.run { @Sendable in
+            try await queue.run { @Sendable in
                 beginning.finish()
                 for await _ in gate {}
                 steps.note(1)
@@ -24,7 +24,7 @@ import Testing
             }
         }
         for await _ in begun {}
-        async let second = turns.run { @Sendable in
+        async let second = queue.run { @Sendable in
             steps.note(2)
             return ["two"]
         }
@@ -37,8 +37,8 @@ import Testing
 
     @Test func aFailureIsItsOwn() async throws {
         struct Bad: Error {}
-        let turns = ReloadTurns()
-        await #expect(throws: Bad.self) { try await turns.run { throw Bad() } }
-        #expect(try await turns.run { ["fine"] } == ["fine"])
+        let queue = ReloadQueue()
+        await #expect(throws: Bad.self) { try await queue.run { throw Bad() } }
+        #expect(try await queue.run { ["fine"] } == ["fine"])
     }
 }
