@@ -123,6 +123,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         let supervisor = Supervisor(inheritedState.manager, logger: logger)
         supervisor.logStartup()
         inheritedState.logStartup(logger)
+        inheritedState.sockets.logProblems(logger)
         for notice in loaded.notices { logger.notice("configuration", metadata: ["note": "\(notice.rendered)"]) }
         Self.chooseCongestionControl(loaded.settings.congestionControl, logger)
         do {
