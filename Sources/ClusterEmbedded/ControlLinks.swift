@@ -94,7 +94,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     /// soon as the links of its previous process are gone.
     private func nameConflict(of peer: Hello) -> Close? {
         let isTaken = self.active[peer.name]?.contains { $0.link.peer.installation != peer.installation } ?? false
-        return isTaken ? Close(.forbidden, "two servers are called \(peer.name): give each its own server.name") : nil
+        return isTaken ? Close(.forbidden, "two servers are called \(peer.name): give each a unique name") : nil
     }
 
     private func dialed(_ address: PeerAddress, _ result: Result<PeerLink, HandshakeError>) {
