@@ -141,8 +141,8 @@ let package = Package(
         library(
             "Scenarios", in: "chaos/Sources",
             [
-                "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit", "TunnelClient",
-                "TunnelServer", "TunnelWire", "Workloads", "Logging", "NIOCore", "NIOPosix",
+                "AdminModel", "ClusterAPI", "Settings", "Support", "TestKit", "TunnelClient", "TunnelServer", "TunnelWire",
+                "Workloads", "Logging",
             ]),
         library(
             "Simulation", in: "chaos/Sources",

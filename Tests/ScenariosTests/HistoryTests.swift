@@ -38,8 +38,8 @@ import Workloads
 
     @Test func logsYieldClaimsDeathsAndErrors() {
         let lines = [
-            #"{"time":"1970-01-01T00:00:10.000Z","level":"info","message":"leadership changed","role":"leader","term":"4","leader":"a"}"#,
-            #"{"time":"1970-01-01T00:00:11.000Z","level":"warning","message":"peer is dead","peer":"b"}"#,
+            #"{"time":"1970-01-01T00:00:10.000Z","level":"info","message":"leadership changed","event":"leader-changed","role":"leader","term":"4","leader":"a"}"#,
+            #"{"time":"1970-01-01T00:00:11.000Z","level":"warning","message":"peer is dead","event":"peer-dead","peer":"b"}"#,
             #"{"time":"1970-01-01T00:00:12.000Z","level":"error","message":"failed"}"#, "Fatal error",
             "Failed to set thread priority",
         ]

@@ -104,7 +104,7 @@ import Testing
         ("title: A\nexpectations: [ports]", "made.yaml:2: expectations: expected a mapping (key: value), found a list"),
         (
             "title: A\nexpectations: {failed_new: few}",
-            "made.yaml:2: expectations.failed_new: expected a number, a share such as 1%, or 2 per fault, found \"few\""
+            "made.yaml:2: expectations.failed_new: expected a number, a share such as 1%, 2 per fault, or in_flight, found \"few\""
         ),
         (
             "title: A\nexpectations: {failed_new: 0, portz: kept}",
@@ -191,6 +191,22 @@ import Testing
         ),
         ("title: A\nstage: {round_trip: 40ms}\npromises: {failed_new: 0}", "made.yaml:2: stage.round_trip: a delay needs"),
         ("title: A\npromises: {slowest_new: 300ms}", "made.yaml:2: promises.slowest_new: it does not cover failed requests"),
+        (
+            "title: A\nexpectations: {affected_streams: survive}",
+            "made.yaml:2: expectations.affected_streams: the scenario has no"
+        ),
+        ("title: A\nexpectations: {affected_streams: reset 1s}", "made.yaml:2: expectations.affected_streams: expected survive"),
+        ("title: A\nexpectations: {handoff: all}\nstreams: {count: 2}", "made.yaml:2: expectations.handoff: it needs streams"),
+        ("title: A\nexpectations: {dial_hedges: 5%}", "made.yaml:2: expectations.dial_hedges: it needs slow apiservers"),
+        ("title: A\nexpectations: {broken: in_flight}", "made.yaml:2: expectations.broken: in_flight applies to requests"),
+        (
+            "title: A\ntopology: {apiserver_delay: 1s}\nexpectations: {broken: 0}",
+            "made.yaml:2: topology.apiserver_delay: a delay"
+        ),
+        (
+            "title: A\nstreams: {count: 2}\ntopology: {links: 1}\nexpectations: {broken: 0}",
+            "made.yaml:2: streams.via: two_servers"
+        ),
         ("title: A\ntitle: B\nexpectations: {failed_new: 0}", "made.yaml:2: title: this key is already on line 1"),
     ]
 

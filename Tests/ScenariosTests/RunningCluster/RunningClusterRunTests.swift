@@ -270,6 +270,15 @@ struct RunningClusterRunTests {
         #expect(fake.calls == [])
     }
 
+    @Test("a fault that the announcement cannot list is refused")
+    func sequence() async throws {
+        let fake = FakeCluster()
+        let unlisted = FaultPlan(.restart, .leader, .sequence(times: 1, pause: Duration.zero...Duration.zero))
+        let scenario = Self.scenario(Self.stop(.leader), unlisted)
+        let error = await #expect(throws: TestError.self) { try await self.run(fake, scenario) }
+        #expect(error?.description.contains("cannot run on a running cluster") == true && fake.calls == [])
+    }
+
     @Test("expectations that need verified traffic or logs are left out")
     func expectations() throws {
         var cluster = FakeCluster().cluster

@@ -6,22 +6,22 @@ import Workloads
 struct FleetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "fleet",
-        abstract: "Many clients in one process that carry nothing, for rehearsals.",
-        discussion: "Each comes from an address of its own in 127.1.0.0/16. Runs until SIGTERM or SIGINT.")
+        abstract: "Runs many idle clients in one process.",
+        discussion: "Each has its own source address in 127.1.0.0/16. Runs until SIGTERM or SIGINT.")
 
-    @Option(help: ArgumentHelp("How many.", valueName: "number"))
+    @Option(help: ArgumentHelp("The number of clients.", valueName: "number"))
     var clients: Int
 
-    @Option(help: ArgumentHelp("Links of each.", valueName: "number"))
+    @Option(help: ArgumentHelp("The links of each client.", valueName: "number"))
     var links = 2
 
-    @Option(help: ArgumentHelp("A server's address; to be given for each.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("A server's address; repeat for each server.", valueName: "host:port"))
     var server: [String]
 
     @Option(help: ArgumentHelp("The file with their token.", valueName: "file"))
     var tokenFile: String
 
-    @Option(help: ArgumentHelp("A folder for their state.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory for their state.", valueName: "folder"))
     var state: String
 
     func validate() throws {

@@ -2,12 +2,12 @@ import ArgumentParser
 import Simulation
 import Support
 
-/// `gotunnel-chaos`: rehearses failures.
+/// `gotunnel-chaos`.
 @main
 struct GotunnelChaos: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gotunnel-chaos",
-        abstract: "Rehearses failures with real programs, and says what the traffic noticed.",
+        abstract: "Injects faults into real servers and clients, and checks the effect on their traffic.",
         version: "gotunnel-chaos \(Version.current)",
         subcommands: [
             ListCommand.self, RunCommand.self, ContinuityCommand.self, ClusterCommand.self, UpgradeCommand.self,

@@ -8,7 +8,7 @@ enum AvailabilityChecker {
     ) -> Verdict {
         let all = run.requests(kind)
         guard !all.isEmpty else { return .inconclusive(expectation, "no request of this kind was made") }
-        let failed = all.filter { $0.what == .failed }
+        let failed = all.filter { $0.what == .failed && !(count == .inFlight && run.wasInFlight($0)) }
         let limit = count.limit(of: all.count, faults: run.history.faults.count)
         let measured = "\(failed.count) of \(all.count) failed (at most \(limit))"
         if failed.count > limit, failed.count(where: { !run.stalled(during: $0) }) <= limit {
@@ -137,6 +137,8 @@ extension Expectation.Count {
         case .atMost(let number): number
         case .share(let share): Int(share * Double(all))
         case .perFault(let number): number * faults
+        // Of those that were not in flight.
+        case .inFlight: 0
         }
     }
 }

@@ -26,6 +26,7 @@ enum LatencyChecker {
     private static func allowed(_ kind: Observation.Kind, _ run: RunAnalysis) -> Int {
         let all = run.requests(kind)
         for case .failed(kind, let count) in run.scenario.expectations {
+            if count == .inFlight { return .max }
             return count.limit(of: all.count, faults: run.history.faults.count) - all.count { $0.what == .failed }
         }
         return 0

@@ -91,6 +91,11 @@ struct RunAnalysis {
     /// What is added to a time limit: the control's latency, capped so that overload cannot hide a regression.
     func allowance(_ control: Double) -> Double { min(control, Self.busy) }
 
+    /// The median latency of the successful requests on new connections.
+    var medianOfNew: Duration {
+        .seconds(Quantiles(self.requests(.new).filter { $0.what == .done }.compactMap(\.took)).value(0.5) ?? 0)
+    }
+
     var clients: [String] { Set(self.shortRequests.map(\.who)).sorted() }
 
     /// Whether the request was in flight when a fault was injected.

@@ -54,6 +54,7 @@ enum ValidityChecker {
                 // Undoing the last fault makes the run longer than its nominal duration.
                 time.inSeconds + (plan.lasts?.upperBound.inSeconds ?? 0) < length - Self.margin
             case .random: false
+            case .sequence: true
             }
         }
         return Set(due.map(\.action.name)).subtracting(injected).sorted()

@@ -1,3 +1,4 @@
+import Foundation
 import TestKit
 
 extension History {
@@ -5,6 +6,11 @@ extension History {
     private static let maxErrorsPerProcess = 50
     /// Output of libraries that says nothing about gotunnel.
     private static let ignoredOutput = ["Failed to set thread priority"]
+
+    mutating func addLogs(of deployment: Deployment) {
+        let clockOffset = monotonicSeconds() - Date.now.timeIntervalSince1970
+        for id in deployment.topology.ids { self.addLog(deployment.log(of: id), of: id, clockOffset: clockOffset) }
+    }
 
     /// Extracts the leader claims, death reports and errors from a process's JSON log.
     ///
@@ -20,6 +26,11 @@ extension History {
             if entry.isNewLeader, let term = entry.fields["term"].flatMap({ UInt64($0) }) {
                 self.claims.append(LeaderClaim(t: t, server: process, term: term))
             }
+            if entry.isLeaderChange {
+                let leader = entry.fields["leader"].flatMap { $0 == "none" ? nil : $0 }
+                self.leaderChanges.append(LeaderChange(t: t, server: process, leader: leader))
+            }
+            if let peer = entry.suspected { self.suspicions.append(DeathReport(t: t, server: process, peer: peer)) }
             if let peer = entry.dead { self.deathReports.append(DeathReport(t: t, server: process, peer: peer)) }
             if ["error", "critical"].contains(entry.fields["level"]) { errors.append(line) }
         }

@@ -21,6 +21,13 @@ package struct History: Codable, Sendable, Equatable {
     package var views: [ClusterView] = []
     package var claims: [LeaderClaim] = []
     package var deathReports: [DeathReport] = []
+    package var suspicions: [DeathReport] = []
+    package var leaderChanges: [LeaderChange] = []
+    /// The scenario's `streams`, and what their backends counted in total.
+    package var streams: [StreamRecord] = []
+    package var stalls: [StallSample] = []
+    package var backends: BackendStats?
+    package var hedges: HedgeRecord?
     package var lives: [ProcessRecord] = []
     package var usage: [ProcessSample] = []
     package var logErrors: [LogError] = []
@@ -34,6 +41,7 @@ package struct History: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case began, healed, ended, faults, skipped, observations, control, dropped, views, claims, lives, usage, agreement
+        case suspicions, leaderChanges, streams, stalls, backends, hedges
         case deathReports = "verdicts"
         case logErrors = "logTroubles"
     }
@@ -59,6 +67,8 @@ package struct FaultRecord: Codable, Sendable, Equatable {
     package var problem: String?
     /// What gotunnel failed to do, such as a refused upgrade or a server that never came back, which fails the run.
     package var failure: String?
+    /// Recorded in scenarios that expect a `handoff`.
+    package var handoff: HandoffRecord?
 
     package init(
         number: Int, action: String, victims: [String], others: [String] = [], began: Double, there: Double,
@@ -148,6 +158,13 @@ package struct LeaderClaim: Codable, Sendable, Equatable {
         self.server = server
         self.term = term
     }
+}
+
+/// A server's log entry that it now follows another leader, or none.
+package struct LeaderChange: Codable, Sendable, Equatable {
+    var t: Double
+    var server: String
+    var leader: String?
 }
 
 /// A server logged that a peer is dead.

@@ -9,6 +9,8 @@ package enum Expectation: Sendable, Equatable, Hashable {
     case slowest(Observation.Kind, Duration)
     /// The 99th percentile of the latency.
     case p99(Observation.Kind, Duration)
+    /// No successful request on a new connection exceeds their median by more than this.
+    case slowestOverMedian(Duration)
     /// The longest time in which a client completes no short request.
     case longestSilence(Duration)
     /// No watch event or stream message is later than this, including across a reconnect.
@@ -17,12 +19,24 @@ package enum Expectation: Sendable, Equatable, Hashable {
     case broken(Count)
     /// Requests are back to normal within this time after each fault.
     case recovered(Duration)
+    /// What happens to the `streams` on a server that a fault hits. All others must survive.
+    case affectedStreams(StreamFate)
+    /// Upgrades and restarts hand over all `streams`, or as many as fit the capacity, and every byte arrives.
+    case handoff(capacity: Int?)
+    /// Less than this share (0 to 1) of the clients' connections is dialed through a second server.
+    case dialHedges(Double)
 
     // Cluster.
     /// The longest time without a leader.
     case leaderless(Duration)
     /// No server that ran and was reachable is declared dead.
     case noFalseDeath
+    /// No server is declared dead at all.
+    case noDeaths
+    /// Every peer declares the victim of a fault dead within this time.
+    case deathDetected(Duration)
+    /// Another server leads within this time of each fault.
+    case failover(Duration)
     /// Mapped ports never change.
     case portsKept
     /// The cluster converges within this time after the last fault.
@@ -57,5 +71,7 @@ package enum Expectation: Sendable, Equatable, Hashable {
         /// This share (0 to 1) of all attempts.
         case share(Double)
         case perFault(Int)
+        /// Those in flight when a fault is injected, and no others.
+        case inFlight
     }
 }

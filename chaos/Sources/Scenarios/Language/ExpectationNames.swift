@@ -11,6 +11,13 @@ extension Expectation {
         case .latestEvent: "latest_event"
         case .broken: "broken"
         case .recovered: "recovered"
+        case .slowestOverMedian: "slowest_new_over_median"
+        case .affectedStreams: "affected_streams"
+        case .handoff: "handoff"
+        case .dialHedges: "dial_hedges"
+        case .noDeaths: "deaths"
+        case .deathDetected: "death_detected"
+        case .failover: "failover"
         case .leaderless: "leaderless"
         case .noFalseDeath: "false_deaths"
         case .portsKept: "ports"
@@ -31,9 +38,13 @@ extension Expectation {
         switch self {
         case .failed(_, let count), .broken(let count): "\(self.key): \(count.text)"
         case .slowest(_, let time), .p99(_, let time), .longestSilence(let time), .latestEvent(let time), .recovered(let time),
-            .leaderless(let time), .agreement(let time), .restartedWithin(let time):
+            .leaderless(let time), .agreement(let time), .restartedWithin(let time), .slowestOverMedian(let time),
+            .deathDetected(let time), .failover(let time):
             "\(self.key): \(DurationText.format(time))"
-        case .noFalseDeath: "\(self.key): none"
+        case .affectedStreams(let fate): "\(self.key): \(fate.text)"
+        case .handoff(let capacity): "\(self.key): \(capacity.map(String.init) ?? "all")"
+        case .dialHedges(let share): "\(self.key): \(Count.share(share).text)"
+        case .noFalseDeath, .noDeaths: "\(self.key): none"
         case .portsKept: "\(self.key): kept"
         case .openFiles(let number): "\(self.key): \(number)"
         case .memory(let bytes): "\(self.key): \(ByteSize.format(bytes))"
@@ -48,6 +59,7 @@ extension Expectation.Count {
         case .atMost(let number): "\(number)"
         case .share(let share): "\((share * 10_000).rounded() / 100)%"
         case .perFault(let number): "\(number) per fault"
+        case .inFlight: "in_flight"
         }
     }
 }

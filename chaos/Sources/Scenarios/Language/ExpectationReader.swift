@@ -28,6 +28,13 @@ enum ExpectationReader {
         if let time = section.value("latest_event", .time) { expectations.append(.latestEvent(time)) }
         if let count = section.value("broken", .count) { expectations.append(.broken(count)) }
         if let time = section.value("recovered", .time) { expectations.append(.recovered(time)) }
+        if let time = section.value("slowest_new_over_median", .time) { expectations.append(.slowestOverMedian(time)) }
+        if let fate = section.value("affected_streams", .streamFate) { expectations.append(.affectedStreams(fate)) }
+        if let handoff = section.value("handoff", .handoff) { expectations.append(handoff) }
+        if let share = section.value("dial_hedges", .share) { expectations.append(.dialHedges(share)) }
+        if let time = section.value("failover", .time) { expectations.append(.failover(time)) }
+        if let time = section.value("death_detected", .time) { expectations.append(.deathDetected(time)) }
+        if section.value("deaths", .only("none")) != nil { expectations.append(.noDeaths) }
         if let time = section.value("leaderless", .time) { expectations.append(.leaderless(time)) }
         if section.value("false_deaths", .only("none")) != nil { expectations.append(.noFalseDeath) }
         if section.value("ports", .only("kept")) != nil { expectations.append(.portsKept) }
@@ -41,8 +48,9 @@ enum ExpectationReader {
 }
 
 extension Rule where Value == Expectation.Count {
-    /// `0`, `1%`, `2 per fault`.
-    static let count = Rule("a number, a share such as 1%, or 2 per fault", example: "0") { text in
+    /// `0`, `1%`, `2 per fault`, `in_flight`.
+    static let count = Rule("a number, a share such as 1%, 2 per fault, or in_flight", example: "0") { text in
+        if text == "in_flight" { return .inFlight }
         if text.hasSuffix("%") { return Double(text.dropLast()).flatMap { (0...100).contains($0) ? .share($0 / 100) : nil } }
         let words = text.split(separator: " ")
         guard let number = words.first.flatMap({ Int($0) }), number >= 0 else { return nil }
@@ -57,6 +65,10 @@ extension Rule where Value == String {
 }
 
 extension Rule where Value == Expectation {
+    static let handoff = Rule("all, or the number of connections that a handoff can carry", example: "all") { text in
+        text == "all" ? .handoff(capacity: nil) : Int(text).flatMap { $0 >= 0 ? .handoff(capacity: $0) : nil }
+    }
+
     /// The name of an expectation that is always checked.
     static let defaultExpectation = Rule(
         "one of \(Expectation.always.map(\.key).joined(separator: ", "))", example: "clean_logs"

@@ -32,6 +32,9 @@ package struct FaultPlan: Sendable, Equatable {
         case every(Duration, first: Duration)
         /// Repeatedly, at seeded random intervals from the range.
         case random(ClosedRange<Duration>)
+        /// A fixed number of times, however long that takes. Such faults take turns: each waits until the previous one is undone and
+        /// the cluster has converged, and then for a seeded random pause.
+        case sequence(times: Int, pause: ClosedRange<Duration>)
     }
 }
 

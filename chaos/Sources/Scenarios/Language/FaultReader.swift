@@ -97,19 +97,23 @@ enum FaultReader {
     }
 
     private static func timing(_ section: Section) -> FaultPlan.Timing? {
-        let given = ["at", "every", "random"].filter { section.has($0) }
+        let given = ["at", "every", "random", "times"].filter { section.has($0) }
         guard given.count == 1 else {
-            for key in given + ["first"] { _ = section.node(key) }
+            for key in given + ["first", "pause"] { _ = section.node(key) }
             section.report.problem(
                 section.line, section.keyPath(given.first ?? "at"),
                 given.isEmpty ? "the fault has no time" : "the fault has more than one time: \(given.joined(separator: ", "))",
-                "write one of at: 10s, every: 5s, random: 3s..10s")
+                "write one of at: 10s, every: 5s, random: 3s..10s, times: 10")
             return nil
         }
         if section.has("at") { return section.value("at", .time).map { .at($0) } }
         if section.has("every") {
             let first = section.value("first", .time)
             return section.value("every", .time).map { .every($0, first: first ?? .zero) }
+        }
+        if section.has("times") {
+            let pause = section.value("pause", .times) ?? Duration.zero...Duration.zero
+            return section.value("times", .number(1...1_000, example: "10")).map { .sequence(times: $0, pause: pause) }
         }
         return section.value("random", .times).map { .random($0) }
     }

@@ -25,7 +25,8 @@ struct FaultValidator {
 
     /// What the fault requires of the topology.
     private func checkNeeds() {
-        if self.fault.action.isNetworkFault, self.topology.network != .namespaces {
+        let usesProxy = self.fault.action == .reset && self.topology.isProxied
+        if self.fault.action.isNetworkFault, self.topology.network != .namespaces, !usesProxy {
             self.problem("\(self.name) needs network namespaces", "write topology: {network: namespaces}")
         }
         switch self.fault.action {
@@ -69,7 +70,7 @@ struct FaultValidator {
             self.problem("\(self.name) needs a duration", "write for: 2s")
         } else if !self.fault.action.hasEnd, lasts != nil {
             self.problem("\(self.name) takes no duration", "remove for")
-        } else if self.fault.timing.earliest + (lasts?.lowerBound ?? .zero) > duration {
+        } else if let earliest = self.fault.timing.earliest, earliest + (lasts?.lowerBound ?? .zero) > duration {
             self.problem(
                 "it cannot end within the duration of \(DurationText.format(duration)), so it is never injected",
                 "schedule it earlier, shorten it, or write duration: 2m")
@@ -89,11 +90,12 @@ extension TopologySpec {
 }
 
 extension FaultPlan.Timing {
-    /// The first possible time.
-    var earliest: Duration {
+    /// The first possible time; nil for a sequence, which does not depend on the duration of the run.
+    var earliest: Duration? {
         switch self {
         case .at(let time), .every(_, let time): time
         case .random(let range): range.lowerBound
+        case .sequence: nil
         }
     }
 }

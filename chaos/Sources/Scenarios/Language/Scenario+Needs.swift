@@ -12,7 +12,7 @@ extension Scenario {
 
     package var needsRoot: Bool {
         self.topology.network == .namespaces || self.topology.disk != nil || self.topology.isSupervised
-            || self.faults.contains { if case .reset = $0.action { true } else { false } }
+
     }
 }
 

@@ -8,6 +8,7 @@ package struct Scenario: Sendable, Equatable {
     package var title: String
     package var topology = TopologySpec()
     package var traffic = TrafficProfile()
+    package var streams: StreamProfile?
     /// How long faults are injected; `--duration` overrides it.
     package var duration: Duration = .seconds(60)
     /// From the start of the workloads to the start of the schedule.
@@ -41,6 +42,10 @@ package struct TopologySpec: Sendable, Equatable {
     package var disk: Int?
     /// The round-trip time between any two hosts; needs network namespaces.
     package var roundTrip: Duration = .zero
+    /// Moves the apiservers to a host of their own whose packets are delayed by this, so that even a TCP handshake is slow.
+    package var apiserverDelay: Duration?
+    /// Whether clients reach the servers through a `FaultProxy`, with which `reset` works on loopback and without root.
+    package var isProxied = false
     /// Extra configuration lines for the `server` sections and for the service `apiserver`.
     package var serverLines: [String] = []
     package var serviceLines: [String] = []

@@ -60,6 +60,7 @@ package enum ScenarioReader {
         let topologyKey = section.spelling("topology", formerly: "stage")
         if let topology = section.section(topologyKey) { scenario.topology = TopologyReader.read(topology) }
         if let traffic = section.section("traffic") { scenario.traffic = TrafficReader.read(traffic) }
+        scenario.streams = section.section("streams").map(StreamProfile.init)
         scenario.duration = section.value("duration", .time) ?? scenario.duration
         scenario.warmup = section.value("warmup", .time) ?? scenario.warmup
         var places: [String] = []

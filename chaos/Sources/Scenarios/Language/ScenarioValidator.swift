@@ -33,15 +33,24 @@ struct ScenarioValidator {
         if self.topology.roundTrip > .zero, self.topology.network != .namespaces {
             self.problem(self.topologyKey, "round_trip", "a delay needs network namespaces", "write network: namespaces")
         }
+        if self.topology.apiserverDelay != nil, self.topology.network != .namespaces {
+            self.problem(self.topologyKey, "apiserver_delay", "a delay needs network namespaces", "write network: namespaces")
+        }
+        if self.topology.isProxied, self.topology.network != .loopback {
+            self.problem(
+                self.topologyKey, "proxied", "proxies run on loopback only", "write network: loopback, or proxied: false")
+        }
+        if self.scenario.streams?.route == .twoServers, min(self.topology.servers, self.topology.links) < 2 {
+            self.problem("streams", "via", "two_servers needs two servers and two links", "write via: forward_and_mapped")
+        }
         if self.topology.fleet > 0, self.topology.network != .loopback {
             self.problem(self.topologyKey, "fleet", "a fleet runs on loopback only", "write network: loopback, or fleet: 0")
         }
     }
 
     private func checkReplacements() {
-        let replaced = Schedule.make(self.scenario, duration: self.scenario.duration, seed: 0).count {
-            if case .replaceVoter = $0.plan.action { true } else { false }
-        }
+        let timed = Schedule.make(self.scenario, duration: self.scenario.duration, seed: 0)
+        let replaced = (timed + Schedule.sequence(self.scenario, seed: 0)).count { $0.plan.action == .replaceVoter }
         if self.topology.spares > 0, replaced > self.topology.spares {
             self.problem(
                 self.topologyKey, "spares", "\(replaced) voters are replaced, but spares is \(self.topology.spares)",
@@ -68,6 +77,18 @@ struct ScenarioValidator {
         case .slowest(let kind, _), .p99(let kind, _):
             self.needs(self.isAsked(kind), "\(kind.rawValue) requests", expectation)
             self.needsFailed(kind, expectation)
+        case .slowestOverMedian: self.needsFailed(.new, expectation)
+        case .affectedStreams where self.scenario.streams == nil:
+            self.problem(self.expectationsKey, expectation.key, "the scenario has no streams", "write streams: {count: 100}")
+        case .handoff where self.scenario.streams?.finish != .atEnd:
+            self.problem(
+                self.expectationsKey, expectation.key, "it needs streams that finish at the end",
+                "write streams: {finish_at_end: true}")
+        case .dialHedges where self.topology.apiserverDelay == nil:
+            self.problem(
+                self.expectationsKey, expectation.key, "it needs slow apiservers", "write topology: {apiserver_delay: 500ms}")
+        case .broken(.inFlight):
+            self.problem(self.expectationsKey, expectation.key, "in_flight applies to requests only", "write broken: 2 per fault")
         case .longestSilence, .recovered: self.needs(self.isAsked(.new) || self.isAsked(.get), "short requests", expectation)
         case .latestEvent: self.needs(traffic.watches > 0, "watches", expectation)
         case .broken: self.needs(traffic.watches + traffic.execs + traffic.mapped > 0, "long streams", expectation)

@@ -17,6 +17,8 @@ enum TopologyReader {
         topology.needsFaultsBuild = section.value("faults_build", .boolean) ?? false
         topology.disk = section.value("disk", .size((1 << 20)...(1 << 30), example: "8MiB"))
         topology.roundTrip = section.value("round_trip", .time) ?? .zero
+        topology.apiserverDelay = section.value("apiserver_delay", .time)
+        topology.isProxied = section.value("proxied", .boolean) ?? false
         topology.serverLines = self.lines("server", section)
         topology.serviceLines = self.lines("service", section)
         topology.clientLines = self.lines("client", section)
@@ -34,7 +36,7 @@ enum TopologyReader {
 enum TrafficReader {
     static func read(_ section: Section) -> TrafficProfile {
         var traffic = TrafficProfile()
-        traffic.new = section.value("new", .decimal(0...500, example: "20")) ?? traffic.new
+        traffic.new = section.value("new", .decimal(0...1_000, example: "20")) ?? traffic.new
         traffic.get = section.value("get", .decimal(0...500, example: "20")) ?? traffic.get
         traffic.watches = section.value("watches", .number(0...500, example: "10")) ?? traffic.watches
         if let interval = section.value("event_interval", .duration(.milliseconds(10)...(.seconds(60)), example: "200ms")) {

@@ -20,10 +20,20 @@ package struct ChaosRun: Sendable {
     }
 
     var schedule: [ScheduledFault] { Schedule.make(self.scenario, duration: self.duration, seed: self.seed) }
-    var totalDuration: Duration { self.scenario.warmup + self.duration + self.scenario.settle }
+    var sequence: [ScheduledFault] { Schedule.sequence(self.scenario, seed: self.seed) }
+
+    /// Without the time that the cluster takes to recover between the faults of a sequence.
+    var totalDuration: Duration {
+        let sequence = self.sequence.reduce(Duration.zero) { $0 + $1.at + ($1.lasts ?? .zero) }
+        return self.scenario.warmup + max(self.duration, sequence) + self.scenario.settle
+    }
+
+    /// How long the next fault of a sequence waits for the cluster to converge.
+    private static let recoveryTimeout = Duration.seconds(30)
 
     func run(on system: some SystemUnderTest) async throws -> ChaosOutcome {
-        let faults = FaultRunner(system.executor, system.monitor, log: self.log)
+        let recordsHandoffs = self.scenario.expectations.contains { if case .handoff = $0 { true } else { false } }
+        let faults = FaultRunner(system.executor, system.monitor, recordsHandoffs: recordsHandoffs, log: self.log)
         let observations = MutexBox<[Observation]>([])
         var history: History
         do {
@@ -42,7 +52,7 @@ package struct ChaosRun: Sendable {
         let all = (observations.with { $0 } + system.takeObservations()).sorted { $0.t < $1.t }
         (history.observations, history.control) = (all.filter { !$0.isControl }, all.filter(\.isControl))
         history.views = system.monitor.views
-        system.complete(&history)
+        try await system.complete(&history)
         return ChaosOutcome(
             scenario: self.scenario, duration: self.duration, seed: self.seed, verdicts: Checker.check(self.scenario, history),
             history: history)
@@ -51,7 +61,11 @@ package struct ChaosRun: Sendable {
     private func execute(_ faults: FaultRunner, on system: some SystemUnderTest) async throws -> History {
         let began = monotonicSeconds()
         try await Task.sleep(for: self.scenario.warmup)
-        try await faults.run(self.schedule, for: self.duration)
+        async let timed: Void = faults.run(self.schedule, for: self.duration)
+        try await faults.runInTurn(self.sequence, numberedFrom: self.schedule.count) {
+            _ = try await system.waitForAgreement(within: Self.recoveryTimeout)
+        }
+        try await timed
         let (healed, settled) = (monotonicSeconds(), ContinuousClock.now + self.scenario.settle)
         let agreement = try await system.waitForAgreement(within: self.scenario.settle)
         try await Task.sleep(until: settled, clock: .continuous)

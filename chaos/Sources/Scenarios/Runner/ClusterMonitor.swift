@@ -61,6 +61,12 @@ final class ClusterMonitor: Sendable {
             servers: (servers ?? self.servers).compactMap { members[$0] }, clients: self.clients.compactMap { members[$0] })
     }
 
+    /// Nil if `name` is no server or client, or does not respond.
+    func process(of name: String) async -> ProcessStatus? {
+        guard (self.servers + self.clients).contains(name) else { return nil }
+        return try? await eventually("the status of \(name)") { try await self.source.status(of: name).process }
+    }
+
     private func poll(_ name: String) async -> ClusterSnapshot.Member {
         let start = monotonicSeconds()
         var member = ClusterSnapshot.Member(name: name)

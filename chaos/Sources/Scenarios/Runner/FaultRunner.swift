@@ -18,12 +18,17 @@ final class FaultRunner: Sendable {
 
     private let executor: any FaultExecutor
     private let monitor: ClusterMonitor
+    private let recordsHandoffs: Bool
     private let log: @Sendable (String) -> Void
     private let state = MutexBox(State())
 
-    init(_ executor: any FaultExecutor, _ monitor: ClusterMonitor, log: @escaping @Sendable (String) -> Void) {
+    init(
+        _ executor: any FaultExecutor, _ monitor: ClusterMonitor, recordsHandoffs: Bool = false,
+        log: @escaping @Sendable (String) -> Void
+    ) {
         self.executor = executor
         self.monitor = monitor
+        self.recordsHandoffs = recordsHandoffs
         self.log = log
     }
 
@@ -49,6 +54,18 @@ final class FaultRunner: Sendable {
         if !self.state.with({ $0.isUnsafe }) { try await Task.sleep(until: start + duration, clock: .continuous) }
     }
 
+    /// Executes the faults of a sequence one at a time, each after `recovery` and its pause.
+    func runInTurn(_ sequence: [ScheduledFault], numberedFrom first: Int, after recovery: () async throws -> Void) async throws {
+        for (index, var fault) in sequence.enumerated() {
+            fault.number = first + index
+            try await recovery()
+            try await Task.sleep(for: fault.at)
+            // Again, so that the victim is chosen from a current view of a healthy cluster.
+            try await recovery()
+            try await self.execute(fault, notAfter: .now + Self.maxOverrun)
+        }
+    }
+
     private func execute(_ scheduled: ScheduledFault, notAfter deadline: ContinuousClock.Instant) async throws {
         let now = monotonicSeconds()
         var record = FaultRecord(number: scheduled.number, action: scheduled.name, victims: [], began: now, there: now)
@@ -59,7 +76,11 @@ final class FaultRunner: Sendable {
             try Task.checkCancellation()
             let fault = try self.reserveVictims(scheduled)
             defer { self.release(fault.victims) }
+            let before = self.recordsHandoffs ? await self.monitor.process(of: fault.victims[0]) : nil
             try await self.injectAndUndo(fault, &record)
+            if let before, let after = await self.monitor.process(of: fault.victims[0]) {
+                record.handoff = HandoffRecord(before: before, after: after)
+            }
         } catch FaultError.skipped(let reason) {
             self.state.with { $0.skipped.append("\(scheduled.name): \(reason)") }
             return self.log("\(scheduled.name): skipped, \(reason)")

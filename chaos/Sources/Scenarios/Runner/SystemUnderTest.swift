@@ -14,7 +14,7 @@ protocol SystemUnderTest: Sendable {
     /// Why the cluster has not converged; empty once it has.
     func disagreements() async -> [String]
     /// Adds what is known of the processes and their logs.
-    func complete(_ history: inout History)
+    func complete(_ history: inout History) async throws
 }
 
 extension Observation {

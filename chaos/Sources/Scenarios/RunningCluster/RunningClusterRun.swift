@@ -24,6 +24,8 @@ package struct RunningClusterRun: Sendable {
 
     /// The reasons to refuse the scenario.
     package var objections: [String] {
+        // The operator consents to a list of faults with their times, which a sequence does not have.
+        guard self.chaos.sequence.isEmpty else { return ["a fault with `times` cannot run on a running cluster: use `every`"] }
         let schedule = self.chaos.schedule
         guard schedule.isEmpty else { return self.guardian.objections(to: schedule) }
         return ["\(self.chaos.scenario.name) has no fault within \(DurationText.format(self.chaos.duration))"]
@@ -116,6 +118,7 @@ extension RunningCluster {
         case .portsKept, .agreement, .restartedWithin, .openFiles, .memory, .allAlive: true
         // Only a test cluster has long streams, verified payloads and readable logs.
         case .latestEvent, .broken, .noFalseDeath, .noHarm, .cleanLogs, .streamsGoOn: false
+        case .slowestOverMedian, .affectedStreams, .handoff, .dialHedges, .noDeaths, .deathDetected, .failover: false
         }
     }
 }

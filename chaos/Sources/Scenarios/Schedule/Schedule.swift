@@ -44,6 +44,21 @@ package enum Schedule {
         return all
     }
 
+    /// The faults with `times:`, in the order of their turns. Their `at` is the pause before each.
+    package static func sequence(_ scenario: Scenario, seed: UInt64) -> [ScheduledFault] {
+        var rng = SeededGenerator(seed: ~seed)
+        var all: [(turn: Int, fault: ScheduledFault)] = []
+        for (index, plan) in scenario.faults.enumerated() {
+            guard case .sequence(let times, let pause) = plan.timing else { continue }
+            for turn in 0..<times {
+                let (at, lasts) = (self.draw(pause, &rng), plan.lasts.map { self.draw($0, &rng) })
+                all.append(
+                    (turn, ScheduledFault(number: 0, plan: plan, at: at, lasts: lasts, draw: rng.next(), planIndex: index)))
+            }
+        }
+        return all.sorted { ($0.turn, $0.fault.planIndex) < ($1.turn, $1.fault.planIndex) }.map(\.fault)
+    }
+
     private static func times(
         _ plan: FaultPlan, _ index: Int, _ duration: Duration, _ rng: inout SeededGenerator
     ) -> [ScheduledFault] {
@@ -55,6 +70,7 @@ package enum Schedule {
             faults.append(ScheduledFault(number: 0, plan: plan, at: at, lasts: lasts, draw: draw, planIndex: index))
         }
         switch plan.timing {
+        case .sequence: break
         case .at(let time): add(time)
         case .every(let period, let first):
             var at = first

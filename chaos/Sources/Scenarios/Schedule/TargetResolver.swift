@@ -52,7 +52,7 @@ package enum TargetResolver {
     /// of servers (with their apiservers) untouched, unless it names all of them: a test of single failures must not become a
     /// test of quorum loss by chance. A ring has no redundant link, so it needs every server untouched.
     ///
-    /// - Parameter struck: the victims of the active faults.
+    /// - Parameter faulted: the victims of the active faults.
     package static func resolve(
         _ fault: ScheduledFault, candidates: TargetCandidates, view: ClusterView?, faulted: [String], roundRobin: inout RoundRobin
     ) -> Selection {

@@ -6,7 +6,9 @@ struct LinkFaults: Sendable {
 
     func inject(_ fault: ResolvedFault) async throws -> FaultExecutor.Undo? {
         if fault.action == .reset {
-            let count = try fault.victims.reduce(0) { try $0 + self.reset($1, fault.others) }
+            let count =
+                self.cluster.scenario.topology.isProxied
+                ? try await self.resetProxies(fault) : try fault.victims.reduce(0) { try $0 + self.reset($1, fault.others) }
             guard count > 0 else {
                 throw FaultError.skipped("\(fault.victims.joined(separator: ", ")) had no connection to reset")
             }
@@ -65,6 +67,15 @@ struct LinkFaults: Sendable {
             flapping.cancel()
             try await flapping.value
         }
+    }
+
+    /// Resets the links of all clients to the servers that the fault names, or to all servers if it names none.
+    private func resetProxies(_ fault: ResolvedFault) async throws -> Int {
+        let proxies = self.cluster.deployment.proxies
+        let named = (fault.victims + fault.others).compactMap { proxies[$0] }
+        var count = 0
+        for proxy in named.isEmpty ? Array(proxies.values) : named { count += try await proxy.breakAll(.reset) }
+        return count
     }
 
     /// Resets the victim's links with `others`, or with everyone, and returns their number.

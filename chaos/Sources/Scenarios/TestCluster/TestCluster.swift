@@ -32,6 +32,7 @@ package final class TestCluster: Sendable {
     let kubernetes: KubernetesWorkload?
 
     var topology: Topology { self.deployment.topology }
+    var trafficProcesses: TrafficProcesses { TrafficProcesses(deployment: self.deployment, harness: self.options.harness) }
     /// The links that each client should have.
     var linksPerClient: Int { min(self.scenario.topology.links, self.scenario.topology.servers) }
 
@@ -40,7 +41,8 @@ package final class TestCluster: Sendable {
         _ scenario: Scenario, _ options: Options, _ body: (TestCluster) async throws -> Result
     ) async throws -> Result {
         try ReportFolder.prepare(options.folder)
-        var topology = Self.topology(of: scenario.topology, in: options.folder)
+        var topology = Self.topology(of: scenario.topology, in: options.folder, environment: options.environment)
+        if scenario.streams != nil { StreamWorkload.configure(&topology) }
         if options.kubernetes != nil { KubernetesWorkload.addService(to: &topology) }
         return try await Deployment(topology, programs: options.programs, environment: options.environment).use { deployment in
             let cluster = TestCluster(scenario, options, deployment)
@@ -63,16 +65,20 @@ package final class TestCluster: Sendable {
         self.kubernetes = options.kubernetes.map { KubernetesWorkload(deployment.topology, $0) }
     }
 
-    static func topology(of spec: TopologySpec, in folder: String) -> Topology {
+    static func topology(of spec: TopologySpec, in folder: String, environment: [String: String] = [:]) -> Topology {
+        // Where the installed units suffice, they are tested unmodified.
+        let isPair = spec.servers + spec.spares == 1 && spec.clients == 1 && environment.isEmpty
         var topology = Topology(
-            servers: spec.servers, spares: spec.spares, clients: spec.clients, network: spec.network, directory: folder,
-            supervision: spec.isSupervised ? .generatedUnits : .none)
+            servers: spec.servers, spares: spec.spares, clients: spec.clients, extraHosts: spec.apiserverDelay == nil ? 0 : 1,
+            network: spec.network, directory: folder,
+            supervision: !spec.isSupervised ? .none : isPair ? .installedUnits : .generatedUnits)
         (topology.roundTrip, topology.stateDiskBytes) = (spec.roundTrip, spec.disk)
         let hasHealth = spec.serviceLines.contains { $0.hasPrefix("health:") }
         let health = hasHealth ? [] : ["health: {type: https, path: /readyz, interval: 1s, timeout: 1s, insecure: true}"]
-        for (index, server) in topology.servers.enumerated() {
+        for index in topology.servers.indices {
+            let target = topology.apiserver(index, of: spec).address
             topology.servers[index].services = [
-                .init(name: "apiserver", target: server.host.apiserverAddress, extraLines: health + spec.serviceLines)
+                .init(name: "apiserver", target: target, extraLines: health + spec.serviceLines)
             ]
             topology.servers[index].exposurePorts = ["20000-20999"]
             topology.servers[index].extraLines = spec.serverLines
@@ -96,23 +102,49 @@ package final class TestCluster: Sendable {
 
     /// The host of a server, client or apiserver.
     func host(of name: String) throws -> TestHost {
-        guard let host = self.topology.host(of: name) ?? self.topology.servers.first(where: { $0.apiserver == name })?.host else {
-            throw TestError("\(name) has no host")
+        if let index = self.topology.servers.firstIndex(where: { $0.apiserver == name }) {
+            return self.topology.apiserver(index, of: self.scenario.topology).host
         }
+        guard let host = self.topology.host(of: name) else { throw TestError("\(name) has no host") }
         return host
+    }
+
+    /// The processes that a fault on `name` hits: the backend of the `streams` shares the fate of its apiserver.
+    func processes(of name: String) -> [String] {
+        let server = self.scenario.streams == nil ? nil : self.topology.initialServers.first { $0.apiserver == name }
+        return [name] + (server.map { [TrafficProcesses.backend(of: $0.id)] } ?? [])
     }
 
     // MARK: Starting
 
     private func start() async throws {
         let topology = self.topology
-        for server in topology.servers { self.defineApiserver(server.apiserver, server.host.apiserverAddress, on: server.host) }
+        let spec = self.scenario.topology
+        for (index, server) in topology.servers.enumerated() {
+            let place = topology.apiserver(index, of: spec)
+            self.defineApiserver(server.apiserver, place.address, on: place.host)
+        }
+        if let delay = spec.apiserverDelay {
+            _ = try TestError.markingUnsupported { try self.deployment.network?.begin(.delay(topology.hosts.count - 1, delay)) }
+        }
+        if spec.isProxied { try await self.insertProxies() }
+        if self.scenario.streams != nil { try await StreamWorkload.startBackends(self.trafficProcesses) }
         self.defineApiserver(Observation.controlApiserver, self.controlAddress, on: self.controlHost)
         for name in topology.initialServers.map(\.apiserver) + [Observation.controlApiserver] { try self.deployment.start(name) }
         try await self.kubernetes?.startControlPlane(leftovers: self.deployment.leftovers)
         try await self.deployment.startServers()
         if self.scenario.topology.fleet > 0 { try self.startFleet() }
         try await self.deployment.startClients()
+    }
+
+    private func insertProxies() async throws {
+        try await self.deployment.insertProxies()
+        // Otherwise the clients would learn the direct addresses from the cluster.
+        try self.deployment.update { [proxies = self.deployment.proxies] topology in
+            for (index, server) in topology.servers.enumerated() {
+                topology.servers[index].extraLines += proxies[server.id].map { ["advertise: [\"\($0.address)\"]"] } ?? []
+            }
+        }
     }
 
     private func defineApiserver(_ name: String, _ address: String, on host: TestHost) {
@@ -135,8 +167,17 @@ package final class TestCluster: Sendable {
     }
 }
 
+extension Topology {
+    /// Where the apiserver of a server runs: beside it, or with `apiserver_delay` on the last host.
+    fileprivate func apiserver(_ index: Int, of spec: TopologySpec) -> (host: TestHost, address: String) {
+        let own = self.servers[index].host
+        guard spec.apiserverDelay != nil, let remote = self.hosts.last else { return (own, own.apiserverAddress) }
+        return (remote, "\(remote.address):\(6_443 + index)")
+    }
+}
+
 extension Topology.Server {
-    /// The name of the stand-in apiserver on this server's host, which is its only target.
+    /// The name of the stand-in apiserver that is this server's only target.
     var apiserver: String { self.id.replacing("controller", with: "apiserver") }
 }
 

@@ -48,7 +48,9 @@ struct TestClusterExecutor: FaultExecutor {
             return { try self.deployment.start(TestCluster.fleet) }
         default:
             var undos: [Undo] = []
-            for victim in fault.victims { if let undo = try await self.begin(fault.action, victim) { undos.append(undo) } }
+            for victim in fault.victims.flatMap(self.cluster.processes) {
+                if let undo = try await self.begin(fault.action, victim) { undos.append(undo) }
+            }
             guard !undos.isEmpty else { return nil }
             return { [undos] in for undo in undos { try await undo() } }
         }

@@ -7,7 +7,9 @@ extension ChaosRun {
     /// Runs the scenario on a new test cluster.
     package func run(onTestCluster options: TestCluster.Options) async throws -> ChaosOutcome {
         self.log("\(self.scenario.topology.servers) servers, \(self.scenario.topology.clients) clients, seed \(self.seed)")
-        return try await TestCluster.with(self.scenario, options) { try await self.run(on: TestClusterSystem($0)) }
+        return try await TestCluster.with(self.scenario, options) {
+            try await self.run(on: TestClusterSystem($0, seed: self.seed))
+        }
     }
 }
 
@@ -18,8 +20,9 @@ struct TestClusterSystem: SystemUnderTest {
     private let cluster: TestCluster
     private let admin: Admin
     private let traffic: TestTraffic
+    private let streams: StreamWorkload?
 
-    init(_ cluster: TestCluster) {
+    init(_ cluster: TestCluster, seed: UInt64) {
         self.cluster = cluster
         self.admin = Admin(deployment: cluster.deployment)
         self.monitor = ClusterMonitor(
@@ -27,9 +30,14 @@ struct TestClusterSystem: SystemUnderTest {
             interval: .milliseconds(200))
         self.executor = TestClusterExecutor(cluster)
         self.traffic = TestTraffic(cluster)
+        self.streams = cluster.scenario.streams.map { StreamWorkload($0, cluster.trafficProcesses, seed: seed) }
     }
 
-    func startWorkloads() async throws { try await self.traffic.start() }
+    func startWorkloads() async throws {
+        try await self.traffic.start()
+        try await self.streams?.open()
+    }
+
     func stopWorkloads() async { await self.traffic.stop() }
     func takeObservations() -> [Observation] { self.traffic.takeObservations() }
 
@@ -68,13 +76,28 @@ struct TestClusterSystem: SystemUnderTest {
         return differences
     }
 
-    func complete(_ history: inout History) {
+    func complete(_ history: inout History) async throws {
         let deployment = self.cluster.deployment
+        try await self.streams?.finish(into: &history)
+        if self.cluster.scenario.topology.apiserverDelay != nil { history.hedges = try await self.countHedges() }
         history.dropped = self.traffic.dropped
         history.usage = self.admin.samples.with { $0 }
         history.lives = deployment.processRecords()
-        let clockOffset = monotonicSeconds() - Date.now.timeIntervalSince1970
-        for id in deployment.topology.ids { history.addLog(deployment.log(of: id), of: id, clockOffset: clockOffset) }
+        history.addLogs(of: deployment)
+    }
+
+    /// Nil if no apiserver is running.
+    private func countHedges() async throws -> HedgeRecord? {
+        let deployment = self.cluster.deployment
+        guard let pid = deployment.topology.servers.lazy.compactMap({ deployment.pid($0.apiserver) }).first,
+            let accepted = try KernelCounters.value("PassiveOpens", of: pid)
+        else { return nil }
+        var record = HedgeRecord(opens: 0, dialHedges: 0, accepted: accepted)
+        for client in deployment.topology.clients.map(\.id) {
+            record.opens += try await deployment.metric("gotunnel_streams_opened_total{opener=\"local\"}", of: client)
+            record.dialHedges += try await deployment.metric("gotunnel_hedged_opens_total{stage=\"dial\"}", of: client)
+        }
+        return record
     }
 
     /// Reads the admin sockets, and samples each process from /proc about once a second on the way.

@@ -18,14 +18,15 @@ package struct LogEntry: Sendable, Equatable {
         self.fields = object.compactMapValues { $0 as? String }
     }
 
+    /// Whether the server reports a new leader or a new role.
+    package var isLeaderChange: Bool { self.fields["event"] == "leader-changed" }
+
     /// Whether the server reports that it has become the leader.
-    package var isNewLeader: Bool { self.message == "leadership changed" && self.fields["role"] == "leader" }
+    package var isNewLeader: Bool { self.isLeaderChange && self.fields["role"] == "leader" }
 
     /// The peer that the entry declares dead.
-    package var dead: String? { self.message == "peer is dead" ? self.fields["peer"] : nil }
+    package var dead: String? { self.fields["event"] == "peer-dead" ? self.fields["peer"] : nil }
 
     /// The peer that the entry declares suspect.
-    package var suspected: String? {
-        self.message == "peer changed" && self.fields["state"] == "suspect" ? self.fields["peer"] : nil
-    }
+    package var suspected: String? { self.fields["state"] == "suspect" ? self.fields["peer"] : nil }
 }

@@ -19,7 +19,7 @@ package struct ChaosFleet: Sendable {
         self.state = state
     }
 
-    package func start() async throws -> LightClients {
+    package func start(dialsAtATime: Int? = 32) async throws -> LightClients {
         var settings = ClientSettings(
             name: "fleet", token: .file(self.tokenFile), servers: self.servers.compactMap { HostPort($0) },
             stateDirectory: self.state, admin: AdminSettings(socket: "\(self.state)/fleet.sock"))
@@ -30,7 +30,8 @@ package struct ChaosFleet: Sendable {
         // Each gets its own source address, because a server limits the handshakes per address. Concurrent dials are limited
         // because all clients share the CPU of one process.
         return try await LightClients.start(
-            self.clients, settings: settings, configEnvironment: .current(environment: [:]), logger: quiet, dialsAtATime: 32,
+            self.clients, settings: settings, configEnvironment: .current(environment: [:]), logger: quiet,
+            dialsAtATime: dialsAtATime,
             source: { number in try? SocketAddress(ipAddress: "127.1.\(number / 250).\(number % 250 + 1)", port: 0) })
     }
 }

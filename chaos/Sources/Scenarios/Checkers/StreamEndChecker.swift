@@ -1,0 +1,50 @@
+import Support
+
+/// Checks how the scenario's `streams` ended: those on a server that a fault hit as expected, all others not at all.
+enum StreamEndChecker {
+    static func affectedStreams(_ expectation: Expectation, _ fate: StreamFate, _ run: RunAnalysis) -> Verdict {
+        let (streams, faults) = (run.history.streams, run.history.faults)
+        var violations = self.integrityViolations(run.history)
+        var affected = 0
+        for stream in streams {
+            let fault = faults.first { $0.affects(stream.server) }
+            if fault != nil { affected += 1 }
+            if let violation = self.violation(stream, fault, fate) {
+                violations.append("a stream on \(stream.server ?? "no server") \(violation)")
+            }
+        }
+        // The run must be able to fail: it needs streams that the fault hits and, if those may end, streams that it spares.
+        if streams.isEmpty || !faults.isEmpty && affected == 0 { violations.append("no stream was affected by the fault") }
+        if fate.kind != .survive, affected == streams.count { violations.append("no stream was on another server") }
+        let measured = "\(affected) of \(streams.count) streams were affected, \(streams.count { !$0.survived }) ended early"
+        return .of(expectation, holds: violations.isEmpty, measured, violations)
+    }
+
+    /// What no fault excuses.
+    static func integrityViolations(_ history: History) -> [String] {
+        let counts = [
+            (history.streams.count { $0.end == .corrupt }, "streams received corrupt data"),
+            (history.backends?.corrupt ?? 0, "streams delivered corrupt data to a backend"),
+            (history.streams.count { $0.end == .timeout || $0.end == .failed }, "streams never opened"),
+        ]
+        return counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }
+    }
+
+    private static func violation(_ stream: StreamRecord, _ fault: FaultRecord?, _ fate: StreamFate) -> String? {
+        if stream.survived {
+            let mustEnd = fault != nil && (fate.kind == .resetWithin || fate.kind == .endWithin)
+            return mustEnd ? "stayed open, although its other end is gone" : nil
+        }
+        guard stream.end == .reset || stream.end == .eof, let ended = stream.ended else { return nil }
+        guard let fault else { return "ended (\(stream.end.rawValue)), although no fault hit that server" }
+        if stream.end == .eof, fate.kind != .endWithin { return "was truncated: it ended with a FIN instead of a reset" }
+        let delay = ended - fault.began
+        let isAllowed =
+            switch fate.kind {
+            case .survive: false
+            case .resetWithin, .endWithin, .surviveOrResetWithin: (0...fate.time.inSeconds).contains(delay)
+            case .finishOrResetAfter: delay >= fate.time.inSeconds
+            }
+        return isAllowed ? nil : "ended \(readable(abs(delay))) \(delay < 0 ? "before" : "after") the fault"
+    }
+}
