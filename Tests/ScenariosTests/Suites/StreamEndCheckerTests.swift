@@ -52,12 +52,21 @@ struct StreamEndCheckerTests {
         #expect(run.failures.contains("corrupt data to a backend"))
     }
 
-    @Test func aRunThatCouldNotHaveFailedFails() {
+    @Test func aRunThatCouldNotHaveFailedIsInconclusive() {
         var run = self.run(.resetWithin)
-        #expect(run.failures.contains("no stream was affected"))
+        #expect(run.outcome == .inconclusive)
         run.history.streams = []
         run.streams(on: 1, .reset, at: 110.5)
-        #expect(run.failures.contains("no stream was on another server"))
+        #expect(run.outcome == .inconclusive)
+    }
+
+    @Test func overloadExcusesALateResetAndNothingElse() {
+        var run = self.run(.resetWithin)
+        run.control(at: 110, took: 0.5)
+        run.streams(on: 1, .reset, at: 111.5)
+        #expect(run.outcome == .inconclusive)
+        run.streams(on: 1, .eof, at: 110.5)
+        #expect(run.outcome == .broken)
     }
 
     @Test(arguments: [(109.99, Verdict.Outcome.held), (110.005, .held), (109.9, .broken), (110.02, .broken)])

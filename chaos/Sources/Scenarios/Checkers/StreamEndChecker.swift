@@ -2,22 +2,37 @@ import Support
 
 /// Checks how the scenario's `streams` ended: those on a server that a fault hit as expected, all others not at all.
 enum StreamEndChecker {
+    private struct Violation {
+        let text: String
+        /// By how many seconds a time limit was missed; infinite for what no overload explains.
+        let late: Double
+
+        init(_ text: String, late: Double = .infinity) { (self.text, self.late) = (text, late) }
+    }
+
     static func affectedStreams(_ expectation: Expectation, _ fate: StreamFate, _ run: RunAnalysis) -> Verdict {
         let (streams, faults) = (run.history.streams, run.history.faults)
-        var violations = self.integrityViolations(run.history)
+        var violations = self.integrityViolations(run.history).map { Violation($0) }
         var affected = 0
         for stream in streams {
             let fault = faults.first { $0.affects(stream.server) }
             if fault != nil { affected += 1 }
             if let violation = self.violation(stream, fault, fate) {
-                violations.append("a stream on \(stream.server ?? "no server") \(violation)")
+                violations.append(
+                    Violation("a stream on \(stream.server ?? "no server") \(violation.text)", late: violation.late))
             }
         }
-        // The run must be able to fail: it needs streams that the fault hits and, if those may end, streams that it spares.
-        if streams.isEmpty || !faults.isEmpty && affected == 0 { violations.append("no stream was affected by the fault") }
-        if fate.kind != .survive, affected == streams.count { violations.append("no stream was on another server") }
         let measured = "\(affected) of \(streams.count) streams were affected, \(streams.count { !$0.survived }) ended early"
-        return .of(expectation, holds: violations.isEmpty, measured, violations)
+        // The run needs streams that the fault hits and, if those may end, streams that it spares. On a busy machine hedged opens
+        // can put them all on one server.
+        let missedAll = affected == 0 && (streams.isEmpty || !faults.isEmpty)
+        if violations.isEmpty, missedAll || fate.kind != .survive && affected == streams.count {
+            return .inconclusive(expectation, measured)
+        }
+        return .timed(
+            expectation, holds: violations.isEmpty, excess: violations.map(\.late).max() ?? 0, control: run.controlSlowestShort,
+            measured,
+            violations.map(\.text))
     }
 
     /// What no fault excuses.
@@ -30,14 +45,16 @@ enum StreamEndChecker {
         return counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }
     }
 
-    private static func violation(_ stream: StreamRecord, _ fault: FaultRecord?, _ fate: StreamFate) -> String? {
+    private static func violation(_ stream: StreamRecord, _ fault: FaultRecord?, _ fate: StreamFate) -> Violation? {
         if stream.survived {
             let mustEnd = fault != nil && (fate.kind == .resetWithin || fate.kind == .endWithin)
-            return mustEnd ? "stayed open, although its other end is gone" : nil
+            return mustEnd ? Violation("stayed open, although its other end is gone") : nil
         }
         guard stream.end == .reset || stream.end == .eof, let ended = stream.ended else { return nil }
-        guard let fault else { return "ended (\(stream.end.rawValue)), although no fault hit that server" }
-        if stream.end == .eof, fate.kind != .endWithin { return "was truncated: it ended with a FIN instead of a reset" }
+        guard let fault else { return Violation("ended (\(stream.end.rawValue)), although no fault hit that server") }
+        if stream.end == .eof, fate.kind != .endWithin {
+            return Violation("was truncated: it ended with a FIN instead of a reset")
+        }
         let delay = ended - fault.began
         let isAllowed =
             switch fate.kind {
@@ -45,6 +62,9 @@ enum StreamEndChecker {
             case .resetWithin, .endWithin, .surviveOrResetWithin: (0...fate.time.inSeconds).contains(delay)
             case .finishOrResetAfter: delay >= fate.time.inSeconds
             }
-        return isAllowed ? nil : "ended \(readable(abs(delay))) \(delay < 0 ? "before" : "after") the fault"
+        guard !isAllowed else { return nil }
+        let isLate = fate.kind != .survive && delay > fate.time.inSeconds
+        let text = "ended \(readable(abs(delay))) \(delay < 0 ? "before" : "after") the fault"
+        return Violation(text, late: isLate ? delay - fate.time.inSeconds : .infinity)
     }
 }

@@ -52,7 +52,10 @@ struct TestClusterExecutor: FaultExecutor {
                 if let undo = try await self.begin(fault.action, victim) { undos.append(undo) }
             }
             guard !undos.isEmpty else { return nil }
-            return { [undos] in for undo in undos { try await undo() } }
+            // Concurrently, so that `for` holds for every victim, however long another takes to come back.
+            return { [undos] in
+                try await withThrowingDiscardingTaskGroup { group in for undo in undos { group.addTask(operation: undo) } }
+            }
         }
     }
 
