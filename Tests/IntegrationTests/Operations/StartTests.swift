@@ -97,7 +97,7 @@ extension Integration {
             try await Self.withConfiguration("server", socket: "/proc/none/s.sock") { folder, path, _ in
                 try folder.write("token", sampleToken)
                 try await Self.expectEnd(69, "server", path, nil) {
-                    $0.hasPrefix("admin.socket: cannot make the directory /proc/none")
+                    $0.hasPrefix("admin.socket: cannot create the directory /proc/none")
                 }
             }
         }
