@@ -39,7 +39,7 @@ import TunnelWire
         #expect(self.schedule.deadline == nil && !self.schedule.isDue(10, now: .ms(500)))
     }
 
-    /// While the link takes nothing, the timer must not fire again and again.
+    /// The timer must not keep firing while the link is not writable.
     @Test mutating func dueWithoutALinkThatTakesItAsksForNoTimer() {
         self.schedule.received(1, now: .start)
         self.schedule.timePassed(1, now: .ms(20))

@@ -18,7 +18,7 @@ private struct Sender {
         try self.session.take(Peer.opened(self.id), Peer.credit(self.id, 1 << 30), LinkFrames.ack(self.session.sent))
     }
 
-    /// Reads `count` bytes into a buffer of the pool, and sends them. Returns the frames.
+    /// Reads `count` bytes into a pooled buffer and sends them. Returns the frames.
     mutating func send(_ count: Int, storage: Int) -> [ByteBuffer] {
         var read = self.pool.take(storage: storage)
         read.writeRepeatingByte(7, count: count)
@@ -73,7 +73,7 @@ private struct Sender {
         #expect((8 << 20...9 << 20).contains(pool.footprint))
     }
 
-    /// A session counts the storage of what it keeps.
+    /// A session accounts for the storage capacity of the buffers it holds.
     @Test(arguments: [1, 8, 9, 16, 17, 2_048, 4_097, 65_536, 65_544])
     func aUsedBufferIsNoLargerThanANewOne(capacity: Int) {
         let pool = BufferPool()
@@ -84,8 +84,8 @@ private struct Sender {
 
     // MARK: With a session
 
-    /// What a socket reads goes onto the link in the buffer that it was read into: the header is written in front, and what
-    /// the peer acknowledged comes back to the pool.
+    /// Sending is zero-copy: the header is written in front of the bytes read from the socket, and the buffer returns to the pool
+    /// once the peer acknowledges it.
     @Test func theHeaderIsWrittenInPlaceAndTheBufferComesBack() throws {
         var sender = try Sender()
         sender.pool.give(ByteBufferAllocator().buffer(capacity: BufferPool.large))
@@ -105,7 +105,7 @@ private struct Sender {
         }
     }
 
-    /// As on a slow link.
+    /// Reads are split like this on a slow link.
     @Test func aReadThatIsCutIntoFramesComesBackAtOnce() throws {
         var sender = try Sender()
         sender.session.longestFrame = 4_000

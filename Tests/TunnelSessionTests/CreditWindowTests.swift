@@ -7,7 +7,7 @@ import TunnelWire
 @Suite struct CreditWindowTests {
     private var window = CreditWindow()
 
-    /// Receives and takes `bytes`, then grants.
+    /// Receives and consumes `bytes`, then grants credit.
     private mutating func use(_ bytes: Int, at moment: Instant, maximum: Int = 1 << 20, room: Int = 1 << 20) -> UInt32 {
         _ = self.window.receive(bytes)
         _ = self.window.take(bytes)
@@ -47,8 +47,8 @@ import TunnelWire
         #expect(self.window.growth == 0)
     }
 
-    /// Found by a benchmark: a sender that has used up the window hears of credit a round trip and a moment after the last time. Taken for
-    /// slow use, that held a stream to 64 KiB in each round trip for ever.
+    /// A window-limited sender gets credit slightly more than one round trip after the previous grant. Mistaking that for slow
+    /// consumption would cap the stream at 64 KiB per round trip forever.
     @Test(arguments: [1, 11, 20]) mutating func usedWithinTwoRoundTripsItDoubles(milliseconds: Int) {
         _ = self.use(40_000, at: .start)
         #expect(self.use(40_000, at: .ms(milliseconds)) == 40_000 + 65_536)
@@ -90,7 +90,7 @@ import TunnelWire
         #expect(couple.acceptor.windowGrowth == 0)
     }
 
-    /// A stream that was busy keeps its window while it is idle. Those that come after it must be able to grow, too.
+    /// An idle stream keeps the window it grew while busy. Later streams must still be able to grow theirs.
     @Test func whatWasBusyOnceLeavesRoom() throws {
         var couple = try Couple { $0.windowGrowth = 400_000 }
         for id in [try couple.openStream(), try couple.openStream(), try couple.openStream()] {

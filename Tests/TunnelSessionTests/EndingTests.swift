@@ -4,9 +4,9 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What would be lost, and what would not, were a session to end.
+/// Which data would be lost if a session ended.
 @Suite struct EndingTests {
-    /// A program that has sent all it had is gone long before the last of it has arrived.
+    /// A program may exit long before its last bytes are delivered.
     @Test func whatIsQueuedOrNotAcknowledgedIsOwed() throws {
         var couple = try Couple()
         let id = try couple.openStream()
@@ -23,7 +23,7 @@ import TunnelWire
         #expect(!couple.dialer.hasUnconfirmedData)
     }
 
-    /// Nobody can say when the other end will come back.
+    /// There is no telling when the peer will reconnect.
     @Test func nothingIsOwedWithoutALink() throws {
         var couple = try Couple()
         let id = try couple.openStream()

@@ -2,7 +2,7 @@ import Foundation
 import Support
 import Testing
 
-/// Runs the inputs that the fuzz target starts from, every input that ever broke it, and random ones, through its check.
+/// Runs the fuzz target's check on its seed corpus, its regression inputs and random inputs.
 @Suite struct FuzzReplayTests {
     @Test func seedsAndOldCrashes() throws {
         let seeds = try Self.inputs("corpus")
@@ -20,7 +20,7 @@ import Testing
         }
     }
 
-    /// The files of one folder in a stable order; none when the folder does not exist.
+    /// The files of a directory in a stable order; empty if it does not exist.
     private static func inputs(_ folder: String) throws -> [URL] {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../Fuzz").standardized
         let directory = root.appendingPathComponent(folder).appendingPathComponent("SessionFuzz")

@@ -55,7 +55,7 @@ import TunnelWire
         #expect(heartbeat.verdict(now: .ms(moment)) == verdict)
     }
 
-    /// Bytes that came after the PING show that the link lives, although nobody can read them yet; older ones do not.
+    /// Bytes that arrived after the PING prove liveness even if they cannot be read yet; older bytes do not.
     @Test func whatCannotBeReadYetIsLivenessToo() {
         var heartbeat = Self.heartbeat()
         heartbeat.pingSent(now: .ms(100))
@@ -105,7 +105,7 @@ import TunnelWire
         }
     }
 
-    /// Nobody reads at the other end: the link takes no PING, and must be found silent nevertheless.
+    /// If the peer stops reading, no PING can be written, but the link must still be detected as silent.
     @Test func aLinkThatTakesNothingIsSilentToo() throws {
         var session = try Session.attached(.dialer) { $0.idleHeartbeatInterval = .seconds(1) }
         session.feed(ByteBuffer(), now: .ms(1))

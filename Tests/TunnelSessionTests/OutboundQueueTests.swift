@@ -10,7 +10,7 @@ import TunnelWire
         ByteBuffer(bytes: (0..<count).map { UInt8(truncatingIfNeeded: $0) &+ first }).copied(headroom: 8)
     }
 
-    /// Where the bytes lie.
+    /// The address of the buffer's storage.
     private func address(_ buffer: ByteBuffer) -> UInt { buffer.withVeryUnsafeBytes { UInt(bitPattern: $0.baseAddress) } }
 
     @Test func aWholeBufferGetsItsHeaderInPlace() throws {
@@ -50,8 +50,7 @@ import TunnelWire
         #expect(frame.bytes == FrameHeader(stream: 3, type: .data, length: 3).bytes + bytes)
     }
 
-    /// The header of the last part is written over bytes that an earlier frame was made of; that frame is still kept
-    /// for a replay and must not change.
+    /// The last part's header overwrites bytes of an earlier frame, which is still kept for replay and must not change.
     @Test func earlierFramesKeepTheirBytes() throws {
         var queue = OutboundQueue()
         queue.append(self.roomy(64))

@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Bounds: memory, streams, draining.
+/// Limits on memory and streams, and draining.
 @Suite struct PressureTests {
     @Test func busyRefusesStreamsOfEitherSide() throws {
         var couple = try Couple()
@@ -21,7 +21,7 @@ import TunnelWire
         #expect(couple.acceptor.labels() == ["CREDIT \(old)"], "busy does not touch what is open")
     }
 
-    /// A program that takes everything keeps nothing here; one that does not is given no more.
+    /// A program that consumes everything leaves nothing buffered; one that does not gets no more credit.
     @Test func exhaustedGivesCreditForWhatIsTakenWhole() throws {
         var couple = try Couple()
         let id = try couple.openStream()
@@ -36,7 +36,7 @@ import TunnelWire
         #expect(couple.acceptorEvents == ["data \(id) 14464", "data \(id) 40000"])
     }
 
-    /// What was not given while memory lacked is due with the next byte that is taken.
+    /// Credit withheld under memory pressure is due with the next consumed byte.
     @Test func creditComesBackWithMemory() throws {
         var couple = try Couple()
         let id = try couple.openStream()
@@ -51,7 +51,7 @@ import TunnelWire
         #expect(couple.acceptorEvents == ["data \(id) 14464", "data \(id) 25537"])
     }
 
-    /// Others may keep their memory for as long as they like: that is no reason for whoever holds little to stand still.
+    /// Other sessions may hold their memory indefinitely, which must not stall a session that holds little.
     @Test func exhaustedReadsSourcesOfASessionThatHoldsLittle() throws {
         var couple = try Couple()
         let (one, other) = (try couple.openStream(), try couple.openStream())
@@ -64,8 +64,8 @@ import TunnelWire
         #expect(couple.acceptor.allWantingRead() == [other], "one buffer waits for credit, which is little")
     }
 
-    /// What a relay has taken is held by another session of the process. It is given credit again as soon as there is memory, though
-    /// nothing more is taken.
+    /// What a relay consumes is held by another session of the process. The relay gets credit as soon as memory is available,
+    /// even if it consumes nothing more.
     @Test func exhaustedGivesRelaysNoCreditUntilThereIsMemory() throws {
         var couple = try Couple()
         let id = try couple.openStream()
@@ -81,7 +81,7 @@ import TunnelWire
         #expect(couple.acceptorEvents == ["data \(id) 14464", "data \(id) 40000"])
     }
 
-    /// There is memory again, but other streams have just used up the bandwidth.
+    /// Memory is available again, but other streams have just used up the bandwidth limit.
     @Test func creditThatWaitedForMemoryComesWithTheNextBandwidth() throws {
         var session = try Session.attached(.acceptor) { $0.bandwidth = 100_000 }
         let (busy, relay) = (StreamID(1), StreamID(3))
@@ -101,7 +101,7 @@ import TunnelWire
         #expect(due < .ms(100) && session.labels(now: due) == ["CREDIT \(relay)"])
     }
 
-    /// Both ends hold nothing but what waits for credit of the other.
+    /// All the data that either end holds is waiting for credit from the other.
     @Test func twoFullEndsDoNotWaitForEachOther() throws {
         var couple = try Couple()
         let ids = try (0..<16).map { _ in try couple.openStream() }
@@ -126,12 +126,12 @@ import TunnelWire
         #expect(taken == 2 * 16 * 180_000)
     }
 
-    /// What a relay has to pass on is held by the session that it came from: were it not read, the memory would never be free again.
+    /// A relay's pending data is held by the session it came from, so that memory is only freed by reading the relay.
     @Test func exhaustedStillReadsRelays() throws {
         var couple = try Couple()
         let (program, relay, full) = (try couple.openStream(), try couple.openStream(), try couple.openStream())
         for _ in 0..<3 { couple.acceptor.send(full, .zeros(65_536)) }
-        // Some are known to be one only when they wait already.
+        // A stream may be marked as a relay only after it has started waiting.
         couple.acceptor.markRelay(relay)
         couple.acceptor.pressure = .exhausted
         #expect(couple.acceptor.allWantingRead() == [relay])
@@ -166,7 +166,7 @@ import TunnelWire
         #expect(session.labels() == ["ACCEPTED 1", "REFUSED 3"])
     }
 
-    /// Services that flip while the peer has no link: each list replaces the one before.
+    /// Services flap while the peer has no link: each list replaces the previous one.
     @Test func whatIsReplacedBeforeItIsSentIsNoFlood() throws {
         var couple = try Couple()
         couple.dialer.detach(now: couple.now)
@@ -214,7 +214,7 @@ import TunnelWire
         #expect(couple.acceptorEvents == ["data \(id) 10"])
     }
 
-    /// Programs that try again and again while there is no link must not fill the memory, nor end the session.
+    /// Programs that keep retrying while there is no link must neither exhaust memory nor end the session.
     @Test func openingWithoutALinkIsBounded() throws {
         var couple = try Couple()
         couple.dialer.detach(now: .start)
@@ -226,7 +226,7 @@ import TunnelWire
         }
         #expect(refused > 0)
         #expect(couple.dialer.heldBytes <= 600_000 && couple.dialer.heldBytes >= 500_000)
-        // What was not sent yet is taken back without a trace, so that trying again and again costs nothing either.
+        // Unsent OPENs are withdrawn completely, so retries cost nothing either.
         for id in opened { couple.dialer.reset(id, .cancelled) }
         #expect(couple.dialer.heldBytes == 0 && couple.dialer.streamCount == 0)
         for _ in 0..<20_000 { couple.dialer.reset(try couple.dialer.open(.test), .cancelled) }
@@ -239,7 +239,7 @@ import TunnelWire
         _ = try couple.openStream()
     }
 
-    /// A reader that never reads holds its own window and nothing else, however small the replay buffers are.
+    /// A stalled reader ties up only its own window, however small the replay buffers are.
     @Test(arguments: [1, 100_000, 16 << 20])
     func aStalledReaderStopsNobody(replayBuffer: Int) throws {
         var couple = try Couple { $0.replayBuffer = replayBuffer }

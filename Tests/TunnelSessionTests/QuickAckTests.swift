@@ -6,7 +6,7 @@ import TunnelWire
 @testable import TunnelSession
 
 @Suite struct QuickAckTests {
-    /// A peer of 0.1.0 sends no more bulk until the ACK arrives.
+    /// A peer running 0.1.0 sends no more bulk data until the ACK arrives.
     @Test func aReceiverAcknowledgesSoonerForAWhile() throws {
         var couple = try Couple()
         let id = try couple.openStream()

@@ -6,7 +6,7 @@ import TunnelWire
 @testable import TunnelSession
 
 @Suite struct RateLimitTests {
-    /// Spends whenever it may, in pieces of 16 KiB, for ten seconds; returns the bytes.
+    /// Spends 16 KiB whenever the limit allows, for ten seconds. Returns the total in bytes.
     private func spend(at rate: Int) -> Int {
         var limit = RateLimit(bytesPerSecond: rate, now: Instant(nanoseconds: 0))
         var spent = 0

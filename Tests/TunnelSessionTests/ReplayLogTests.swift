@@ -85,7 +85,7 @@ import TunnelWire
         #expect(log.acknowledged == 13 && log.unacknowledged == 19)
     }
 
-    /// A peer that lies about frames of this link, which it cannot have yet, gets nothing that would break us.
+    /// A peer that acknowledges frames not yet replayed on this link is lying, but must not corrupt the log.
     @Test func acknowledgingWhatIsStillToBeSentAgain() throws {
         var log = self.log()
         try log.rewind(to: 10)
@@ -97,7 +97,7 @@ import TunnelWire
         #expect(!log.isReplaying && log.nextReplay() == nil)
     }
 
-    /// The receiver counts a header only when it has all of it, so a count never falls inside one.
+    /// The receiver counts only complete headers, so its count never falls inside one.
     @Test(arguments: 0...32)
     func theDecoderNeverCountsHalfAHeader(cut: Int) throws {
         var decoder = FrameDecoder()

@@ -1,9 +1,9 @@
 import Foundation
 import Testing
 
-/// Schedules from seeds: streams of every kind over links that break at any byte.
+/// Seeded schedules: streams of every kind over links that break at any byte.
 ///
-/// `GOTUNNEL_SEEDS` sets how many; one that fails names its seed, and `GOTUNNEL_SEED` runs that one alone.
+/// `GOTUNNEL_SEEDS` sets the number of schedules. A failure prints its seed; `GOTUNNEL_SEED` runs only that one.
 @Suite struct ResumePropertyTests {
     private static let groups = 8
 

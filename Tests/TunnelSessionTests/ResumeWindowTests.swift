@@ -35,7 +35,7 @@ import TunnelWire
         #expect(session.labels().contains("RESUME_WINDOW"))
     }
 
-    /// When every link breaks at once, nobody can be told any more.
+    /// If all links break at once, it is too late to announce a longer window.
     @Test func theOtherEndMayBeToldALongerOne() throws {
         var couple = try Couple()
         couple.dialer.setResumeWindow(Self.short, announcing: Self.long, now: .start)
@@ -46,7 +46,7 @@ import TunnelWire
         #expect(couple.dialer.resumeWindow == Self.long)
     }
 
-    /// One link is back after a long outage of all: the session of the other has a moment to follow.
+    /// One link is back after a long total outage; the other session gets a short time to resume too.
     @Test func aShorterWindowCountsFromNow() throws {
         var couple = try Couple()
         couple.dialer.setResumeWindow(Self.long, now: .start)
@@ -56,9 +56,9 @@ import TunnelWire
         #expect(couple.dialer.nextTimer == later + Self.short)
         var event = couple.dialer.onTimer(now: later)
         #expect(event == nil)
-        // Said again, it changes nothing.
+        // Setting it again changes nothing.
         couple.dialer.setResumeWindow(Self.short, now: later + .seconds(1))
-        // The other link was there for a moment only: all in all it waits no longer for that.
+        // The other link was up only briefly, which must not extend the total wait.
         couple.dialer.setResumeWindow(Self.long, now: later + .seconds(2))
         #expect(couple.dialer.nextTimer == .start + Self.long)
         couple.dialer.setResumeWindow(Self.short, now: later + .seconds(2))

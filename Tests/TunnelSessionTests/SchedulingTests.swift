@@ -6,7 +6,7 @@ import TunnelWire
 @testable import TunnelSession
 
 @Suite struct SchedulingTests {
-    /// A dialer with open streams that have all the credit they could want; nothing is left to send.
+    /// A dialer with open streams, ample credit and nothing left to send.
     private func dialer(
         streams count: Int, _ change: (inout SessionConfiguration) -> Void = { _ in }
     ) throws -> (Session, [StreamID]) {
@@ -31,7 +31,7 @@ import TunnelWire
         #expect(session.labels() == ["DATA 1 65528", "DATA 1 34472"])
     }
 
-    /// Whatever becomes urgent waits for one of them.
+    /// Urgent data may have to wait for one frame.
     @Test func onASlowLinkFramesAreShort() throws {
         var (session, ids) = try self.dialer(streams: 2)
         session.longestFrame = 4_096
@@ -41,7 +41,7 @@ import TunnelWire
         #expect(session.labels() == ["DATA 3 1", "DATA 1 4096", "DATA 1 1808"])
     }
 
-    /// What is left of a turn is enough for the rest of a buffer: it does not wait for the next turn.
+    /// The rest of a buffer is sent in the current turn instead of waiting for the next.
     @Test func aTurnDoesNotLeaveAFewBytesBehind() throws {
         var (session, ids) = try self.dialer(streams: 2)
         session.longestFrame = 5_458
@@ -57,7 +57,7 @@ import TunnelWire
         #expect(session.labels(most: 4) == ["DATA 1 16376", "DATA 3 16376", "DATA 1 16376", "DATA 3 16376"])
     }
 
-    /// Many buffers of very different sizes, always some of each waiting.
+    /// Many buffers of very different sizes, with some of each always queued.
     @Test(arguments: [[100, 60_000], [1, 16_376, 65_536], [5000, 5000, 17_000], [16_377, 30_000, 200, 65_000]])
     func backloggedStreamsGetEqualShares(sizes: [Int]) throws {
         var (session, ids) = try self.dialer(streams: sizes.count)
@@ -87,7 +87,7 @@ import TunnelWire
             session.send(small, .zeros(1))
             var ahead: [ByteBuffer] = []
             while let frame = session.nextWrite(now: .start), label(frame) != "DATA \(small) 1" { ahead.append(frame) }
-            // A turn is two frames where a buffer ends inside it.
+            // A turn takes two frames if a buffer ends inside it.
             #expect(ahead.count <= 2 * bulk)
             for (id, bytes) in self.bytes(ahead) { #expect(bytes <= session.configuration.quantum * 5 / 4, "stream \(id)") }
         }
@@ -102,7 +102,7 @@ import TunnelWire
         #expect(session.labels(most: 1) == ["DATA \(ids[bulk]) 1"])
     }
 
-    /// A stream that has sent all it had each time it is looked at gets no more than one that always has more.
+    /// A stream whose queue is empty after every turn gets no more bandwidth than one that is always backlogged.
     @Test func runningDryIsNoAdvantage() throws {
         var (session, ids) = try self.dialer(streams: 3)
         for _ in 0..<200 { session.send(ids[0], .zeros(60_000)) }
@@ -117,7 +117,7 @@ import TunnelWire
         #expect((shares.max() ?? 0) - (shares.min() ?? 0) <= 3 * session.configuration.quantum, "\(shares)")
     }
 
-    /// Many short answers, each on a stream of its own, beside a download.
+    /// Many short responses, each on its own stream, compete with a download.
     @Test(arguments: [Limits.largestData, 4_096])
     func newStreamsDoNotStarveOldOnes(longestFrame: Int) throws {
         var (session, ids) = try self.dialer(streams: 201)
@@ -125,7 +125,7 @@ import TunnelWire
         for _ in 0..<8 { session.send(ids[0], .zeros(60_000)) }
         _ = session.frames(most: 1)
         for id in ids.dropFirst() { session.send(id, .zeros(16_376)) }
-        // Ten times eight new ones and a turn of the old one.
+        // Ten rounds of eight new streams and one turn of the old stream.
         let framesOfTurn = (session.configuration.quantum - 1) / longestFrame + 1
         let ofFirst = self.bytes(session.frames(most: 10 * (8 + framesOfTurn)))[ids[0]] ?? 0
         #expect(ofFirst >= 9 * session.configuration.quantum)
@@ -138,7 +138,7 @@ import TunnelWire
         #expect(session.labels() == ["DATA 1 65528", "DATA 3 65528", "DATA 1 65528", "DATA 3 65528"])
     }
 
-    /// A link that was taken for fast turns out to be slow in the middle of a turn.
+    /// A link that was assumed to be fast turns out to be slow in the middle of a turn.
     @Test func aTurnMayBecomeNarrowerWhileItLasts() throws {
         var (session, ids) = try self.dialer(streams: 2)
         session.turn = Limits.largestData
@@ -252,7 +252,7 @@ import TunnelWire
         #expect(session.labels() == ["FIN 3", "FIN 1"])
     }
 
-    /// A bucket that is open again asks for no timer, even if the link takes nothing.
+    /// A refilled token bucket needs no timer, even if the link is not writable.
     @Test func bandwidthAndAFullLinkKeepNoTimerBusy() throws {
         var (session, ids) = try self.dialer(streams: 2) { $0.bandwidth = 100_000 }
         for id in ids { for _ in 0..<4 { session.send(id, .zeros(60_000)) } }

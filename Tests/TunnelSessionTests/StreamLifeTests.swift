@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// The life of a stream, one step a line.
+/// The lifecycle of a stream, one step per line.
 @Suite struct StreamLifeTests {
     @Test func openAcceptedOpened() throws {
         var couple = try Couple()
@@ -97,7 +97,7 @@ import TunnelWire
         couple.dialer.reset(unsent, .cancelled)
         let second = try couple.dialer.open(.test)
         try couple.exchange()
-        // The other end never hears of what was not sent yet.
+        // The peer never sees a stream whose OPEN was not sent yet.
         #expect(couple.acceptorEvents == ["open 3"])
         couple.dialer.reset(second, .cancelled)
         couple.acceptor.opened(second)
@@ -151,7 +151,7 @@ import TunnelWire
         var couple = try Couple()
         let lasting = [try couple.openStream(), try couple.acceptor.open(.test)]
         try couple.exchange()
-        // As if two thousand million streams had come and gone.
+        // As if two billion streams had been opened and closed.
         for id in [0x7FFF_FFF1, 0xFFFF_FFFB] as [StreamID] {
             (couple.dialer.nextStream, couple.acceptor.highestPeerStream) = (id, id &- 2)
             (couple.acceptor.nextStream, couple.dialer.highestPeerStream) = (id &+ 1, id &- 1)

@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What a peer may not do, and what it is told.
+/// Protocol violations by the peer, and the errors it gets.
 @Suite struct ViolationTests {
     /// An acceptor with the peer's stream 1 open, 3 being answered, and its own 2 waiting for an answer.
     private func acceptor() throws -> Session {
@@ -117,7 +117,7 @@ import TunnelWire
         #expect(try self.kind(ByteBuffer(integer: FrameHeader(stream: 0, type: type, length: 0).packed)) == .malformed)
     }
 
-    /// A peer that has answers queued without end and acknowledges none of them.
+    /// A peer that keeps causing replies to be queued and never acknowledges them.
     @Test(arguments: [true, false])
     func aFloodThatIsNeverAcknowledged(isWritable: Bool) throws {
         var session = try Session.attached(.acceptor) { $0.streams = 0 }

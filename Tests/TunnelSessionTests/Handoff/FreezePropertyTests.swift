@@ -5,9 +5,9 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Schedules from seeds: processes are replaced at any moment, over links that break at any byte.
+/// Seeded schedules: processes are replaced at any time, over links that break at any byte.
 ///
-/// `GOTUNNEL_SEEDS` sets how many; one that fails names its seed, and `GOTUNNEL_SEED` runs that one alone.
+/// `GOTUNNEL_SEEDS` sets the number of schedules. A failure prints its seed; `GOTUNNEL_SEED` runs only that one.
 @Suite struct FreezePropertyTests {
     private static let groups = 4
 

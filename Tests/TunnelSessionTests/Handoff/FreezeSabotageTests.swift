@@ -4,9 +4,9 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// The property test finds a thaw that is wrong: frozen sessions are changed in one way each, and the change must show.
+/// Checks that the property test detects an incorrect thaw: each mutation of a frozen session must cause a failure.
 ///
-/// It may stay hidden in some schedules, where the stream is reset before it could matter.
+/// A mutation may go unnoticed in some schedules, if the stream is reset before it has an effect.
 @Suite struct FreezeSabotageTests {
     @Test(arguments: Sabotage.all)
     func everyChangeShows(sabotage: Sabotage) {
@@ -126,7 +126,7 @@ extension Sabotage {
 
     private static func stream(_ name: String, _ change: @escaping @Sendable (inout FrozenSession.Stream) -> Void) -> Sabotage {
         Sabotage(name) { frozen, _ in
-            // One whose bytes still flow, both ways.
+            // A stream that still carries data in both directions.
             guard
                 let place = frozen.streams.firstIndex(where: {
                     $0.phase == .open && $0.sendCredit > 0 && $0.remaining > 0 && !$0.isRemoteFinished && !$0.isLocalFinished
@@ -139,7 +139,7 @@ extension Sabotage {
 }
 
 extension FrozenSession {
-    /// How many of the frames to repeat the other end has nothing of.
+    /// The number of frames to replay of which the peer has not received a single byte.
     fileprivate func unseenFrames(by peer: Session) -> Int {
         var end = self.sent
         return self.replay.reversed().prefix { frame in
@@ -148,7 +148,7 @@ extension FrozenSession {
         }.count
     }
 
-    /// Changes the first buffer that waits, if there is one.
+    /// Mutates the first queued buffer, if any.
     fileprivate mutating func changeQueue(_ change: (inout ByteBuffer) -> Void) -> Bool {
         for place in self.streams.indices where self.streams[place].phase == .open && !self.streams[place].queued.isEmpty {
             change(&self.streams[place].queued[0])

@@ -4,21 +4,21 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What is left of an end while its process is replaced.
+/// The state of an end while its process is being replaced.
 struct FrozenEnd {
-    /// The handoff: all that goes on from here.
+    /// The handoff file, which is all that the new process gets.
     let file: ByteBuffer
-    /// What went into it, for comparison.
+    /// The session that was written to it, for comparison.
     let frozen: FrozenSession
-    /// Bytes of each stream that the local program has not taken, as the driver keeps them beside the session.
+    /// Each stream's bytes not yet consumed by the local program, which the driver keeps outside the session.
     let tails: [StreamID: Int]
     let until: Instant
 }
 
-/// A thaw that is wrong in one way.
+/// A single fault injected into a thaw.
 struct Sabotage: Sendable, CustomStringConvertible {
     let name: String
-    /// Changes a frozen session, whose other end is given; false when there is nothing in it that could be changed so.
+    /// Mutates a frozen session, given its peer. Returns false if the mutation does not apply to it.
     let change: @Sendable (inout FrozenSession, Session) -> Bool
 
     init(_ name: String, _ change: @escaping @Sendable (inout FrozenSession, Session) -> Bool) {
@@ -30,7 +30,7 @@ struct Sabotage: Sendable, CustomStringConvertible {
 }
 
 extension FreezeWorld {
-    /// The process of this end stops here: its session goes into a file, its link breaks in one way or another.
+    /// Stops this end's process: its session is written to a file, and its link breaks in a random way.
     func freeze(_ end: SimulatedEnd) throws {
         self.tally.freezes += 1
         if !self.away.isEmpty { self.tally.together += 1 }
@@ -55,7 +55,7 @@ extension FreezeWorld {
         self.away[end.side] = FrozenEnd(file: file, frozen: frozen, tails: tails, until: until)
     }
 
-    /// Some bytes may have been fed, and some of what they mean not been asked for.
+    /// May feed some bytes and leave some of the resulting events unread.
     private func readPartly(_ end: SimulatedEnd) throws {
         guard end.session.isAttached, self.random.chance(50) else { return }
         guard let bytes = self.link?.read(to: end.side, random: &self.random, now: self.now) else { return }
@@ -76,7 +76,7 @@ extension FreezeWorld {
         self.tally.files += file.readableBytes
     }
 
-    /// Another process reads the file and goes on. The local programs have not noticed.
+    /// A new process reads the file and continues, unnoticed by the local programs.
     func thaw(_ end: SimulatedEnd, from left: FrozenEnd) throws {
         let least = left.file.readableBytes / 200 + 1
         let read = try FrozenSession.sessions(in: left.file, pieces: self.random.int(least...max(least, 100_000)))
@@ -110,7 +110,7 @@ extension FreezeWorld {
     }
 }
 
-// MARK: - What must hold
+// MARK: - Invariants
 
 extension FreezeWorld {
     func checkInvariants() throws {
@@ -124,8 +124,8 @@ extension FreezeWorld {
         }
     }
 
-    /// No credit is lost and none is made up: what the sender may still send and has sent is what the receiver is ready for
-    /// and has received, but for the CREDIT that is on its way.
+    /// Credit is conserved: the sender's remaining credit plus the bytes sent equals the receiver's remaining window plus the
+    /// bytes received, except for CREDIT in flight.
     private func checkConservation(from sender: SimulatedEnd, to receiver: SimulatedEnd) throws {
         let onItsWay = receiver.session.creditOnItsWay(behind: sender.session.received)
         for stream in sender.live where stream.phase == .open {
@@ -158,7 +158,7 @@ extension FreezeWorld {
 }
 
 extension Session {
-    /// Credit that was given in frames which the peer does not have yet, by stream.
+    /// Credit granted in frames that the peer has not received yet, by stream.
     fileprivate func creditOnItsWay(behind received: UInt64) -> [StreamID: Int] {
         var credit: [StreamID: Int] = [:]
         var end = self.sent

@@ -4,17 +4,17 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What the schedules went through in all, so that a run can say what it has shown.
+/// Totals over all schedules, so that a run can report its coverage.
 struct FreezeTally: CustomStringConvertible {
     var schedules = 0
     var freezes = 0
-    /// Both ends were away at the same time.
+    /// Both ends were frozen at the same time.
     var together = 0
-    /// Frozen with a link, with bytes that were fed and not decoded, and inside a frame.
+    /// Freezes with a link attached, with undecoded bytes, and in the middle of a frame.
     var attached = 0
     var undecoded = 0
     var incomplete = 0
-    /// What was in the files: streams, streams that were not open, frames to be repeated, bytes not sent, bytes of files.
+    /// Contents of the files: streams, unopened streams, frames to replay, unsent bytes, and total file size.
     var streams = 0
     var unopened = 0
     var replayed = 0
@@ -39,10 +39,10 @@ struct FreezeTally: CustomStringConvertible {
     }
 }
 
-/// Two sessions and their programs as in ``SimulatedPair``, but their processes are replaced: at random moments an end, or
-/// both, is frozen into the bytes of a handoff, is away for a while, and goes on from those bytes alone.
+/// Two sessions and their programs as in ``SimulatedPair``, but with process replacement: at random times one end or both are
+/// frozen into a handoff, stay down for a while, and continue from those bytes alone.
 ///
-/// Everything follows from the seed. `run` throws ``Broken`` at the first thing that must not happen.
+/// The seed determines the run. `run` throws ``Broken`` at the first violated invariant.
 final class FreezeWorld {
     let dialer: SimulatedEnd
     let acceptor: SimulatedEnd
@@ -51,20 +51,20 @@ final class FreezeWorld {
     var random: SeededGenerator
     var now = Instant(nanoseconds: 0)
     var link: SimulatedLink?
-    /// The ends that are away, and what is left of them.
+    /// The ends that are currently frozen.
     var away: [SessionSide: FrozenEnd] = [:]
     var freezesLeft: Int
-    /// Spoils a frozen session, once.
+    /// Corrupts a frozen session, once.
     var sabotage: Sabotage?
     private var cutsLeft: Int
     private var dialAt: Instant?
-    /// The acceptor has attached the new link, the dialer will when WELCOME arrives.
+    /// The acceptor has attached the new link; the dialer does so when WELCOME arrives.
     private var welcome: (at: Instant, acceptorReceived: UInt64)?
     private var hasProgress = false
-    /// What the programs have got done, and the step at which they did the last of it.
+    /// The programs' progress, and the step at which it last advanced.
     private var progress: (done: Int, step: Int) = (0, 0)
 
-    /// Steps without any after which a schedule stands still: a second on its clock, or more.
+    /// Steps without progress after which a schedule counts as stalled: at least a second of simulated time.
     private static let mostIdleSteps = 4_000
 
     init(seed: UInt64, sabotage: Sabotage? = nil) {
@@ -96,7 +96,7 @@ final class FreezeWorld {
         self.tally.bytes = self.ends.flatMap { $0.streams.values }.reduce(0) { $0 + $1.received }
     }
 
-    /// Nothing is under way or unacknowledged any more.
+    /// Nothing is in flight or unacknowledged.
     private var isSettled: Bool {
         guard self.away.isEmpty, let link = self.link, !link.isCut, link.up.inFlight == 0, link.down.inFlight == 0 else {
             return false
@@ -127,7 +127,7 @@ final class FreezeWorld {
         if self.tally.steps % 16 == 0 { try self.checkInvariants() }
     }
 
-    /// A little time passes; when nothing moved, all of it until something is due.
+    /// Advances the clock slightly, or to the next deadline if there was no progress.
     private func passTime() {
         self.now = self.now + self.random.microseconds(0...self.random.pick([10, 300, 1_500]))
         guard !self.hasProgress, self.random.chance(70) else { return }
@@ -158,7 +158,7 @@ final class FreezeWorld {
             self.freezesLeft -= 1
             try self.freeze(end)
             self.hasProgress = true
-            // A handshake that was under way fails, whoever's it was.
+            // A handshake in progress fails, whichever end was frozen.
             if self.welcome != nil || end.side == .dialer { self.dialAt = nil }
             if self.welcome != nil, end.side == .acceptor { self.dialLater() }
             self.welcome = nil

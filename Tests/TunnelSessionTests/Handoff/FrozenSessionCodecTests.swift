@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What goes into a handoff comes out of it.
+/// Frozen sessions round-trip through a handoff.
 @Suite struct FrozenSessionCodecTests {
     @Test func richSession() throws {
         let frozen = FrozenSession.rich()
@@ -19,7 +19,7 @@ import TunnelWire
         #expect(FrozenSessionEncoder(frozen).map(\.kind) == [.session, .sessionEnd])
     }
 
-    /// Every field by itself, so that none is taken for another.
+    /// Tests each field separately, to catch swapped fields.
     @Test func everyField() throws {
         let changes: [(inout FrozenSession) -> Void] = [
             { $0.received = 7 }, { $0.sent = 7 }, { $0.acknowledged = 7 }, { $0.nextStream = 7 }, { $0.highestPeerStream = 7 },
@@ -66,7 +66,7 @@ import TunnelWire
         }
     }
 
-    /// Bytes, frames and streams of which one record cannot hold all.
+    /// More bytes, frames and streams than fit into one record.
     @Test func manyRecords() throws {
         var frozen = FrozenSession.empty()
         var stream = FrozenSession.Stream(id: 1, phase: .open)
@@ -97,7 +97,7 @@ import TunnelWire
         #expect(try FrozenSession.sessions(in: file).map(\.normalised) == sessions.map(\.normalised))
     }
 
-    /// What cannot be written is written as the nearest that can, and no number traps.
+    /// Values that the format cannot represent are clamped instead of trapping.
     @Test func numbersBeyondTheFile() throws {
         var frozen = FrozenSession.empty()
         frozen.announcedWindow = .seconds(Int64.max)
@@ -107,7 +107,7 @@ import TunnelWire
         #expect(read.announcedWindow == .nanoseconds(Int64.max / 2) && read.ownWindow == .zero && read.resumes == 0)
     }
 
-    /// Two records share nothing with what was read from the file, so that a few bytes do not pin a piece of it.
+    /// Decoded buffers share no storage with the read buffer, so that a few bytes do not pin a large chunk of the file.
     @Test func nothingIsPinned() throws {
         let read = try FrozenSession.rich().handedOver()
         for buffer in read.replay + read.control + read.streams.flatMap(\.queued) {

@@ -4,13 +4,13 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Records that are whole and wrong. The checksums are right: a bug or an enemy wrote them.
+/// Invalid records with valid checksums, as a bug or an attacker would write them.
 @Suite struct FrozenSessionDecoderTests {
     private static let wrong = "cannot restore a session, its streams are reset: its record of kind "
 
     private static func records(_ frozen: FrozenSession = .rich()) -> [HandoffRecord] { Array(FrozenSessionEncoder(frozen)) }
 
-    /// What a decoder says of the first record that it refuses, nil when it refuses none.
+    /// The error for the first record that the decoder rejects; nil if it accepts all.
     private func refusal(_ records: [HandoffRecord], _ decoder: inout FrozenSessionDecoder) -> String? {
         for record in records {
             do throws(ThawError) {
@@ -37,7 +37,7 @@ import TunnelWire
         #expect(self.refusal([records[0], foreign]) == Self.wrong + "0x201 is invalid: it is not part of a session")
     }
 
-    /// After an error the decoder is as good as new.
+    /// An error resets the decoder.
     @Test func nextSessionAfterAnError() throws {
         var decoder = FrozenSessionDecoder()
         let records = Self.records()
@@ -83,7 +83,7 @@ import TunnelWire
             for length in 1..<min(whole.readableBytes, 400) {
                 records[place].payload = try #require(whole.getSlice(at: whole.readerIndex, length: length))
                 let refusal = try #require(self.refusal(records), "\(kind), \(length) bytes")
-                // Cut between two entries, it is the numbers at the end that do not fit.
+                // If the cut falls between two entries, the totals at the end do not match.
                 let known = says.map { Self.wrong + "0x\(kind) is invalid: " + $0 }
                 let later = ["0x106 is invalid: ", "0x105 is invalid: bytes for unknown stream "].map { Self.wrong + $0 }
                 #expect(known.contains(refusal) || later.contains(where: refusal.hasPrefix), "\(kind), \(length) bytes")
@@ -131,7 +131,7 @@ import TunnelWire
         }
     }
 
-    /// A session of which a record is missing is not a session.
+    /// A session with a missing record is rejected.
     @Test func recordsLeftOut() throws {
         let says: [(HandoffKind, String)] = [
             (.replay, "expected 4 unacknowledged frames, found 0"), (.control, "expected 4 control frames, found 0"),
@@ -150,7 +150,7 @@ import TunnelWire
         #expect(self.refusal([record]) == Self.wrong + "0x101 is invalid: an incomplete frame is truncated")
     }
 
-    /// The bound on streams holds while they are read, before a thaw could judge it.
+    /// The stream limit is enforced while decoding, before the thaw validates the session.
     @Test func tooManyStreams() throws {
         var decoder = FrozenSessionDecoder(maximumStreams: 6)
         #expect(self.refusal(Self.records(), &decoder) == nil)
@@ -160,7 +160,7 @@ import TunnelWire
         #expect(!decoder.isPending)
     }
 
-    /// Any change of any byte of any record either shows or makes another session, and never traps.
+    /// Changing any byte of any record yields either an error or a different session, and never traps.
     @Test func everyByteChanged() throws {
         var frozen = FrozenSession.rich()
         for index in frozen.streams.indices { frozen.streams[index].queued.removeAll { $0.readableBytes > 99 } }

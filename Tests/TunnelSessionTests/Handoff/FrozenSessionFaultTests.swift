@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Each thing that cannot be, with its line of text.
+/// Each inconsistency of a frozen session, with its error message.
 @Suite struct FrozenSessionFaultTests {
     private func fault(_ change: (inout FrozenSession) -> Void) -> String? {
         var frozen = FrozenSession.rich()
@@ -12,7 +12,7 @@ import TunnelWire
         return frozen.fault
     }
 
-    /// The fault of the stream 2 of the rich session, without its name.
+    /// The fault reported for stream 2 of the rich session, without the stream's name.
     private func streamFault(_ change: (inout FrozenSession.Stream) -> Void) -> String? {
         let fault = self.fault { frozen in
             for index in frozen.streams.indices where frozen.streams[index].id == 2 { change(&frozen.streams[index]) }
@@ -66,7 +66,7 @@ import TunnelWire
             self.fault { $0.replay[3] = Peer.data(0, 1) }
                 == "unacknowledged frame 3 is invalid: unexpected: frame type 5 on stream 0")
         #expect(self.fault { $0.acknowledged = 50_001 } == "50001 bytes are acknowledged of 50000")
-        // The first frame is acknowledged in part: its first byte may be, its last one not.
+        // The first frame is partly acknowledged: its first byte may be, but not its last.
         #expect(self.fault { $0.acknowledged = 50_000 - 337 } == nil)
         #expect(self.fault { $0.acknowledged = 50_000 - 338 } == "337 bytes of frames are stored, but 338 are unacknowledged")
         #expect(self.fault { $0.acknowledged = 50_000 - 30 } == nil)
@@ -166,7 +166,7 @@ import TunnelWire
             } == "is already closed")
     }
 
-    /// What a thaw says is one printable line that tells what becomes of the streams.
+    /// A thaw's error is one printable line that says what happens to the streams.
     @Test func thawSaysIt() {
         var frozen = FrozenSession.rich()
         frozen.resumes = -1

@@ -6,10 +6,10 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Runs the inputs that the fuzz target starts from, every input that ever broke it, and changed ones, through its check.
+/// Runs the fuzz target's check on its seed corpus, its regression inputs and mutated inputs.
 ///
-/// The seeds are handoffs of format 1 as they were written when it was new: they must be read for as long as that format is.
-/// `GOTUNNEL_WRITE_SEEDS=1` writes those that are missing.
+/// The seeds are handoffs as format 1 was first written; they must stay readable as long as that format is supported.
+/// `GOTUNNEL_WRITE_SEEDS=1` writes missing seeds.
 @Suite struct HandoffFuzzReplayTests {
     @Test func seedsAndOldCrashes() throws {
         let seeds = try Self.inputs("corpus")
@@ -33,7 +33,7 @@ import TunnelWire
         }
     }
 
-    /// Seeds with a few bytes changed, most of them behind checksums that are right.
+    /// Seeds with a few mutated bytes, mostly with valid checksums.
     @Test func changedSeeds() throws {
         var random = SeededGenerator(seed: 1)
         let seeds = try Self.inputs("corpus").map { Array(try Data(contentsOf: $0)) }
@@ -59,7 +59,7 @@ import TunnelWire
         ("records-acceptor", [.smallAcceptor()]), ("records-two", [.smallAcceptor(), .empty()]), ("records-none", []),
     ]
 
-    /// Attaches, reads and writes, lets time pass, freezes again, opens, resets.
+    /// Attaches, reads and writes, advances the clock, freezes again, opens, resets.
     private static let script: [UInt8] = [
         0, 0, 6, 20, 0x54, 5, 4, 0, 0, 0, 9, 12, 30, 11, 0, 13, 0, 1, 1, 6, 9, 7, 0, 8, 6, 0x18, 1, 9, 2, 15, 6, 6, 9, 10, 1, 2,
         0,
@@ -106,7 +106,7 @@ import TunnelWire
             .appendingPathComponent(name).appendingPathComponent("HandoffFuzz")
     }
 
-    /// The files of one folder in a stable order; none when the folder does not exist.
+    /// The files of a directory in a stable order; empty if it does not exist.
     private static func inputs(_ name: String) throws -> [URL] {
         let directory = Self.folder(name)
         guard FileManager.default.fileExists(atPath: directory.path) else { return [] }
@@ -116,7 +116,7 @@ import TunnelWire
 }
 
 extension FrozenSession {
-    /// The rich session with short queues, for inputs that are tried many times.
+    /// The rich session with short queues, for inputs that are run many times.
     fileprivate static func small() -> FrozenSession {
         var frozen = Self.rich()
         for index in frozen.streams.indices { frozen.streams[index].queued.removeAll { $0.readableBytes > 99 } }
@@ -131,7 +131,7 @@ extension FrozenSession {
         return stream
     }
 
-    /// The other side, inside a control frame.
+    /// The acceptor's side, frozen in the middle of a control frame.
     fileprivate static func smallAcceptor() -> FrozenSession {
         var frozen = Self.empty(.acceptor)
         frozen.received = 40_000

@@ -5,7 +5,6 @@ import TunnelWire
 @testable import TunnelSession
 
 extension FrozenSession {
-    /// A session of nothing.
     static func empty(_ side: SessionSide = .dialer) -> FrozenSession {
         FrozenSession(
             side: side, received: 0, incomplete: nil, sent: 0, acknowledged: 0, replay: [], control: [],
@@ -13,7 +12,7 @@ extension FrozenSession {
             announcedWindow: nil, ownWindow: nil, isWindowUnsent: false, resumes: 0, replayedBytes: 0, streams: [])
     }
 
-    /// A dialer's session with a little of everything.
+    /// A dialer's session with every kind of state.
     static func rich() -> FrozenSession {
         var frozen = Self.empty()
         frozen.received = 100_000
@@ -69,7 +68,7 @@ extension FrozenSession {
         return stream
     }
 
-    /// The same with the queued bytes of each stream in one buffer: a file cuts them where it likes.
+    /// A copy with each stream's queued bytes in one buffer, because a file may split them anywhere.
     var normalised: FrozenSession {
         var copy = self
         for index in copy.streams.indices {
@@ -93,7 +92,7 @@ extension FrozenSession {
         return file
     }
 
-    /// What another process reads, in pieces of so many bytes.
+    /// The session as another process reads it, in chunks of `pieces` bytes.
     func handedOver(pieces: Int = 1 << 20) throws -> FrozenSession {
         guard let read = try FrozenSession.sessions(in: self.file(), pieces: pieces).first else {
             throw Broken("no session came out of the file")

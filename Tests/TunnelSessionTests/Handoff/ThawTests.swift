@@ -5,9 +5,9 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What a session knows after it was frozen, written, read and thawed.
+/// A session's state after it is frozen, written, read and thawed.
 @Suite struct ThawTests {
-    /// Both processes are replaced, and find each other again.
+    /// Replaces both processes and reconnects them.
     private func moveOver(_ couple: inout Couple) throws {
         couple.dialer = try couple.dialer.movedOver(now: couple.now)
         couple.acceptor = try couple.acceptor.movedOver(now: couple.now)
@@ -61,7 +61,7 @@ import TunnelWire
         #expect(couple.dialer.allWantingRead() == [full])
     }
 
-    /// Half a window had been taken when the session was frozen: the credit is given on the new link.
+    /// Half a window had been consumed at the freeze, so credit is granted on the new link.
     @Test func dueCreditIsGiven() throws {
         var couple = try Couple()
         let id = try couple.openStream()
@@ -70,7 +70,7 @@ import TunnelWire
         couple.acceptor.consumed(id, 32_768)
         try self.moveOver(&couple)
         #expect(couple.acceptor.labels(now: couple.now, most: 2).contains("CREDIT 1"))
-        // And what was taken before counts with what is taken later.
+        // Bytes consumed before the freeze add up with those consumed after it.
         couple = try Couple()
         _ = try couple.openStream()
         couple.dialer.send(id, .zeros(60_000))
@@ -82,7 +82,7 @@ import TunnelWire
         #expect(couple.acceptor.labels(now: couple.now) == ["CREDIT 1"])
     }
 
-    /// A link that broke inside a frame: the next one begins with its rest, although both ends are new.
+    /// If a link breaks in the middle of a frame, the next link starts with the rest of it, even though both processes are new.
     @Test func cutInsideAFrame() throws {
         for cut in 1...107 {
             var couple = try Couple()
@@ -121,7 +121,7 @@ import TunnelWire
         #expect(session.nextWrite(now: .start)?.readableBytes == 5)
     }
 
-    // MARK: OPENs that were not sent
+    // MARK: Unsent OPENs
 
     @Test func withdrawnOpensAreNotWritten() throws {
         var session = try Session.attached(.dialer)
@@ -134,7 +134,7 @@ import TunnelWire
         #expect(session.labels() == ["PING", "OPEN 1", "OPEN 5", "OPEN 7"])
     }
 
-    /// Taken back after the thaw, the peer hears nothing of the stream, as without one.
+    /// If the OPEN is withdrawn after the thaw, the peer never sees the stream, just as without a handoff.
     @Test func opensCanStillBeWithdrawn() throws {
         var session = try Session.attached(.dialer)
         let id = try session.open(.test)
@@ -144,7 +144,7 @@ import TunnelWire
         #expect(session.labels() == ["PING"] && session.controlQueued == 0 && session.heldBytes == 0)
     }
 
-    // MARK: What is not of a stream
+    // MARK: Session-level state
 
     @Test func idsGoOn() throws {
         var couple = try Couple()
@@ -177,7 +177,7 @@ import TunnelWire
         #expect(session.onTimer(now: .ms(5_400)) == .resumeExpired)
         try session.attach(peerReceived: 0, now: .ms(500))
         #expect(session.labels(now: .ms(500)).contains("RESUME_WINDOW"), "it was not said before")
-        // What the other end announced is remembered as well.
+        // The peer's announcements are preserved too.
         var acceptor = try Session.attached(.acceptor)
         try acceptor.take(ResumeWindow(milliseconds: 7_000).frame())
         acceptor.detach(now: .ms(1))
@@ -192,7 +192,7 @@ import TunnelWire
         }
     }
 
-    /// With a link or without, the picture is the same; what the link alone knew is gone.
+    /// The frozen state is the same with or without a link; per-link state is dropped.
     @Test func attachedOrNot() throws {
         var session = try Session.attached(.acceptor)
         try session.take(Peer.open(1), Peer.open(3))
@@ -209,9 +209,9 @@ import TunnelWire
         #expect(!thawed.labels().contains("PONG"))
     }
 
-    // MARK: Bounds
+    // MARK: Limits
 
-    /// What it holds is counted anew.
+    /// Memory usage is recomputed.
     @Test func counts() throws {
         let session = try Session(thawing: .rich().handedOver(), configuration: SessionConfiguration(), now: .start)
         #expect(session.outstanding == 31_536 && session.windowGrowth == 65_536 && session.streamCount == 6)
@@ -221,7 +221,7 @@ import TunnelWire
         #expect(session.resumes == 3 && session.replayedBytes == 1 << 40)
     }
 
-    /// Narrower bounds end nothing that lives; they hold for what comes.
+    /// Lower limits end nothing that already exists; they apply from then on.
     @Test func narrowerConfiguration() throws {
         var couple = try Couple()
         let id = try couple.openStream()

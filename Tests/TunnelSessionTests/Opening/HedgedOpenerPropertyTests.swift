@@ -2,9 +2,9 @@ import Testing
 
 @testable import TunnelSession
 
-/// Thousands of seeded schedules: servers stop, links break and come back, sessions end and begin, answers are late or
-/// refusals, local connections leave. Never two winners, never data on a loser (what wins was OPENED and was not
-/// withdrawn), never a stream left unanswered.
+/// Thousands of seeded schedules: servers stop, links break and recover, sessions end and start, OPENs are answered late or
+/// refused, local connections close. There are never two winners, no data goes to a loser (the winner was OPENED and not
+/// withdrawn), and no stream is left unanswered.
 @Suite struct HedgedOpenerPropertyTests {
     @Test(arguments: 0..<16 as Range<UInt64>) func everyStreamIsAnsweredOnce(block: UInt64) {
         var (wins, hedges) = (0, 0)

@@ -16,11 +16,11 @@ import TunnelWire
         #expect(bench.opener.nextTimer == nil, "nobody has to wake up for an opening that is over")
     }
 
-    // MARK: Choice
+    // MARK: Path selection
 
     @Test mutating func theNearestPathIsTakenAndKept() {
         _ = bench.begin(1, roundTrip: .milliseconds(40)) + bench.begin(2, roundTrip: .milliseconds(5))
-        // The first one was there before the second: a stream goes there, because moving costs something too.
+        // The first path came up first and keeps getting streams, because switching has a cost too.
         #expect(bench.open() == ["open 1 by 1 (first)"])
         _ = bench.lost(1)
         #expect(bench.open() == ["open 2 by 2 (first)"])
@@ -73,7 +73,7 @@ import TunnelWire
         #expect(bench.open() == ["open 1 by 1 (first)"])
         _ = bench.offer(1, healthy: false)
         #expect(bench.open() == ["open 2 by 2 (first)"])
-        // And stays there when it is back.
+        // Streams do not move back when the first path recovers.
         _ = bench.offer(1, healthy: true)
         #expect(bench.open() == ["open 3 by 2 (first)"])
         #expect(bench.opener.choice.isActive(PathID(2)))
@@ -154,7 +154,7 @@ import TunnelWire
             _ = bench.pass(.milliseconds(10))
         }
         _ = bench.pass(.milliseconds(10)) + bench.pass(.milliseconds(10))
-        // The third makes it suspect; the fourth need not wait for its own hedge delay.
+        // The third late OPEN makes the path suspect, so the fourth need not wait for its own hedge delay.
         #expect(bench.pass(.milliseconds(10)) == ["open 3 by 2 (acceptHedge)", "probe 1", "open 4 by 2 (acceptHedge)"])
         #expect(bench.open() == ["open 5 by 2 (first)"])
         #expect(bench.opener.isSuspect(PathID(1)))
@@ -226,7 +226,7 @@ import TunnelWire
         _ = bench.open() + bench.accepted(1, by: 1)
         #expect(bench.refused(1, by: 1) == ["open 1 by 2 (failover)"])
         _ = bench.accepted(1, by: 2) + bench.opened(1, by: 2)
-        // The next one begins where the last one ended.
+        // The next opening starts on the path where the last one ended.
         #expect(bench.open() == ["open 2 by 2 (first)"])
     }
 

@@ -3,13 +3,13 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// An opener with a clock and a list of what it asked for, for tests that read like a script.
+/// An opener with a clock and a log of its actions, for tests that read like a script.
 struct OpenerBench {
     var opener = HedgedOpener()
     var now = Instant(nanoseconds: 1_000_000_000)
     static let service = Destination.service("apiserver")
 
-    /// What the opener wants done, in words: `open 1 by 2 (first)`, `cancel 1 by 2`, `win 1 by 2`, `fail 1 busy`, `probe 2`.
+    /// The opener's actions as text: `open 1 by 2 (first)`, `cancel 1 by 2`, `win 1 by 2`, `fail 1 busy`, `probe 2`.
     mutating func actions() -> [String] {
         var words: [String] = []
         while let action = self.opener.nextAction() { words.append(Self.words(for: action)) }

@@ -3,16 +3,16 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Simulated servers and local connections around a `HedgedOpener`, from one seed, with every promise checked at every
-/// step. What goes wrong is collected in `faults`.
+/// Simulates servers and local connections around a `HedgedOpener` from one seed, and checks every invariant at every step.
+/// Violations are collected in `faults`.
 struct OpenerWorld {
-    /// What a server does with an OPEN.
+    /// How a server responds to an OPEN.
     private struct Server {
         var isLinked = true
         var isStopped = false
         var acceptDelay: Duration
         var dialDelay: Duration
-        /// Of a hundred OPENs, how many are refused.
+        /// The percentage of OPENs that are refused.
         var refusals: Int
     }
 
@@ -46,7 +46,7 @@ struct OpenerWorld {
     private(set) var wins = 0
     private(set) var faults: [String] = []
     private let mayHedgeDial: Bool
-    /// One server is never harmed and refuses nothing.
+    /// One server gets no faults and refuses nothing.
     private let hasGoodServer: Bool
 
     init(seed: UInt64) {
@@ -58,7 +58,7 @@ struct OpenerWorld {
 
     // MARK: Running
 
-    /// Lets it all happen for some simulated seconds, then heals everything and waits for every answer.
+    /// Runs for a few simulated seconds, then repairs all faults and waits for every answer.
     mutating func run() {
         for _ in 0..<self.rng.int(20...200) { self.step() }
         for id in self.servers.keys.sorted() { self.heal(id) }
@@ -83,7 +83,7 @@ struct OpenerWorld {
         self.advance(self.rng.microseconds(self.rng.chance(10) ? 0...2_000_000 : 0...30_000))
     }
 
-    /// Moves the clock in small steps, so that answers come at their time.
+    /// Advances the clock in small steps, so that answers arrive on time.
     private mutating func advance(_ span: Duration) {
         let end = self.now + span
         while self.now < end {
@@ -102,7 +102,7 @@ struct OpenerWorld {
         }
     }
 
-    // MARK: What happens
+    // MARK: Events
 
     private mutating func openOne() {
         let id = self.opener.open(.service("apiserver"), now: self.now)
@@ -171,7 +171,7 @@ struct OpenerWorld {
         self.obey()
     }
 
-    /// A server that may be harmed.
+    /// A server that may get a fault.
     private mutating func victim() -> UInt64? {
         let ids = self.servers.keys.sorted().filter { !(self.hasGoodServer && $0 == 1) }
         return ids.isEmpty ? nil : self.rng.pick(ids)
@@ -217,7 +217,7 @@ struct OpenerWorld {
         }
     }
 
-    /// Does what the opener wants and checks that it may.
+    /// Checks and performs the opener's actions.
     private mutating func obey() {
         while let action = self.opener.nextAction() {
             switch action {

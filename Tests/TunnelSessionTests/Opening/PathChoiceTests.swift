@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Where new streams go after a failover, when the servers are not equally far.
+/// Where new streams go after a failover when the servers have different round trips.
 @Suite struct PathChoiceTests {
     private let near = PathID(1)
     private let far = PathID(2)
@@ -13,7 +13,7 @@ import TunnelWire
 
     private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds) * 1_000_000_000) }
 
-    /// The far one took over once, for a moment.
+    /// Fails over briefly to the more distant server.
     private mutating func failOver(roundTrip: Duration) {
         self.choice.add(self.near, rank: 1)
         self.choice.add(self.far, rank: 2)

@@ -3,12 +3,12 @@ import Support
 import TunnelSession
 import TunnelWire
 
-/// The bytes that a stream carries: a function of stream, direction and offset, so that a lost, doubled, moved or changed
-/// byte, or one of another stream, shows at once at its place.
+/// A stream's payload as a function of stream, direction and offset, so that a lost, duplicated, reordered, corrupted or
+/// misrouted byte is detected at its exact offset.
 enum Pattern {
-    /// The longest piece that can be made or compared at a time.
+    /// The longest chunk that can be generated or compared at once.
     static let longest = 131_072
-    /// A prime, so that no shift by a frame or a buffer fits.
+    /// A prime, so that data shifted by a frame or buffer size never matches.
     private static let period = 65_521
 
     private static let table: ByteBuffer = {
@@ -19,13 +19,13 @@ enum Pattern {
         return table
     }()
 
-    /// The bytes that `sender` sends on `stream` from `offset` on. The storage is shared with every other piece.
+    /// The bytes that `sender` sends on `stream`, starting at `offset`. All chunks share the same storage.
     static func bytes(stream: StreamID, sender: SessionSide, offset: Int, count: Int) -> ByteBuffer {
         let key = Int(stream) * 7919 + (sender == .dialer ? 0 : 31_337)
         return Self.table.getSlice(at: (key + offset) % Self.period, length: count) ?? ByteBuffer()
     }
 
-    /// The offset of the first byte that is not what it should be, nil when all are.
+    /// The offset of the first wrong byte; nil if all match.
     static func mismatch(_ bytes: ByteBuffer, stream: StreamID, sender: SessionSide, offset: Int) -> Int? {
         let expected = Self.bytes(stream: stream, sender: sender, offset: offset, count: bytes.readableBytes)
         guard expected != bytes else { return nil }

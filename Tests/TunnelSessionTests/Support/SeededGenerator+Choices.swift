@@ -5,7 +5,7 @@ extension SeededGenerator {
         range.lowerBound + Int(self.next() % UInt64(range.upperBound - range.lowerBound + 1))
     }
 
-    /// True in `percent` of a hundred cases.
+    /// True with a probability of `percent` percent.
     mutating func chance(_ percent: Int) -> Bool { self.next() % 100 < UInt64(percent) }
 
     mutating func pick<T>(_ choices: [T]) -> T { choices[self.int(0...choices.count - 1)] }

@@ -15,7 +15,7 @@ extension ByteBuffer {
 }
 
 extension SessionEvent {
-    /// The event in a few words, to be compared in one line.
+    /// A short description, for one-line comparisons.
     var label: String {
         switch self {
         case .open(let id, _): "open \(id)"
@@ -32,7 +32,7 @@ extension SessionEvent {
     }
 }
 
-/// A frame in a few words: its type, its stream, and for DATA the length.
+/// A short description of a frame: its type, its stream and, for DATA, its length.
 func label(_ frame: ByteBuffer) -> String {
     let header = FrameHeader(packed: frame.getInteger(at: frame.readerIndex, as: UInt64.self) ?? 0)
     let names: [FrameType: String] = [
@@ -50,7 +50,7 @@ extension Open {
 }
 
 extension Session {
-    /// A session on its first link, with the first PING out of the way.
+    /// A session on its first link, with the first PING already sent.
     static func attached(
         _ side: SessionSide, now: Instant = .start, _ change: (inout SessionConfiguration) -> Void = { _ in }
     ) throws(WireError) -> Session {
@@ -62,17 +62,17 @@ extension Session {
         return session
     }
 
-    /// All frames that are ready, in their order.
+    /// All frames that are ready, in order.
     mutating func frames(now: Instant = .start, most: Int = .max) -> [ByteBuffer] {
         var frames: [ByteBuffer] = []
         while frames.count < most, let frame = self.nextWrite(now: now) { frames.append(frame) }
         return frames
     }
 
-    /// The same in a few words each.
+    /// The labels of those frames.
     mutating func labels(now: Instant = .start, most: Int = .max) -> [String] { self.frames(now: now, most: most).map(label) }
 
-    /// Feeds frames and says what they meant.
+    /// Feeds frames and returns the labels of the resulting events.
     @discardableResult
     mutating func take(_ frames: [ByteBuffer], now: Instant = .start) throws(WireError) -> [String] {
         var events: [String] = []
@@ -96,7 +96,7 @@ extension Session {
     }
 }
 
-/// Frames as a peer may send them, sensible or not.
+/// Frames that a peer might send, valid or not.
 enum Peer {
     static func open(_ id: StreamID) -> ByteBuffer { Open.test.frame(stream: id) }
     static func accepted(_ id: StreamID) -> ByteBuffer { StreamFrames.empty(.accepted, stream: id) }
@@ -114,12 +114,12 @@ enum Peer {
     }
 }
 
-/// A dialer and an acceptor with a link that is at once and never breaks by itself.
+/// A dialer and an acceptor on a zero-latency link that never breaks by itself.
 struct Couple {
     var dialer: Session
     var acceptor: Session
     var now = Instant.start
-    /// What the sessions said since `exchange` was called last.
+    /// The sessions' events since the last call of `exchange`.
     private(set) var dialerEvents: [String] = []
     private(set) var acceptorEvents: [String] = []
 
@@ -128,7 +128,7 @@ struct Couple {
         self.acceptor = try .attached(.acceptor, change)
     }
 
-    /// Carries everything both ways until there is nothing more.
+    /// Delivers frames in both directions until none are left.
     mutating func exchange() throws(WireError) {
         self.dialerEvents = []
         self.acceptorEvents = []
@@ -141,13 +141,13 @@ struct Couple {
         }
     }
 
-    /// Lets time pass and carries what becomes due, acknowledgements above all.
+    /// Advances the clock and delivers what becomes due, mainly acknowledgements.
     mutating func pass(_ milliseconds: Int) throws(WireError) {
         self.now = self.now + .milliseconds(milliseconds)
         try self.exchange()
     }
 
-    /// The same with the link cut and a new one attached.
+    /// Cuts the link, attaches a new one and exchanges frames.
     mutating func resume() throws(WireError) {
         self.dialer.detach(now: self.now)
         let dialerReceived = self.dialer.received
@@ -157,7 +157,7 @@ struct Couple {
         try self.dialer.attach(peerReceived: acceptorReceived, now: self.now)
     }
 
-    /// A stream of the dialer's, open on both ends.
+    /// Opens a stream from the dialer and completes the opening at both ends.
     mutating func openStream() throws -> StreamID {
         let id = try self.dialer.open(.test)
         try self.exchange()
@@ -167,7 +167,7 @@ struct Couple {
     }
 }
 
-/// The kind of the wire error that the operation throws, nil when it throws none.
+/// The kind of wire error that the operation throws; nil if it succeeds.
 func violation(_ operation: () throws -> Void) -> WireError.Kind? {
     do {
         try operation()

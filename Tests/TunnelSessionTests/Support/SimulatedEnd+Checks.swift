@@ -3,7 +3,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What must hold at every moment, and what must be left at the end.
+/// Invariants, and checks of the final state.
 extension SimulatedEnd {
     func checkInvariants() throws {
         var outstanding = 0
@@ -32,7 +32,7 @@ extension SimulatedEnd {
         }
     }
 
-    /// What a stream may still send here is never more than what the other end is ready to receive.
+    /// A stream's send credit never exceeds the peer's receive window.
     func checkCredit(against peer: SimulatedEnd) throws {
         for stream in self.live where stream.phase == .open {
             guard let here = self.session.streams[stream.id], let there = peer.session.streams[stream.id],
@@ -46,7 +46,7 @@ extension SimulatedEnd {
         }
     }
 
-    /// Judges a frame that is about to go onto the link.
+    /// Checks a frame before it is written to the link.
     func check(_ frame: ByteBuffer, isNew: Bool) throws {
         guard isNew, let packed = frame.getInteger(at: frame.readerIndex, as: UInt64.self) else { return }
         let header = FrameHeader(packed: packed)
@@ -67,7 +67,7 @@ extension SimulatedEnd {
         }
     }
 
-    /// Every stream was answered, and came to the same end on both sides.
+    /// Every stream was answered and ended the same way on both sides.
     func checkStreams(against peer: SimulatedEnd) throws {
         for (id, stream) in self.streams {
             let wasCut = stream.resetCode != nil || peer.streams[id]?.resetCode != nil

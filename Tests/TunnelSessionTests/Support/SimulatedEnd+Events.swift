@@ -3,7 +3,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What an end's programs are told, judged by what the other end did.
+/// Checks an end's events against what its peer did.
 extension SimulatedEnd {
     func handle(_ event: SessionEvent, peer: SimulatedEnd, now: Instant) throws {
         switch event {
@@ -51,7 +51,7 @@ extension SimulatedEnd {
     }
 }
 
-/// What may follow what. Each is false when the event does not fit.
+/// The valid order of events. Each method returns false if the event is not allowed in the current state.
 extension SimulatedStream {
     fileprivate func accepted() -> Bool {
         guard self.phase == .opening else { return false }

@@ -4,14 +4,14 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// Something that must never happen did; the text says what.
+/// A violated invariant.
 struct Broken: Error, CustomStringConvertible {
     let description: String
 
     init(_ description: String) { self.description = description }
 }
 
-/// What the programs at one end know of a stream. It is kept after the stream's end, to judge what still happens.
+/// A stream as the programs at one end see it. Kept after the stream ends, to check late events.
 final class SimulatedStream {
     enum Phase { case opening, accepted, answering, open, over }
 
@@ -19,12 +19,12 @@ final class SimulatedStream {
     let open: Open
     let isOpenedHere: Bool
     var phase: Phase
-    /// When the target here will have been dialled.
+    /// When the dial to the local target completes.
     var answerAt: Instant
     let toSend: Int
-    /// Resets the stream as soon as this many bytes went either way.
+    /// Resets the stream once this many bytes have been transferred in either direction.
     let resetAfter: Int?
-    /// Its reader takes nothing before all other streams are over.
+    /// Its reader consumes nothing until all other streams have ended.
     let isStalled: Bool
 
     var wasOpened = false
@@ -33,7 +33,7 @@ final class SimulatedStream {
     var sent = 0
     var isFinished = false
     var isReadPending = false
-    /// Once only, so that a stream that is never asked to read stands still.
+    /// Allowed only once, so that a stream that is never asked to read stalls.
     var mayReadUnasked = true
     var received = 0
     var unconsumed = 0
@@ -56,20 +56,20 @@ final class SimulatedStream {
     var isOver: Bool { self.phase == .over || (self.isFinished && self.sawFinish && self.unconsumed == 0) }
 }
 
-/// One end of the pair: a session and the programs behind it. Reads sources only when the session asks, takes bytes at its
-/// own pace, answers, finishes and resets as its random numbers say.
+/// One end of the pair: a session and the programs behind it. Reads sources only when the session asks, consumes bytes at its own
+/// pace, and answers, finishes and resets streams at random.
 final class SimulatedEnd {
     let side: SessionSide
     var session: Session
     var streams: [StreamID: SimulatedStream] = [:]
-    /// Streams that are not over, in the order in which they came up.
+    /// Streams that have not ended, oldest first.
     var live: [SimulatedStream] = []
     var opensLeft: Int
     var plan: SimulationPlan
     var random: SeededGenerator
     var nextVersion: UInt64 = 1
     var expectedVersion: UInt64 = 1
-    /// A second owner of buffers, as a socket's list of pending writes is one.
+    /// A second owner of buffers, like a socket's pending writes.
     var kept: [ByteBuffer] = []
     let pool = BufferPool()
 
@@ -83,7 +83,7 @@ final class SimulatedEnd {
 
     var isQuiet: Bool { self.opensLeft == 0 && self.live.isEmpty }
 
-    // MARK: What the programs do
+    // MARK: Local programs
 
     func act(peer: SimulatedEnd, now: Instant) throws {
         if self.opensLeft > 0, self.random.chance(5) { self.openOne(now: now) }
@@ -97,7 +97,7 @@ final class SimulatedEnd {
         self.live.removeAll { $0.isOver }
     }
 
-    /// Every stream that is left has a stalled reader at one of its ends, so that it is time for those to read.
+    /// Every remaining stream has a stalled reader at one end, so those readers must now read.
     private func hasOnlyStalled(peer: SimulatedEnd) -> Bool {
         self.opensLeft == 0 && self.live.allSatisfy { $0.isStalled || peer.streams[$0.id]?.isStalled == true }
     }
@@ -134,7 +134,7 @@ final class SimulatedEnd {
             return self.reset(stream)
         }
         if stream.isReadPending { self.readSource(stream) }
-        // A socket that is closing is read to its end, whether the session asks or not.
+        // A closing socket is read to EOF, whether or not the session asks.
         if stream.phase == .open, stream.mayReadUnasked, self.random.chance(2) {
             stream.mayReadUnasked = false
             for _ in 0..<3 { self.readSource(stream) }
@@ -177,8 +177,8 @@ final class SimulatedEnd {
         self.session.send(stream.id, self.dressed(bytes), pool: self.pool)
     }
 
-    /// The same bytes in a buffer as a source may hand it over: with and without room for a header, alone or shared, much
-    /// too large, or used before.
+    /// The same bytes in any kind of buffer that a source might supply: with or without room for a header, unique or shared,
+    /// oversized or reused.
     private func dressed(_ bytes: ByteBuffer) -> ByteBuffer {
         switch self.random.int(0...6) {
         case 0: return bytes
@@ -201,7 +201,7 @@ final class SimulatedEnd {
         }
     }
 
-    /// Takes a buffer that is no longer needed and spoils it: nothing that is still to be sent may change.
+    /// Overwrites a released buffer, which must not affect any data still to be sent.
     private func spoilFreeBuffer() {
         var buffer = self.pool.buffer(capacity: 16 << self.random.int(0...12))
         buffer.writeRepeatingByte(0xEE, count: buffer.capacity)

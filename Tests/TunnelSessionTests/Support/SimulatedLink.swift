@@ -5,29 +5,29 @@ import TunnelSession
 
 /// How a link ends.
 enum Cut: CaseIterable {
-    /// Both ends lose what is under way, and learn of it soon.
+    /// Data in flight is lost in both directions, and both ends notice soon.
     case reset
-    /// What is under way arrives up to some byte, then each end sees the other's end.
+    /// Data in flight arrives up to a random byte, then each end sees EOF.
     case fin
-    /// Bytes vanish in one direction or in both, and nobody says so.
+    /// Bytes are silently dropped in one direction or both.
     case silent
 }
 
 /// One direction of a simulated link.
 struct SimulatedPipe {
-    /// How the far end of this direction learns that nothing more will come.
+    /// How the receiver learns that no more data will arrive.
     enum Ending: Equatable {
         case none
-        /// Bytes go in and never come out.
+        /// Bytes are silently dropped.
         case swallowed
-        /// The receiver sees the end once everything has been delivered, not before this moment.
+        /// The receiver sees EOF once everything has been delivered, but not before this instant.
         case ends(Instant)
     }
 
     private var bytes = ByteBuffer()
     private var arrivals: Deque<(at: Instant, count: Int)> = []
     var ending = Ending.none
-    /// Bytes that still pass before the link is cut in this direction.
+    /// Bytes left until the link is cut in this direction.
     var untilCut: Int
     let delay: Duration
     let capacity: Int
@@ -42,7 +42,7 @@ struct SimulatedPipe {
     var isWritable: Bool { self.inFlight < self.capacity }
     var nextArrival: Instant? { self.ending == .swallowed ? nil : self.arrivals.first?.at }
 
-    /// Whether the receiver sees the end now.
+    /// Whether the receiver sees EOF now.
     func isOver(now: Instant) -> Bool {
         if case .ends(let moment) = self.ending { self.inFlight == 0 && now >= moment } else { false }
     }
@@ -53,7 +53,7 @@ struct SimulatedPipe {
         self.arrivals.append((now + self.delay, frame.readableBytes))
     }
 
-    /// Up to `most` bytes that have arrived, in storage of their own, as from a socket.
+    /// Up to `most` bytes that have arrived, in their own storage, as from a socket.
     mutating func read(most: Int, now: Instant) -> ByteBuffer? {
         guard self.ending != .swallowed else { return nil }
         var count = 0
@@ -71,7 +71,7 @@ struct SimulatedPipe {
         return copy
     }
 
-    /// Everything but the next `count` bytes is lost; those arrive at once.
+    /// Drops all but the next `count` bytes, which arrive at once.
     mutating func truncate(to count: Int, now: Instant) {
         let kept = min(count, self.inFlight)
         self.bytes = self.bytes.getSlice(at: self.bytes.readerIndex, length: kept) ?? ByteBuffer()
@@ -80,22 +80,22 @@ struct SimulatedPipe {
     }
 }
 
-/// A link between the two ends: two pipes, and how it is going to be cut.
+/// A link between the two ends: two pipes and a planned cut.
 struct SimulatedLink {
     /// Bytes from the dialer to the acceptor.
     var up: SimulatedPipe
     /// Bytes from the acceptor to the dialer.
     var down: SimulatedPipe
     let cut: Cut
-    /// The link is cut now, if no pipe has come to its byte before.
+    /// When the link is cut, unless a pipe reaches its byte limit first.
     let cutAt: Instant?
-    /// The first bytes arrive in small pieces, the others in pieces of at most so many bytes.
+    /// The maximum read size, in bytes. The first `slowBytes` arrive in much smaller reads.
     let pieces: Int
     let slowBytes: Int
     var isCut = false
     var delivered = 0
 
-    /// - Parameter mayBreak: false for a link that is to hold.
+    /// - Parameter mayBreak: false for a link that is never cut.
     init(random: inout SeededGenerator, now: Instant, mayBreak: Bool) {
         let delay = random.microseconds(0...4_000)
         let capacity = random.pick([300, 3_000, 40_000, 200_000])
@@ -111,7 +111,7 @@ struct SimulatedLink {
         self.slowBytes = random.pick([0, 0, 30, 200])
     }
 
-    /// The next bytes for one end, in pieces of any size.
+    /// The next bytes for one end, in reads of random size.
     mutating func read(to side: SessionSide, random: inout SeededGenerator, now: Instant) -> ByteBuffer? {
         let most = self.delivered < self.slowBytes ? random.int(1...9) : random.int(1...self.pieces)
         let bytes = side == .acceptor ? self.up.read(most: most, now: now) : self.down.read(most: most, now: now)
@@ -129,7 +129,7 @@ struct SimulatedLink {
         side == .acceptor ? self.up.isOver(now: now) : self.down.isOver(now: now)
     }
 
-    /// Whether it is time to cut: a pipe has come to its byte, or the clock to its moment.
+    /// Whether a pipe has reached its byte limit or the clock has reached `cutAt`.
     func isCutDue(now: Instant) -> Bool {
         !self.isCut && (self.up.untilCut == 0 || self.down.untilCut == 0 || self.cutAt.map { now >= $0 } == true)
     }
@@ -138,7 +138,7 @@ struct SimulatedLink {
         self.isCut = true
         switch self.cut {
         case .reset:
-            // What has reached a host may still be read there, up to any byte.
+            // Data that has already reached a host may still be read, up to any byte.
             self.up.truncate(to: random.chance(50) ? 0 : random.int(0...self.up.inFlight), now: now)
             self.down.truncate(to: random.chance(50) ? 0 : random.int(0...self.down.inFlight), now: now)
             self.up.ending = .ends(now + random.microseconds(0...3_000))
@@ -159,7 +159,7 @@ struct SimulatedLink {
         }
     }
 
-    /// One end has closed the link: the other sees it, unless nothing reaches it any more.
+    /// One end closes the link. The other sees that, unless its direction drops everything.
     mutating func close(by side: SessionSide, random: inout SeededGenerator, now: Instant) {
         self.isCut = true
         self.up.untilCut = .max

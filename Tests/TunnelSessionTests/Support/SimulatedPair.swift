@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import TunnelSession
 
-/// What the schedules went through in all, so that a run can say what it has shown.
+/// Totals over all schedules, so that a run can report its coverage.
 struct SimulationTally: CustomStringConvertible {
     var schedules = 0
     var cuts: [Cut: Int] = [:]
@@ -40,7 +40,7 @@ struct SimulationTally: CustomStringConvertible {
 
 /// Two sessions, a dialer's and an acceptor's, on a simulated clock over simulated links that break at any byte.
 ///
-/// Everything follows from the seed. `run` throws ``Broken`` at the first thing that must not happen.
+/// The seed determines the run. `run` throws ``Broken`` at the first violated invariant.
 final class SimulatedPair {
     let dialer: SimulatedEnd
     let acceptor: SimulatedEnd
@@ -51,14 +51,14 @@ final class SimulatedPair {
     private var link: SimulatedLink?
     private var cutsLeft: Int
     private var dialAt: Instant?
-    /// The acceptor has attached the new link, the dialer will when WELCOME arrives.
+    /// The acceptor has attached the new link; the dialer does so when WELCOME arrives.
     private var welcome: (at: Instant, acceptorReceived: UInt64)?
     private var hasProgress = false
 
-    /// Bytes received for the first time, at both ends, and the step at which the last of them came.
+    /// Bytes received at both ends, excluding replays, and the step at which the last one arrived.
     private var progress: (received: UInt64, step: Int) = (0, 0)
 
-    /// Steps without a new byte after which a schedule stands still: seconds on its clock.
+    /// Steps without a new byte after which a schedule counts as stalled: seconds of simulated time.
     private static let mostIdleSteps = 10_000
 
     init(seed: UInt64) {
@@ -84,7 +84,7 @@ final class SimulatedPair {
         self.countUp()
     }
 
-    /// Nothing is under way or unacknowledged any more.
+    /// Nothing is in flight or unacknowledged.
     private var isSettled: Bool {
         guard let link = self.link, !link.isCut, link.up.inFlight == 0, link.down.inFlight == 0 else { return false }
         return self.ends.allSatisfy {
@@ -112,7 +112,7 @@ final class SimulatedPair {
         if self.tally.steps % 4 == 0 { try self.checkInvariants() }
     }
 
-    /// A little time passes; when nothing moved, all of it until something is due.
+    /// Advances the clock slightly, or to the next deadline if there was no progress.
     private func passTime() {
         self.now = self.now + self.random.microseconds(0...self.random.pick([10, 300, 1_500]))
         guard !self.hasProgress, self.random.chance(70) else { return }
@@ -131,7 +131,7 @@ final class SimulatedPair {
             try self.dialer.session.attach(peerReceived: welcome.acceptorReceived, now: self.now)
         } else if let dialAt = self.dialAt, self.now >= dialAt {
             self.dialAt = nil
-            // The dialer's count travels in its HELLO; the acceptor lets go of the old link before it counts itself.
+            // The dialer's count is sent in its HELLO; the acceptor detaches the old link before taking its own count.
             let dialerReceived = self.dialer.session.received
             self.acceptor.session.detach(now: self.now)
             let acceptorReceived = self.acceptor.session.received
@@ -209,7 +209,7 @@ final class SimulatedPair {
         }
     }
 
-    // MARK: Trouble
+    // MARK: Faults
 
     private func squeezeMemory(_ end: SimulatedEnd) {
         if self.plan.isShortOfMemory, self.random.chance(5) {

@@ -10,7 +10,7 @@ struct SimulationPlan {
     var cuts: Int
     /// One end drains for a while.
     var drains: Bool
-    /// Memory runs short now and then.
+    /// Memory pressure occurs intermittently.
     var isShortOfMemory: Bool
 
     init(random: inout SeededGenerator) {
