@@ -12,7 +12,7 @@ struct AgreementChecker {
     }
 
     private(set) var violations: [String] = []
-    /// How many assignments were told, and how many terms had a leader: a run in which nothing happens proves nothing.
+    /// The reported assignments and the terms that had a leader: a run in which nothing happens proves nothing.
     private(set) var told: [UInt16: [MappedPort]] = [:]
     private(set) var leaders: [UInt64: (name: ServerName, incarnation: Int)] = [:]
     private var votes: [Vote: ServerName] = [:]
@@ -28,7 +28,7 @@ struct AgreementChecker {
         if self.violations.count < 10 { self.violations.append(text) }
     }
 
-    /// To be called after each step.
+    /// Call after each step.
     mutating func look(at world: inout AgreementWorld) {
         for (name, action) in world.seen {
             switch action {

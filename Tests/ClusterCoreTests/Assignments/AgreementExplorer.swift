@@ -13,7 +13,7 @@ struct AgreementExplorer {
         /// Adds a server that starts as a learner.
         var hasLearner = false
         var changesVoters = false
-        /// One disk is lost on the way.
+        /// One disk is lost during the run.
         var losesDisk = false
         /// Ports are reclaimed soon and reassigned: there are fewer of them than clients.
         var reuses = false
@@ -100,7 +100,7 @@ struct AgreementExplorer {
 
     private mutating func mail() {
         guard !self.world.envelopes.isEmpty else { return self.write() }
-        // Mostly in order, sometimes not at all so.
+        // Mostly in order, sometimes arbitrarily reordered.
         let reach = self.chance(70) ? 1 : self.world.envelopes.count
         let index = Int.random(in: 0..<min(reach, self.world.envelopes.count), using: &self.rng)
         let envelope = self.world.envelopes[index]
@@ -140,7 +140,7 @@ struct AgreementExplorer {
     private mutating func crash() {
         guard let name = self.anyone() else { return }
         self.world.crash(name)
-        // What it sent may still arrive: only a new link puts an end to that.
+        // Its messages may still arrive until a new link replaces the old one.
         if self.plan.losesDisk, !self.hasLostDisk, self.chance(50) {
             self.hasLostDisk = true
             self.world.wipe(name)
@@ -171,7 +171,7 @@ struct AgreementExplorer {
         self.nextRequest += 1
     }
 
-    // MARK: Afterwards
+    // MARK: Recovery
 
     /// Repairs everything and advances all clocks evenly: there must be one leader, and it must assign ports.
     mutating func heal() -> Bool {

@@ -2,8 +2,8 @@ import Testing
 
 @testable import ClusterCore
 
-/// Random runs, which cover cases that no script has thought of.
-@Suite("Agreement, at random")
+/// Random runs, which cover cases that the scripts miss.
+@Suite("Randomized elections and assignments")
 struct AgreementExplorerTests {
     @Test func nothingThatMustNotHappenHappens() {
         var told = 0

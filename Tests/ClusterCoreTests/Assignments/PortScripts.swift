@@ -6,8 +6,8 @@ extension GoldenScript {
         answeredBySome, samePort, twoClients, halfDone, fetches, oldLeader, oldAnswer, gaps, retention, lateLeave,
     ]
 
-    /// The answer waits for the disk of A, whose write it is, and for that of one other. All listen when they hear that it is
-    /// settled.
+    /// The answer waits for the disks of A, which proposed the write, and of one other voter. Each server listens once it learns
+    /// of the commit.
     static let answeredBySome = GoldenScript(
         "a port is told when a majority has it on disk",
         """
@@ -41,7 +41,7 @@ extension GoldenScript {
           C listens on 20000 w1 #1.1
         """)
 
-    /// It is asked twice at B, at C while it is being written, and later at A.
+    /// The port is requested twice at B, at C while it is being written, and later at A.
     static let samePort = GoldenScript(
         "the same request gets the same port",
         """
@@ -73,7 +73,7 @@ extension GoldenScript {
           A answered 3: 20000 #1.1
         """)
 
-    /// Four ask at once for three ports. What says that there is none waits until a quorum has agreed that A still leads.
+    /// Four clients request three ports at once. The refusal waits until a quorum has confirmed that A is still the leader.
     static let twoClients = GoldenScript(
         "two clients never get one port",
         """
@@ -154,7 +154,7 @@ extension GoldenScript {
           C: 20000 w1 #1.1
         """)
 
-    /// w1 has been told its port; C, which has never heard of it, is elected by B, which has.
+    /// w1 has been given its port. C, which lacks that write, is elected by B, which has it.
     static let fetches = GoldenScript(
         "a new leader fetches what was told",
         catches: [.skipFetch: "C answered 2: 20000 #2.1"],
@@ -214,7 +214,8 @@ extension GoldenScript {
           C: 20000 w1 #1.1, 20001 w2 #2.1
         """)
 
-    /// B leads term 2 with C when A's write of term 1 reaches C. A hears of it and steps down; its write was never answered.
+    /// B leads term 2 with C when A's write of term 1 reaches C. A learns of the new term and steps down; its write was never
+    /// answered.
     static let oldLeader = GoldenScript(
         "the write of an old leader is refused",
         catches: [.answerEarly: "A answered 1: 20000 #1.1"],
@@ -253,7 +254,7 @@ extension GoldenScript {
           C: follower in term 2, holds 2.0, settled 0.0, voters 1:ABC
         """)
 
-    /// A has led, has the port of w1 on its disk, and does not know yet that B leads: what A knows may have changed.
+    /// A, the former leader, has w1's port on disk but does not know yet that B leads, so its state may be stale.
     static let oldAnswer = GoldenScript(
         "an old leader tells nothing that may be over",
         catches: [.answerWithoutRound: "A answered 2: 20000 #1.1"],
@@ -293,7 +294,7 @@ extension GoldenScript {
           A: 20000 w1 #1.1
         """)
 
-    /// C misses a write: it refuses the next one and gets the whole state. Later this arrives once more and changes nothing.
+    /// C misses a write, rejects the next one and gets a snapshot. A later duplicate of the snapshot changes nothing.
     static let gaps = GoldenScript(
         "a write builds on the one before",
         catches: [.ignoreBase: "C: 20001 w2 #1.2", .installOlder: "C: 20000 w1 #1.1, 20001 w2 #1.2"],
@@ -338,7 +339,7 @@ extension GoldenScript {
           C: 20000 w1 #1.1, 20001 w2 #1.2, 20002 w3 #1.3
         """)
 
-    /// w1 is forgotten. Its port is kept for the retention, then taken back; it is free when A, B and C have closed their
+    /// w1 is forgotten. Its port is kept for the retention period, then reclaimed, and is free once A, B and C have closed their
     /// listeners. w3 waits for that.
     static let retention = GoldenScript(
         "a port is given again when all have left it",
@@ -392,8 +393,8 @@ extension GoldenScript {
           C listens on 20000 w3 #1.4, 20001 w2 #1.3
         """)
 
-    /// w1 comes back while its port is being taken back, and gets it anew. That all have left the old listener counts no
-    /// more.
+    /// w1 returns while its port is being reclaimed, and gets a new grant for it. Closing the old grant's listeners no longer
+    /// frees the port.
     static let lateLeave = GoldenScript(
         "leaving a port late frees no later grant",
         catches: [.releaseWithoutToken: "A→BC write 1.3 → 1.4: free 20000 #1.1"],

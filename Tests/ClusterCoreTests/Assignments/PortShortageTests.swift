@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Who gets a port when there are too few.
+/// Which client gets a port when there are too few.
 @Suite struct PortShortageTests {
     private var run = AgreementScript()
 
@@ -45,14 +45,14 @@ import TunnelWire
         #expect(self.run.world.node("A")?.assignments.state.grants[20_001]?.client == "w2")
     }
 
-    /// The leader has not looked since w1 is back.
+    /// The leader has not checked for unused ports since w1 returned.
     @Test mutating func whatIsInUseIsNotTakenBack() {
         self.giveAll()
         self.play("> pass 1500\n> register B w1\n> request A 3 w3\n> pass 100")
         #expect(self.answer(3) == .refused("no mapped port is free in the range allowed for w3"))
     }
 
-    /// Its registration may say that it uses what seems to be unused.
+    /// Its registration may show that a seemingly unused port is in use.
     @Test mutating func whoIsNotRegisteredTakesNothingBack() {
         self.giveAll()
         self.play("> pass 1500\n> request A 3 w4\n> pass 100")

@@ -6,7 +6,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Plays a script and writes down what happens. Lines that begin with `>` are commands, the others what the servers did.
+/// Runs a script and records what happens. Lines that begin with `>` are commands; the others are the servers' actions.
 ///
 /// ```
 /// > cluster ABC              A, B and C start, are linked, and have been up for E
@@ -38,7 +38,7 @@ struct AgreementScript {
 
     init(mutant: ClusterMutant? = nil) { self.world = AgreementWorld(mutant: mutant) }
 
-    /// What the script should look like, if all went as it did.
+    /// Returns the script with the actions that actually occurred.
     mutating func run(_ script: String) -> String {
         var lines: [String] = []
         for line in script.split(separator: "\n", omittingEmptySubsequences: false) {
@@ -152,7 +152,7 @@ struct AgreementScript {
         if words[0] == "deliver" { for envelope in chosen { self.deliver(envelope) } }
     }
 
-    /// A named message that cannot arrive would test nothing.
+    /// A script that names an undeliverable message would test nothing.
     private mutating func deliver(_ envelope: Envelope) {
         guard self.world.canDeliver(envelope) else { return self.world.log.append(Self.noEnvelope) }
         self.world.deliver(envelope)

@@ -3,7 +3,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// What the servers do, as the scripts say it. A message begins with the word that names its kind.
+/// The servers' actions in script notation. A message begins with its kind.
 extension ClusterMessage {
     var inWords: String {
         switch self {
@@ -86,7 +86,7 @@ extension RequestOutcome {
 }
 
 extension StoredState {
-    /// What makes it another record than the one before.
+    /// The fields that distinguish it from the previous record.
     var inWords: String {
         (self.generation > 1 ? "generation \(self.generation), " : "") + "term \(self.term), vote \(self.votedFor?.name ?? "-"), "
             + "holds \(self.ballot.inWords), settled \(self.settled.inWords)"
@@ -98,7 +98,7 @@ extension Ballot {
 }
 
 extension VoterSet {
-    /// The epoch and the names, with a dash for every disk that a voter has lost.
+    /// The epoch and the names, with a prime for every disk that a voter has lost.
     var inWords: String {
         "\(self.epoch):" + self.voters.map { $0.name + String(repeating: "'", count: Int($0.id.low) - 1) }.joined()
     }

@@ -18,7 +18,7 @@ struct Envelope {
 /// which disk finishes a write and whose clock advances. Membership is exchanged at once, because it is not under test here.
 struct AgreementWorld {
     struct Place {
-        /// Counts the disks that it has had, which are its ids.
+        /// The number of disks it has had, which also serves as its id.
         var disks: UInt64 = 1
         var incarnations = 0
         var node: ClusterNode?
@@ -27,9 +27,9 @@ struct AgreementWorld {
         /// Not on disk yet, oldest first.
         var unstored: [(ticket: UInt64, state: StoredState)] = []
         var leadership: Leadership?
-        /// Which grants it listens for.
+        /// The grants that it listens for.
         var listening: [UInt16: MappedPort] = [:]
-        /// Ports that it has been asked to leave and has not left.
+        /// Ports that it was asked to unbind and has not unbound yet.
         var leaving: [(port: UInt16, token: Ballot)] = []
         var answers: [UInt64: RequestOutcome] = [:]
     }
@@ -39,7 +39,7 @@ struct AgreementWorld {
     var envelopes: [Envelope] = []
     /// Pairs of servers with a link.
     private(set) var links: Set<[ServerName]> = []
-    /// What was done since it was last taken, in words.
+    /// The actions since the log was last taken, in script notation.
     var log: [String] = []
     /// The actions since the last call, for checkers; recorded only when no log is kept.
     var seen: [(name: ServerName, action: ClusterAction)] = []
@@ -116,18 +116,18 @@ struct AgreementWorld {
         self.places[name]?.answers = [:]
     }
 
-    /// The disk is gone, and with it the id.
+    /// Erases a server's disk, and with it its id.
     mutating func wipe(_ name: ServerName) {
         self.places[name]?.disk = nil
         self.places[name]?.disks += 1
     }
 
-    /// A link; one that was there is silently replaced.
+    /// Links two servers, silently replacing any existing link.
     mutating func link(_ one: ServerName, _ other: ServerName) {
         self.unlink(one, other, .silent)
         guard self.isUp(one), self.isUp(other) else { return }
         self.links.insert([one, other].sorted())
-        // Neither hears the other before both know of the link.
+        // Nothing is delivered until both ends know of the link.
         self.isDelivering = true
         self.apply(.linked(self.identity(other)), to: one)
         self.apply(.linked(self.identity(one)), to: other)
@@ -135,7 +135,7 @@ struct AgreementWorld {
         self.deliverInstant()
     }
 
-    /// The link is gone, and what was on it.
+    /// Removes a link and the messages in flight on it.
     mutating func unlink(_ one: ServerName, _ other: ServerName, _ ending: LinkEnding) {
         guard self.links.remove([one, other].sorted()) != nil else { return }
         self.envelopes.removeAll { ($0.from == one && $0.to == other) || ($0.from == other && $0.to == one) }
@@ -159,7 +159,7 @@ struct AgreementWorld {
         [one, other].map { self.places[$0]?.incarnations ?? 0 }
     }
 
-    /// The disk has written: all, or only the oldest `count` records.
+    /// Completes all pending disk writes, or only the oldest `count`.
     mutating func store(_ name: ServerName, count: Int = .max) {
         guard let place = self.places[name], place.node != nil else { return }
         let done = place.unstored.prefix(count)
@@ -169,7 +169,7 @@ struct AgreementWorld {
         self.apply(.stored(ticket: last.ticket), to: name)
     }
 
-    /// Lets a server's clock go on, with what is due on the way.
+    /// Advances a server's clock, firing the timers that become due.
     mutating func advance(_ name: ServerName, by span: Duration) {
         guard let start = self.places[name]?.clock else { return }
         let end = start + span
@@ -180,7 +180,7 @@ struct AgreementWorld {
         self.places[name]?.clock = end
     }
 
-    /// Lets a server's clock go on while its process stands still.
+    /// Advances a server's clock while its process is paused.
     mutating func sleep(_ name: ServerName, for span: Duration) {
         guard let start = self.places[name]?.clock else { return }
         self.set(name, clock: start + span)
@@ -193,7 +193,7 @@ struct AgreementWorld {
         self.places[name]?.clock = clock
     }
 
-    /// To the moment when the election of this server has something to do.
+    /// Advances a server's clock to its next election deadline.
     mutating func timeout(_ name: ServerName) {
         guard let due = self.node(name)?.election.deadline else { return }
         self.set(name, clock: due)
@@ -223,7 +223,7 @@ struct AgreementWorld {
 
     mutating func apply(_ event: ClusterEvent, to name: ServerName) {
         guard var node = self.places[name]?.node, let now = self.places[name]?.clock else { return }
-        // Out of its place while it works: no second copy.
+        // Moves the node out while mutating it, to avoid a copy.
         self.places[name]?.node = nil
         let actions = node.on(event, now: now, rng: &self.rng)
         self.places[name]?.node = node
@@ -304,7 +304,7 @@ struct AgreementWorld {
         self.log.append(words)
     }
 
-    /// A listener that is there stays until it is asked to leave, and gives way to a higher token only.
+    /// An existing listener stays until it is asked to unbind, and is replaced only by a higher token.
     private mutating func listen(_ ports: [MappedPort], _ name: ServerName) {
         let before = self.places[name]?.listening ?? [:]
         var after = before.filter { port, mapped in

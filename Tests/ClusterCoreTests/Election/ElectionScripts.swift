@@ -1,13 +1,13 @@
 @testable import ClusterCore
 
-/// Elections: terms, votes, and who leads.
+/// Elections: terms, votes and leadership.
 extension GoldenScript {
     static let elections = [
         firstElection, returnDoesNotDisrupt, lateMessages, noQuorum, handedOver, alone, aloneWithASlowDisk,
     ]
 
-    /// One round to be asked for the term, one for the disks of all three, one to take over what was there; served when two
-    /// have it.
+    /// One round for the pre-vote, one for the vote, which all three persist, and one for the term's first write. The leader
+    /// serves once two have that write.
     static let firstElection = GoldenScript(
         "the first election",
         """
@@ -62,7 +62,7 @@ extension GoldenScript {
           B: follower in term 1, holds 1.0, settled 1.0, voters 1:ABC
         """)
 
-    /// C asks whether it would be elected, hears nothing, and comes back in the term in which it went.
+    /// C's pre-vote gets no answer, so C rejoins with its term unchanged.
     static let returnDoesNotDisrupt = GoldenScript(
         "a returning server does not disrupt the cluster",
         """
@@ -92,7 +92,7 @@ extension GoldenScript {
           C: follower in term 1, holds 1.0, settled 1.0, voters 1:ABC
         """)
 
-    /// Among them the write with which the term began, which must not take B back to where it was then.
+    /// They include the term's first write, which must not roll B back.
     static let lateMessages = GoldenScript(
         "repeated and late letters do no harm",
         """
@@ -138,7 +138,7 @@ extension GoldenScript {
           B: 20000 w1 #1.1
         """)
 
-    /// What it is asked for meanwhile it does not answer. It asks the next leader itself.
+    /// It does not answer requests in the meantime, but forwards them to the next leader.
     static let noQuorum = GoldenScript(
         "a leader that hears no quorum steps down",
         catches: [.quorumOfLiveView: "A answered 1: 20000 #1.1"],
@@ -281,7 +281,7 @@ extension GoldenScript {
           A: leader in term 1, holds 1.0, settled 1.0, voters 1:A
         """)
 
-    /// Its disk is slower than its timeouts: it neither starts another election nor steps down.
+    /// Its disk writes take longer than its timeouts, yet it neither starts another election nor steps down.
     static let aloneWithASlowDisk = GoldenScript(
         "the only voter waits for its disk",
         """

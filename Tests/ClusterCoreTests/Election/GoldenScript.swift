@@ -4,7 +4,7 @@ import Testing
 
 /// A recorded run: the commands of an `AgreementScript`, each followed by what the servers are expected to do.
 struct GoldenScript: CustomTestStringConvertible, Sendable {
-    /// What it shows.
+    /// What the script demonstrates.
     let name: String
     let text: String
     /// Mutants that change the run, each with a line that appears only then.
@@ -20,7 +20,7 @@ struct GoldenScript: CustomTestStringConvertible, Sendable {
 
     static let all = Self.elections + Self.votes + Self.voters + Self.ports
 
-    /// How it goes now.
+    /// The script with the actions of the current code.
     func played(with mutant: ClusterMutant? = nil) -> String {
         var run = AgreementScript(mutant: mutant)
         return run.run(self.text)
@@ -50,7 +50,7 @@ struct GoldenScriptTests {
     }
 
     #if FAULTS
-    /// A script that goes the same way whatever is broken would prove nothing.
+    /// A script that passes whatever is broken would prove nothing.
     @Test(arguments: GoldenScript.allFaults) func aFaultIsCaught(fault: GoldenScript.Fault) {
         let lines = { (text: String) in text.split(separator: "\n").filter { $0.hasPrefix("  ") }.map { $0.dropFirst(2) } }
         let outcome = fault.script.played(with: fault.mutant)

@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// What makes a removed voter one that no port waits for.
+/// When ports stop waiting for a removed voter to unbind them.
 @Suite struct RepeatedRemovalTests {
     private var run = AgreementScript()
 
@@ -18,7 +18,8 @@ import TunnelWire
 
     private var retired: Set<ServerName>? { self.run.world.node("A")?.assignments.state.retired }
 
-    /// C is cut off, and B asks again since the answer is late. C may listen on ports: it was removed once, not twice.
+    /// C is partitioned, and B retransmits its request because the answer is late. C was removed once, not twice, so it may still
+    /// listen on ports.
     @Test mutating func aRetransmittedRemovalDoesNotForgetTheVoter() {
         self.play(
             """
@@ -34,7 +35,7 @@ import TunnelWire
             """)
         #expect(self.run.world.places["B"]?.answers[2] == .done)
         #expect(self.retired == ["C"])
-        // The question arrives once more, long after it was answered.
+        // A duplicate of the request arrives long after it was answered.
         self.play("> again B→A request\n> settle\n> timeout A\n> settle")
         #expect(self.retired == ["C"])
     }
@@ -93,7 +94,7 @@ import TunnelWire
         #expect(outcome == .refused("no server called C is linked to the leader: start it, then add it"))
     }
 
-    /// B has not heard that C has a vote again.
+    /// B does not know yet that C is a voter again.
     @Test mutating func whoHasAVoteIsNotForgotten() {
         self.play(
             """

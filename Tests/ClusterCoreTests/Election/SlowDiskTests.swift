@@ -4,10 +4,9 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Servers whose disks are slow.
 @Suite struct SlowDiskTests {
-    /// Two of three are left, and one of them takes longer to write a vote than a candidate waits at first. Each further term would have
-    /// it begin again.
+    /// Two of three servers are left, and one takes longer to persist a vote than a candidate's initial timeout. Each new term
+    /// would restart that write.
     @Test(arguments: 1...10 as ClosedRange<UInt64>) func twoOfThreeFindALeader(seed: UInt64) {
         var world = AgreementWorld(seed: seed, keepsLog: false)
         let names = ["A", "B", "C"]
@@ -47,7 +46,7 @@ import TunnelWire
         world.names.first { world.node($0)?.leadership.role == .leader && world.node($0)?.leadership.isServing == true }
     }
 
-    /// While a disk does not answer, what waits for it is said again every second.
+    /// While a disk hangs, the steps that wait for it are repeated every second.
     @Test func whatIsSaidAgainWaitsOnce() {
         var queue = StoreQueue()
         let mark = StoreQueue.Mark(generation: 1, term: 1, votedFor: nil, ballot: .zero, settled: .zero)

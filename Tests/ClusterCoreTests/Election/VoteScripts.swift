@@ -60,7 +60,7 @@ extension GoldenScript {
           B: leader in term 3, holds 3.0, settled 3.0, voters 1:ABC
         """)
 
-    /// C crashes before its vote for B is on disk. B has not heard of it, so C may vote for A in the same term.
+    /// C crashes before its vote for B is on disk. B never received the vote, so C may vote for A in the same term.
     static let voteForgotten = GoldenScript(
         "a vote is on disk before it is said",
         catches: [.skipFsync: "C→B vote yes, term 2, holds 1.0"],
@@ -116,7 +116,7 @@ extension GoldenScript {
           B: candidate in term 2, holds 1.0, settled 0.0, voters 1:ABC
         """)
 
-    /// C crashes when its vote for B is on disk: whether B has heard of it or not, A gets none in that term.
+    /// C crashes after its vote for B is on disk. Whether or not B received the vote, C does not vote for A in that term.
     static let voteKept = GoldenScript(
         "a vote outlives a crash",
         """

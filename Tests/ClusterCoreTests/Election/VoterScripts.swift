@@ -1,6 +1,6 @@
 @testable import ClusterCore
 
-/// The voters: how a cluster begins, grows and shrinks.
+/// The voter set: bootstrapping, adding and removing voters.
 extension GoldenScript {
     static let voters = [
         bootstrap, added, removed, leaderRemoved, comesBack, wiped, addedAgain, removedTwice,
@@ -50,7 +50,7 @@ extension GoldenScript {
           C: follower in term 1, holds 1.0, settled 1.0, voters 1:ABC
         """)
 
-    /// D and E have learned the state. Two are asked for at once: one write after the other.
+    /// D and E have caught up as learners. Both are added at once, which takes two consecutive writes.
     static let added = GoldenScript(
         "voters are added one by one",
         """
@@ -92,7 +92,7 @@ extension GoldenScript {
           A: leader in term 1, holds 1.2, settled 1.2, voters 3:ABCDE
         """)
 
-    /// Not one whose removal would leave too few that are up; one that is down can be.
+    /// A voter cannot be removed if too few live ones would remain; a voter that is down can.
     static let removed = GoldenScript(
         "a voter is removed",
         """
@@ -132,7 +132,7 @@ extension GoldenScript {
           D: learner in term 1, holds 1.2, settled 1.1, voters 3:AB
         """)
 
-    /// It leads until those that remain have that on disk; B and C then elect one of them and keep what was given out.
+    /// It leads until the remaining voters have its removal on disk. B and C then elect a leader and keep the assignments.
     static let leaderRemoved = GoldenScript(
         "the leader itself is removed",
         """
@@ -234,7 +234,8 @@ extension GoldenScript {
           C: 20000 w1 #1.2
         """)
 
-    /// C has voted for B in term 2, then lost its disk. It does not know that, but A does not count it: it is another voter.
+    /// C voted for B in term 2, then lost its disk. It has forgotten that vote, but A does not count it, because its id has
+    /// changed.
     static let wiped = GoldenScript(
         "a voter without its disk has no vote",
         catches: [.voteWithoutDisk: "A is candidate in term 2"],
@@ -286,7 +287,7 @@ extension GoldenScript {
           B: leader in term 2, holds 2.0, settled 0.0, voters 1:ABC
         """)
 
-    /// B learns the state but counts for nothing. Adding it takes two writes: the voter that it was goes first.
+    /// B is a learner and counts towards no quorum. Adding it takes two writes, because its old id is removed first.
     static let addedAgain = GoldenScript(
         "a voter without its disk is added again",
         """
@@ -325,7 +326,7 @@ extension GoldenScript {
           B: follower in term 1, holds 1.2, settled 1.2, voters 3:AB'C
         """)
 
-    /// C is removed twice and still listens on the port: it stays among those that have to leave it, since it is not down.
+    /// C is removed twice but is not down and still listens on the port, so the port still waits for C to unbind it.
     static let removedTwice = GoldenScript(
         "a removed voter that is up is waited for",
         """

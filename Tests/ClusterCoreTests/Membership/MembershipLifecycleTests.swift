@@ -5,9 +5,9 @@ import TunnelWire
 
 @testable import ClusterCore
 
-@Suite("Joining, leaving and coming back")
+@Suite("Joining, leaving and rejoining")
 struct MembershipLifecycleTests {
-    @Test("A new link begins with the whole table, and counts as synced when the other's has come")
+    @Test("A new link starts with the whole table, and is synced once the peer's table arrives")
     func sync() {
         var script = MembershipScript("a", with: ["b"])
         script.link("c")
@@ -27,7 +27,7 @@ struct MembershipLifecycleTests {
         #expect(!script.membership.hasSynced(with: "c"))
     }
 
-    @Test("A table that was lost is sent again")
+    @Test("A lost table is sent again")
     func repeatedSync() {
         var script = MembershipScript("a", with: ["b"])
         script.link("c")
@@ -37,7 +37,7 @@ struct MembershipLifecycleTests {
         #expect(tables.count == 1)
     }
 
-    @Test("A table of many members goes out in messages of bounded size")
+    @Test("A large table is sent in messages of bounded size")
     func largeTable() {
         var script = MembershipScript("a", with: ["b"])
         let suffix = String(repeating: "x", count: 60)
@@ -118,7 +118,7 @@ struct MembershipLifecycleTests {
         #expect(script.state("b") == .alive)
     }
 
-    @Test("Its own restart is announced; when it does not take place it is alive again")
+    @Test("A server announces its own restart, and is alive again if the restart does not happen")
     func ownRestart() {
         var script = MembershipScript("a", with: ["b"])
         script.restart(until: 700)
@@ -152,7 +152,7 @@ struct MembershipLifecycleTests {
         #expect(same.membership.own == Incarnation(generation: 2), "of the former process")
     }
 
-    @Test("A member that comes with a former generation is told so")
+    @Test("A member that joins with a stale generation is told so")
     func lostDiskOfAnother() {
         for (known, process) in [(6, 1), (1, 1), (1, 9)] {
             var script = MembershipScript("a", with: ["b"])
@@ -167,7 +167,7 @@ struct MembershipLifecycleTests {
         }
     }
 
-    @Test("The highest generation that can be heard of can still be exceeded")
+    @Test("The highest generation that can be received can still be exceeded")
     func highest() {
         var script = MembershipScript("a", process: 2)
         script.hear(memberUpdate("a", generation: .max, counter: .max), from: "b")

@@ -80,7 +80,7 @@ struct MembershipMergeTests {
         #expect(self.table(many.reversed())["b"]?.suspecters == ["s0", "s1", "s2", "s3"])
     }
 
-    @Test("Members beyond the limit are refused; those known still change")
+    @Test("Members beyond the limit are refused; known members are still updated")
     func crowd() {
         var script = MembershipScript("a")
         for number in 0..<400 { script.hear(memberUpdate("m\(number)"), from: "z") }

@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-@Suite("One membership, step by step")
+@Suite("One server's membership, step by step")
 struct MembershipScriptTests {
     // MARK: Probes
 
@@ -22,7 +22,7 @@ struct MembershipScriptTests {
         #expect(script.take().isEmpty)
     }
 
-    @Test("A ping is answered with its sequence")
+    @Test("A ping is answered with its sequence number")
     func answer() {
         var script = MembershipScript("a", with: ["b"])
         script.run(to: 400)
@@ -30,7 +30,7 @@ struct MembershipScriptTests {
         #expect(script.take().sent(to: "b").contains { if case .ack(77, _) = $0 { true } else { false } })
     }
 
-    @Test("Without an answer others are asked after 250 ms, and what they reach is alive")
+    @Test("An unanswered ping starts indirect probes after 250 ms, and a member that they reach is alive")
     func indirect() {
         var script = MembershipScript("a", with: ["b", "c", "d"])
         script.run(to: 500)
@@ -142,7 +142,7 @@ struct MembershipScriptTests {
         #expect(actions.pings(to: "b").count == 1 && actions.told("b", of: "b")?.status == .suspect(by: ["c"]))
         script.hear(memberUpdate("b", counter: 1), from: "b")
         #expect(script.state("b") == .alive)
-        // Nor of the same said again.
+        // A repeated report does not kill it either.
         script.hear(memberUpdate("b", .dead(forgetIn: 60_000)), from: "c")
         #expect(script.state("b") == .alive)
     }
@@ -161,7 +161,7 @@ struct MembershipScriptTests {
         }
     }
 
-    @Test("A dead member that speaks is told that it is dead")
+    @Test("A dead member that sends a message is told that it is dead")
     func deadSpeaks() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.unlink("b", .announced)
@@ -172,7 +172,7 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .dead)
     }
 
-    @Test("A dead member with a link is probed, and hears so of its death")
+    @Test("A dead member with a link is probed, and so learns that it was declared dead")
     func deadIsProbed() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.unlink("b", .announced)
@@ -210,7 +210,7 @@ struct MembershipScriptTests {
         #expect(script.take().told("d", of: "b")?.status == .dead(forgetIn: 86_400_000))
     }
 
-    @Test("When not all helpers answer, 150 ms are waited for")
+    @Test("If some helpers do not answer, the crash check waits 150 ms")
     func crashCheckWindow() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.run(to: 100)
@@ -233,7 +233,7 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .dead)
     }
 
-    @Test("What others reach does not die of a broken link here")
+    @Test("A broken link does not kill a member that other servers can reach")
     func crashCheckRefuted() {
         var script = MembershipScript("a", with: ["b", "c"])
         script.run(to: 100)
@@ -246,7 +246,7 @@ struct MembershipScriptTests {
         #expect(script.state("b") == .alive)
     }
 
-    @Test("A first refused dial asks for a second; with a link none counts")
+    @Test("A first refused dial triggers a second; refusals are ignored while there is a link")
     func refusedOnly() {
         var script = MembershipScript("a", with: ["b"])
         script.refuse("b")
@@ -302,7 +302,7 @@ struct MembershipScriptTests {
         #expect(script.take().answers(to: "b") == [.indirectNack(sequence: 53, target: "c", hasLink: false, updates: [])])
     }
 
-    // MARK: This server's own lateness
+    // MARK: Local health
 
     @Test("A server that was paused past a suspicion's deadline does not declare the member dead at once")
     func pauseGrace() {

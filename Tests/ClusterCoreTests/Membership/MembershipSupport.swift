@@ -7,7 +7,7 @@ import TunnelWire
 
 func moment(_ milliseconds: Int) -> Instant { Instant(nanoseconds: Int64(milliseconds) * 1_000_000) }
 
-/// The number stands for the member's disk and process.
+/// `process` identifies the member's disk and process.
 func memberIdentity(_ name: ServerName, process: UInt64 = 1) -> PeerIdentity {
     PeerIdentity(name: name, id: WireID(high: 1, low: process), instance: WireID(high: 2, low: process))
 }
@@ -21,13 +21,13 @@ func memberUpdate(
         addresses: [PeerAddress(host: "\(name).example", port: 17_000)], id: who.id, instance: who.instance)
 }
 
-/// One membership and a script of what happens to it; times are milliseconds since its start.
+/// One membership driven by a script; times are milliseconds since its start.
 struct MembershipScript {
     var membership: Membership
     var rng = SeededGenerator(seed: 7)
-    /// What it did since `take` was last called.
+    /// Its actions since the last call of `take`.
     private var done: [MembershipAction] = []
-    /// When its driver last looked at the clock.
+    /// When its driver last read the clock.
     private(set) var now = 0
 
     init(_ name: ServerName = "a", process: UInt64 = 1, generation: UInt64 = 1) {
@@ -37,7 +37,7 @@ struct MembershipScript {
             incarnation: Incarnation(generation: generation), now: moment(0))
     }
 
-    /// With these members linked and known since the start.
+    /// Starts with `others` linked and known.
     init(_ name: ServerName = "a", with others: [ServerName]) {
         self.init(name)
         for other in others {
@@ -47,7 +47,7 @@ struct MembershipScript {
         _ = self.take()
     }
 
-    /// Lets time pass, every timer on its time.
+    /// Advances the clock, firing every timer on time.
     mutating func run(to end: Int) {
         while let deadline = self.membership.deadline, deadline <= moment(end) {
             self.done += self.membership.onTimer(now: deadline, rng: &self.rng)
@@ -55,7 +55,7 @@ struct MembershipScript {
         self.now = end
     }
 
-    /// Lets time pass without a timer: the process stands still.
+    /// Advances the clock without firing timers, as if the process were paused.
     mutating func sleep(to end: Int) { self.now = end }
 
     mutating func timer() { self.done += self.membership.onTimer(now: moment(self.now), rng: &self.rng) }
@@ -98,7 +98,7 @@ extension [MembershipAction] {
         }
     }
 
-    /// The last thing that this member was told of another.
+    /// The last update about `member` that was sent to `name`.
     func told(_ name: ServerName, of member: ServerName) -> MemberUpdate? {
         self.sent(to: name).flatMap(\.updates).last { $0.name == member }
     }
@@ -110,7 +110,7 @@ extension [MembershipAction] {
         }
     }
 
-    /// Who was asked to ping this member, and the sequence.
+    /// The helpers that were asked to ping `member`, with the sequence numbers.
     func requests(about member: ServerName) -> [ServerName: UInt64] {
         var requests: [ServerName: UInt64] = [:]
         for case .send(.pingRequest(let sequence, member, _), to: let name) in self { requests[name] = sequence }

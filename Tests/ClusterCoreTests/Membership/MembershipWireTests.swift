@@ -32,14 +32,14 @@ struct MembershipWireTests {
         return buffer
     }
 
-    @Test("What is written is read back, and later fields are ignored", arguments: messages)
+    @Test("Messages round-trip, and appended fields are ignored", arguments: messages)
     func roundTrip(_ message: MembershipMessage) throws {
         var buffer = Self.encoded(message)
         buffer.writeString("a later version's")
         #expect(try MembershipMessage(reading: &buffer) == message)
     }
 
-    @Test("A message cut anywhere is refused", arguments: messages)
+    @Test("A message truncated at any byte is refused", arguments: messages)
     func truncation(_ message: MembershipMessage) {
         let whole = Self.encoded(message)
         for length in 0..<whole.readableBytes {
@@ -48,7 +48,7 @@ struct MembershipWireTests {
         }
     }
 
-    @Test("The length that is reckoned with is the one that is written", arguments: updates)
+    @Test("The computed length equals the encoded length", arguments: updates)
     func length(_ update: MemberUpdate) {
         var buffer = ByteBuffer()
         update.write(into: &buffer)
@@ -64,7 +64,7 @@ struct MembershipWireTests {
         } catch { return error.kind }
     }
 
-    @Test("More than the limits allow is refused")
+    @Test("Messages that exceed the limits are refused")
     func oversize() {
         let tooManyUpdates = self.refusal {
             $0.writeBytes([6])
@@ -106,7 +106,7 @@ struct MembershipWireTests {
         #expect(member(Limits.incarnation + 1, "a", 1) == .malformed)
     }
 
-    @Test("What does not fit into a message is left out from its end; the rest can be read")
+    @Test("Updates that do not fit are dropped from the end of a message, which stays readable")
     func fitting() throws {
         let long = String(repeating: "a", count: 63)
         let updates = (100..<228).map {

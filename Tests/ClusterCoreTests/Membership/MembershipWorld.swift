@@ -5,17 +5,16 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Many servers' memberships in one simulated network: links in order with delays, processes that stand still, are killed and
-/// come back, cuts that swallow everything. Everything follows from the seed.
+/// Many servers' memberships in one simulated network: ordered links with delays, processes that pause, are killed and restart,
+/// and partitions that drop everything. The seed determines the run.
 final class MembershipWorld {
     struct Server {
         var membership: Membership
         var process: UInt64
         var generation: UInt64
         var isRunning = true
-        /// Its process stands still until then.
         var pausedUntil = moment(0)
-        /// How late its timers and its reading may be, in milliseconds.
+        /// The maximum delay of its timers and reads, in milliseconds.
         var starvation = 0
         var timerAt: Instant?
     }
@@ -37,14 +36,14 @@ final class MembershipWorld {
         var happening: Happening
     }
 
-    /// A way between two servers, counted so that what a broken link still carried is dropped.
+    /// A link between two servers, numbered so that messages still in flight on a broken link are dropped.
     struct Link {
         var number = 0
         var isUp = false
-        /// Which ends know that it is up.
+        /// The network between the two is partitioned.
         var isCut = false
         var cutAt = moment(0)
-        /// In each direction: nothing arrives before what was sent earlier.
+        /// The latest arrival time in each direction, which keeps messages in order.
         var arrival = [moment(0), moment(0)]
     }
 
@@ -56,11 +55,11 @@ final class MembershipWorld {
     var rng: SeededGenerator
     /// In milliseconds, one way.
     var delay = 0.1...3.0
-    /// Of so many messages one is lost once, and comes with TCP's retransmission; 0: none.
+    /// One in this many messages is lost once and arrives with TCP's retransmission; 0 disables loss.
     var lossOneIn = 0
     /// Which server declared which member dead, and when.
     private(set) var verdicts: [(time: Instant, by: Int, about: Int)] = []
-    /// A number that differs when anything differs.
+    /// A hash of the run, for checking determinism.
     private(set) var trace: UInt64 = 14_695_981_039_346_656_037
     private(set) var messages = 0
 
@@ -93,7 +92,7 @@ final class MembershipWorld {
 
     // MARK: Time
 
-    /// Has something happen in so many milliseconds.
+    /// Schedules `script` to run after `milliseconds`.
     func at(_ milliseconds: Double, _ script: @escaping @Sendable (MembershipWorld) -> Void) {
         self.post(self.now + .microseconds(Int(milliseconds * 1_000)), 0, .script(script))
     }
@@ -128,7 +127,7 @@ final class MembershipWorld {
         let server = self.servers[event.server]
         guard server.isRunning else { return }
         if self.now < server.pausedUntil {
-            // What waited is handled in any order of kinds, but each link's in its own.
+            // After a pause, timers may fire before or after pending messages, but each link's messages stay in order.
             var order = server.pausedUntil
             if case .timer = event.happening { order = order + .microseconds(self.chance(2) ? 0 : 400) }
             return self.post(order, event.server, event.happening)
@@ -211,7 +210,7 @@ final class MembershipWorld {
         }
     }
 
-    /// Everything that is unlinked is dialled now and then, as a driver does.
+    /// Periodically dials every unlinked peer, as the driver does.
     private func redial(after milliseconds: Double) {
         self.at(milliseconds) { world in
             for one in world.servers.indices {
@@ -231,7 +230,7 @@ final class MembershipWorld {
         let back = self.now + .microseconds(Int(self.some(self.delay) * 1_000))
         guard self.servers[index].isRunning else { return self.post(back, peer, .refused(peer: index)) }
         guard self.links[self.pair(index, peer)]?.isUp != true else { return }
-        // The handshake takes both processes.
+        // The handshake needs both processes to be running.
         let ready = max(self.now, self.servers[index].pausedUntil, self.servers[peer].pausedUntil)
         if ready > self.now { return self.post(ready, index, .dialled(peer: peer)) }
         var link = Link(number: (self.links[self.pair(index, peer)]?.number ?? 0) + 1, isUp: true)
@@ -241,7 +240,7 @@ final class MembershipWorld {
         self.post(back, peer, .linked(peer: index, link: link.number))
     }
 
-    /// Both ends see the link end, each when word reaches it.
+    /// Both ends see the link close, each after its own delay.
     func breakLink(_ one: Int, _ other: Int, _ ending: LinkEnding) {
         guard var link = self.links[self.pair(one, other)], link.isUp else { return }
         link.isUp = false
@@ -273,7 +272,7 @@ final class MembershipWorld {
 
     func starve(_ index: Int, milliseconds: Int) { self.servers[index].starvation = milliseconds }
 
-    /// Nothing passes between the two any more; a link that stays silent for 4 s is given up.
+    /// Partitions two servers; their link times out after 4 s of silence.
     func cut(_ one: Int, _ other: Int) {
         self.links[self.pair(one, other), default: Link()].isCut = true
         let number = self.links[self.pair(one, other)]?.number
@@ -289,7 +288,7 @@ final class MembershipWorld {
 
     func heal() { for pair in self.links.keys { self.links[pair]?.isCut = false } }
 
-    // MARK: Findings
+    // MARK: Results
 
     func states(of index: Int, except: Set<Int> = []) -> [MemberView.State?] {
         self.servers.indices.filter { $0 != index && !except.contains($0) && self.servers[$0].isRunning }

@@ -31,7 +31,7 @@ struct MembershipWorldTests {
         #expect(world.isHealthy, "after the restart, seed \(seed)")
     }
 
-    @Test("A silently cut server is known to be dead everywhere within 3 s, and knows it of the others", arguments: 0..<100)
+    @Test("A silently partitioned server and the others declare each other dead within 3 s", arguments: 0..<100)
     func silence(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: 1_000 + seed)
@@ -44,7 +44,7 @@ struct MembershipWorldTests {
         #expect(states.allSatisfy { $0 == .dead }, "\(states), seed \(seed)")
         #expect(world.servers[victim].membership.members.filter { $0.state == .dead }.count == count - 1, "seed \(seed)")
         #expect(world.verdicts.allSatisfy { $0.about == victim || $0.by == victim }, "seed \(seed)")
-        // Before the links are given up, or after.
+        // Either before or after the links time out.
         world.run(milliseconds: seed % 2 == 0 ? 300 : 6_000)
         world.heal()
         world.run(milliseconds: 4_000)
@@ -80,7 +80,7 @@ struct MembershipWorldTests {
         #expect(world.verdicts.isEmpty, "\(world.verdicts), seed \(seed)")
     }
 
-    @Test("A link between two that breaks for long does not kill either as long as others reach it", arguments: 0..<60)
+    @Test("A long outage of one link kills neither end as long as other servers reach them", arguments: 0..<60)
     func oneLink(seed: UInt64) {
         let count = 3 + Int(seed % 5)
         let world = self.settled(count, seed: 4_000 + seed)
@@ -122,7 +122,7 @@ struct MembershipWorldTests {
         #expect(world.verdicts.count == before, "seed \(seed)")
     }
 
-    @Test("One seed gives one run")
+    @Test("The same seed gives the same run")
     func replay() {
         let run = { (seed: UInt64) in
             let world = MembershipWorld(servers: 5, seed: seed)

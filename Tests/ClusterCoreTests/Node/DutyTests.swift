@@ -7,7 +7,7 @@ import TunnelWire
 
 /// The leader's tasks besides assigning ports, and which servers may lead.
 @Suite struct DutyTests {
-    /// An address that follows the lead would be at a server that refuses everything.
+    /// An address that follows the leader would point at a server that refuses all connections.
     @Test func aLeaderThatDrainsLetsAnotherLeadThatDoesNot() throws {
         var group = NodeGroup(["a", "b", "c"])
         group.run(.seconds(5))
@@ -22,7 +22,7 @@ import TunnelWire
     /// Frequent heartbeats without a recipient would take CPU time from traffic.
     @Test func aServerThatIsAloneHardlyWakesAndAnswersAtOnce() {
         var group = NodeGroup(["a"], peers: ["a": []], isAlone: true)
-        // There are no ports to give, and to say so takes a round of heartbeats.
+        // There are no ports to assign, and the refusal takes a round of heartbeats.
         let request = PortRequest(client: "worker", installation: WireID(high: 4, low: 4), exposure: "kubelet")
         group.feed(.request(id: 1, request), to: "a")
         group.run(.milliseconds(210))

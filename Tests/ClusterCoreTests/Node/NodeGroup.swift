@@ -4,20 +4,20 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Linked servers whose messages and disks need no time, on a clock that jumps from one deadline to the next.
+/// Linked servers with zero-latency messages and disks, on a clock that jumps from one deadline to the next.
 struct NodeGroup {
     private var nodes: [ServerName: ClusterNode] = [:]
     private var now = Instant(nanoseconds: 0)
     private var rng = SystemRandomNumberGenerator()
     private var events: [(event: ClusterEvent, to: ServerName)] = []
-    /// Where clients were asked to go, and how many.
+    /// How many clients were asked to move, and to which server.
     private(set) var spreads: [(count: Int, to: ServerName)] = []
     /// The requests that were answered.
     private(set) var answered: Set<UInt64> = []
     /// How often the clock has jumped to a deadline.
     private(set) var wakeUps = 0
 
-    /// - Parameter peers: what the file of a server says of its peers, where that is not all of them.
+    /// - Parameter peers: each server's configured peers, if they are not all servers.
     init(
         _ names: [ServerName], peers: [ServerName: [PeerAddress]] = [:], isAlone: Bool = false, ports: [ClosedRange<UInt16>] = []
     ) {
@@ -46,7 +46,7 @@ struct NodeGroup {
 
     func mappedPorts(at name: ServerName) -> [MappedPort] { self.nodes[name]?.mappedPorts ?? [] }
 
-    /// What the event brings about happens at once, at all servers.
+    /// The event's effects reach all servers immediately.
     mutating func feed(_ event: ClusterEvent, to name: ServerName) {
         self.events.append((event, name))
         guard self.events.count == 1 else { return }
@@ -86,7 +86,7 @@ struct NodeGroup {
         self.feed(.set(RegistryKey(.server, name), .server(record)), to: name)
     }
 
-    /// Clients with numbers from `range` are linked there.
+    /// Connects the clients numbered `range` to a server.
     mutating func connect(_ range: Range<Int>, at name: ServerName) {
         for number in range {
             let id = WireID(high: 3, low: UInt64(number))

@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// What the leader makes of the reservations in the registry.
+/// How the leader treats the reservations in the registry.
 @Suite struct ReservedPortTests {
     @Test func theLeaderPicksAroundReservedPorts() {
         var group = NodeGroup(["a", "b", "c"], ports: [20_000...20_009])

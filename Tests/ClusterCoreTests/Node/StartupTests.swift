@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// A server does nothing before its new generation is on disk; what it is asked meanwhile is not forgotten.
+/// A server does nothing until its new generation is on disk, but does not lose the requests that arrive meanwhile.
 @Suite struct StartupTests {
     private struct Lone {
         var node: ClusterNode
@@ -33,7 +33,7 @@ import TunnelWire
             }
         }
 
-        /// Everything that is to be stored is, and time goes on, for so many steps.
+        /// Completes pending writes and advances the clock, `steps` times.
         mutating func run(_ steps: Int) {
             for _ in 0..<steps {
                 while let ticket = self.tickets.first {
@@ -60,16 +60,16 @@ import TunnelWire
         #expect(lone.answers.keys.sorted() == [7, 8, 9, 10])
     }
 
-    /// Two servers whose messages need no time.
+    /// Two servers with zero-latency messages.
     private struct Two {
         var nodes: [ServerName: ClusterNode] = [:]
         let now = Instant(nanoseconds: 0)
         var rng = SystemRandomNumberGenerator()
         var mail: [(message: ClusterMessage, from: ServerName, to: ServerName)] = []
         var tickets: [ServerName: [UInt64]] = [:]
-        /// Which services each has heard of.
+        /// The services that each server knows of.
         var heard: [ServerName: [String]] = [:]
-        /// Without them the registry has no way.
+        /// Registry messages need data sessions.
         var haveDataSessions = true
 
         init() {
@@ -105,7 +105,7 @@ import TunnelWire
             }
         }
 
-        /// What is to be stored here is on disk.
+        /// Completes the server's pending writes.
         mutating func store(_ name: ServerName) {
             for ticket in self.tickets.removeValue(forKey: name) ?? [] { self.feed(.stored(ticket: ticket), to: name) }
         }
@@ -115,7 +115,7 @@ import TunnelWire
             self.feed(.linked(Self.identity("a")), to: "b")
         }
 
-        /// - Parameter isDataFirst: control links and data sessions are connections of their own, and either may be faster.
+        /// - Parameter isDataFirst: control links and data sessions are separate connections, and either may be faster.
         mutating func deliver(isDataFirst: Bool = false) {
             while !self.mail.isEmpty {
                 let next = isDataFirst ? self.mail.firstIndex { $0.message.channel == .data } : nil
@@ -137,7 +137,7 @@ import TunnelWire
         #expect(two.heard == ["a": ["of-b"], "b": ["of-a"]])
     }
 
-    /// Data sessions stand a little later than control links: what the registries asked before is asked again.
+    /// Data sessions come up slightly later than control links, so the registries must repeat their earlier requests.
     @Test func theRegistriesWaitForTheirWay() {
         var two = Two()
         for name in ["a", "b"] { two.store(name) }

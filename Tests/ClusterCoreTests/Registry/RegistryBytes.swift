@@ -3,7 +3,7 @@ import NIOCore
 import TunnelWire
 
 extension RegistryMessage {
-    /// In bytes, as it travels.
+    /// The size on the wire, in bytes.
     var encodedLength: Int {
         var buffer = ByteBuffer()
         self.write(into: &buffer)

@@ -3,7 +3,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Knows all that the owners ever published, and what each server was seen to hold.
+/// Records everything that the owners published, and what each server was seen to hold.
 struct RegistryChecker {
     private struct Generation: Hashable {
         var owner: ServerName
@@ -24,12 +24,12 @@ struct RegistryChecker {
     /// By generation, then version.
     private var history: [Generation: [UInt64: Published]] = [:]
     private var latest: [Generation: [RegistryKey: UInt64]] = [:]
-    /// The highest version of a key that a server was seen to hold, and whether it holds it still.
+    /// The highest version of a key that a server was seen to hold, and whether it still holds it.
     private var held: [Place: (version: UInt64, isHeld: Bool)] = [:]
     private var generations: [[ServerName]: UInt64] = [:]
     private var versions: [[ServerName]: RegistryVersion] = [:]
 
-    /// To be called after each change by an owner.
+    /// Call after each change by an owner.
     mutating func published(by owner: ServerName, _ mine: OwnerEntries) {
         let origin = Generation(owner: owner, generation: mine.generation)
         for (key, entry) in mine.entries {
@@ -45,7 +45,7 @@ struct RegistryChecker {
         self.versions = self.versions.filter { $0.key[0] != observer }
     }
 
-    /// What is wrong with a server's registry; nil: nothing.
+    /// The invariant that a server's registry violates; nil if there is none.
     mutating func verdict(on registry: Registry, view: RegistryNet.View) -> String? {
         for owner in registry.forgotten.keys { self.forgive(registry.own, owner) }
         for (owner, entries) in registry.others.sorted(by: { $0.key < $1.key }) {
@@ -74,7 +74,7 @@ struct RegistryChecker {
         return self.watch(observer, origin, entries)
     }
 
-    /// Versions of a key only grow, and what is gone comes back only with a higher one.
+    /// A key's version only grows, and a deleted key returns only with a higher version.
     private mutating func watch(_ observer: ServerName, _ origin: Generation, _ entries: OwnerEntries) -> String? {
         for number in 0..<10 {
             let place = Place(observer: observer, origin: origin, key: .sample("k\(number)"))
@@ -84,7 +84,7 @@ struct RegistryChecker {
                 continue
             }
             guard let entry else {
-                // In the midst of a reset from nothing it may just not have arrived yet.
+                // During a full resync the entry may not have arrived yet.
                 if entries.isSettled { self.held[place] = (before.version, false) }
                 continue
             }
@@ -96,7 +96,7 @@ struct RegistryChecker {
         return self.missing(origin, entries)
     }
 
-    /// An owner that is forgotten as a whole may come back as a whole, as it was.
+    /// An owner that was forgotten entirely may return with all its entries unchanged.
     private mutating func forgive(_ observer: ServerName, _ owner: ServerName) {
         let origin = Generation(owner: owner, generation: self.generations[[observer, owner], default: 0])
         for number in 0..<10 {
@@ -104,7 +104,7 @@ struct RegistryChecker {
         }
     }
 
-    /// A server that has settled at a version holds what the owner had then; it may lack what was overtaken later.
+    /// A server that has settled at a version holds the owner's entries as of that version, except those superseded since.
     private func missing(_ origin: Generation, _ entries: OwnerEntries) -> String? {
         guard entries.isSettled else { return nil }
         for (key, version) in self.latest[origin] ?? [:] where version <= entries.version {

@@ -89,8 +89,8 @@ import TunnelWire
         #expect(net.told("s0") == ["s2/c=3"])
     }
 
-    /// It was dead here when its earlier generation last published. That is forgotten, and not accepted from s1, which still has
-    /// it.
+    /// The owner was considered dead here when its earlier generation last published. That generation is forgotten, and not
+    /// accepted from s1, which still has it.
     @Test func aForgottenOwnerReturnsOnlyWithItsNextGeneration() {
         let net = self.afterDeath()
         var rng = SeededGenerator(seed: 2)

@@ -8,7 +8,7 @@ extension SeededGenerator {
     mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &self) < percent }
 }
 
-/// Registries that talk to each other, by hand: messages wait until a test delivers them.
+/// Connected registries whose messages wait until a test delivers them.
 final class RegistryNet {
     struct Envelope {
         var from: ServerName
@@ -16,7 +16,7 @@ final class RegistryNet {
         var message: RegistryMessage
     }
 
-    /// What readers of one server were told of: owner, then key.
+    /// What a server's readers have been notified of, by owner and key.
     typealias View = [ServerName: [RegistryKey: RegistryRecord]]
 
     var now = Instant(nanoseconds: 1_000_000_000)
@@ -26,11 +26,11 @@ final class RegistryNet {
     var waiting: [Envelope] = []
     /// The pairs that cannot reach each other, both ways.
     var cuts: Set<[ServerName]> = []
-    /// What the `changed` actions add up to, own entries excepted.
+    /// The result of applying all `changed` actions, excluding a server's own entries.
     var views: [ServerName: View] = [:]
-    /// In the order in which they were told.
+    /// In the order of notification.
     var changes: [ServerName: [RegistryAction]] = [:]
-    /// What was sent: messages and bytes as they travel.
+    /// The messages sent, and their size on the wire.
     var sent = (messages: 0, bytes: 0)
     var countsBytes = false
 
@@ -55,7 +55,7 @@ final class RegistryNet {
         self.names.filter { $0 != name && !self.cuts.contains([name, $0].sorted()) }
     }
 
-    // MARK: - What happens
+    // MARK: - Events
 
     func act(_ name: ServerName, _ body: (inout Registry, [ServerName], Instant) -> [RegistryAction]) {
         let peers = self.peers(of: name)
@@ -100,7 +100,7 @@ final class RegistryNet {
 
     func advance(_ span: Duration) { self.now = self.now + span }
 
-    /// The pair loses its link, and what was on its way.
+    /// Removes the pair's link and the messages in flight on it.
     func cut(_ one: ServerName, _ other: ServerName) {
         let pair = [one, other].sorted()
         self.cuts.insert(pair)
@@ -135,23 +135,23 @@ final class RegistryNet {
         return true
     }
 
-    /// One exchange by everybody, until all is said.
+    /// Every server starts one exchange; runs until no messages are left.
     func round(_ rng: inout SeededGenerator) {
         self.advance(self.configuration.exchangeInterval)
         for name in self.names { self.timer(name, &rng) }
         self.settle()
     }
 
-    // MARK: - What there is
+    // MARK: - Queries
 
-    /// `owner/key=value` of all that a server sees, in order.
+    /// Every entry that a server sees, as sorted `owner/key=value`.
     func visible(at name: ServerName) -> [String] {
         var lines: [String] = []
         self.registry(name).forEachVisible { owner, key, record in lines.append("\(owner)/\(key.name)=\(record.sample)") }
         return lines
     }
 
-    /// What was told to the readers of a server since the last call: `owner/key=value`, or `owner/key gone`.
+    /// The notifications to a server's readers since the last call: `owner/key=value` or `owner/key gone`.
     func told(_ name: ServerName) -> [String] {
         defer { self.changes[name] = [] }
         return (self.changes[name] ?? []).map { action in
@@ -188,7 +188,7 @@ extension RegistryRecord {
 }
 
 extension RegistryMessage {
-    /// For a trace: whom it is about, generation:versions.
+    /// For traces: the owner, then generation:versions.
     var brief: String {
         switch self {
         case .digest(let digest):

@@ -4,7 +4,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// Many small clusters, each from one seed: first everything goes wrong, then all links are back and all have to agree.
+/// Many small seeded clusters: first faults are injected, then all links are restored and the registries must converge.
 @Suite struct RegistryPropertyTests {
     @Test(arguments: [1...250, 251...500, 501...750, 751...1_000])
     func faultsAndHealing(seeds: ClosedRange<UInt64>) {

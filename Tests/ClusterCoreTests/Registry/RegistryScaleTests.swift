@@ -7,7 +7,7 @@ import TunnelWire
 
 /// What a join, a change and an idle second cost: counted, never timed.
 @Suite struct RegistryScaleTests {
-    /// As real ones are: a worker with its kubelet.
+    /// A realistic record: a worker with its kubelet.
     private func record(_ number: UInt64) -> RegistryRecord {
         .client(
             ClientRecord(
@@ -25,7 +25,7 @@ import TunnelWire
         }
     }
 
-    /// The newcomer s0 has just been linked to all. Returns how many times a message went one way before all was quiet.
+    /// Links the new server s0 to all others. Returns the number of one-way trips until no messages are left.
     private func join(_ net: RegistryNet) -> Int {
         net.sent = (0, 0)
         net.countsBytes = true
@@ -57,7 +57,7 @@ import TunnelWire
         }
     }
 
-    /// Everybody knows everything and offers it to the newcomer at the same time.
+    /// Every server has all entries and offers them to the new server at the same time.
     @Test func whatAllOfferAtOnceIsNotSentManyTimes() {
         let net = RegistryNet(5)
         for owner in net.names.dropFirst() { self.fill(net, owner, 1_500) }
@@ -123,7 +123,7 @@ import TunnelWire
         #expect(net.sent.bytes <= 4 * 200)
     }
 
-    /// Keys that come and go leave nothing behind, at the owner or elsewhere.
+    /// Key churn leaks nothing, at the owner or elsewhere.
     @Test func comingAndGoingLeavesNothingBehind() {
         let net = RegistryNet(2)
         net.set("s0", "stays", 1)
@@ -139,7 +139,7 @@ import TunnelWire
         }
     }
 
-    /// Wherever an answer is cut, what arrived is whole, and the next question goes on from there.
+    /// Wherever a delta is cut, the part that arrived is consistent, and the next request continues from there.
     @Test(arguments: [230, 300, 451, 700, 1_024]) func aDeltaMayBeCutAnywhere(limit: Int) {
         let net = RegistryNet(2) {
             $0.deltaLimit = limit

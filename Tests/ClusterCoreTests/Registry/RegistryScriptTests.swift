@@ -71,7 +71,7 @@ import TunnelWire
         #expect(net.settle())
         #expect(net.isConverged)
         #expect(net.visible(at: "s0") == ["s0/a=1", "s1/b=2"])
-        // A digest, what s0 lacks with a digest, what s1 lacks.
+        // A digest, then a delta for s0 with a digest, then a delta for s1.
         #expect(net.sent.messages == 2 + 4)
         net.join("s0", "s1")
         net.settle()
@@ -146,7 +146,7 @@ import TunnelWire
         let net = RegistryNet(3)
         for value in 1...5 { net.set("s1", "k\(value)", value) }
         net.settle()
-        // An older copy of the state directory: the same generation, another content.
+        // An older copy of the state directory: the same generation with different content.
         net.start("s1", generation: 1)
         net.set("s1", "k2", 20)
         net.settle()
@@ -201,7 +201,7 @@ import TunnelWire
     @Test func aCutResetKeepsWhatItHasNotReachedYet() {
         let net = RegistryNet(2)
         self.receive(net, self.part(0...4, [(1, "a", 1), (2, "b", 2), (3, "c", 3), (4, "d", 4)]))
-        // c was deleted at 6, which is collected; b is another one since 7.
+        // c was deleted at version 6, and its tombstone collected; b was replaced at version 7.
         self.receive(net, self.part(0...1, asOf: 8, collected: 6, [(1, "a", 1)]))
         #expect(net.visible(at: "s0") == ["s1/a=1", "s1/b=2", "s1/c=3", "s1/d=4"])
         #expect(net.registry("s0").versions()["s1"]?.version == 4, "what is claimed to readers does not go back")

@@ -5,7 +5,7 @@ import TunnelWire
 
 /// A cluster of registries under faults, with a checker that knows what each owner has published.
 struct RegistryWorld {
-    /// What happened often enough for the run to mean something.
+    /// Counts events, to show that the run exercised them often enough.
     struct Coverage: CustomStringConvertible {
         var changes = 0
         var lost = 0
@@ -217,7 +217,7 @@ struct RegistryWorld {
             return
         }
         for name in self.net.names { self.check(name) }
-        // Nothing is left to say: a round is one digest from each.
+        // Once converged, a round is just one digest from each server.
         let before = self.net.sent.messages
         self.net.round(&self.rng)
         if self.net.sent.messages != before + self.net.names.count { self.violation = "they agree and still talk" }
