@@ -68,6 +68,13 @@ import Testing
         }
     }
 
+    @Test func initiallyActiveIsChosenOnce() {
+        var roundRobin = RoundRobin()
+        #expect(self.selection(.initiallyActive, roundRobin: &roundRobin).victims == ["controller-2"])
+        roundRobin.initiallyActive = "controller-1"
+        #expect(self.selection(.initiallyActive, roundRobin: &roundRobin).victims == ["controller-1"])
+    }
+
     @Test func eachIsRoundRobin() {
         var roundRobin = RoundRobin()
         let names = (0..<6).flatMap { _ in self.selection(.eachPeer, roundRobin: &roundRobin).victims }

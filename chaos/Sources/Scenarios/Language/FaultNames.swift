@@ -67,6 +67,7 @@ extension Target {
         case .follower: "follower"
         case .active: "active"
         case .activeApiserver: "active apiserver"
+        case .initiallyActive: "initially active"
         case .everyone: "everyone"
         }
     }
@@ -74,6 +75,6 @@ extension Target {
     /// Every target except `named`.
     package static let words: [Target] = [
         .anyServer, .anyClient, .anyApiserver, .eachServer, .eachClient, .eachApiserver, .eachPeer, .allServers, .allClients,
-        .allApiservers, .leader, .follower, .active, .activeApiserver, .everyone,
+        .allApiservers, .leader, .follower, .active, .activeApiserver, .everyone, .initiallyActive,
     ]
 }

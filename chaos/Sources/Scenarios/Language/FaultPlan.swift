@@ -101,6 +101,8 @@ package enum Target: Sendable, Equatable, Hashable {
     case leader, follower
     /// The server that takes the first client's new streams, or its apiserver.
     case active, activeApiserver
+    /// The server that was `active` at the first fault of the run.
+    case initiallyActive
     /// All other servers and clients, as the far side of a cut.
     case everyone
 }

@@ -108,7 +108,7 @@ extension Target {
     var roles: Set<Role> {
         switch self {
         case .named(let name): name.hasPrefix("apiserver-") ? [.apiserver] : name.hasPrefix("worker-") ? [.client] : [.server]
-        case .anyServer, .eachServer, .allServers, .leader, .follower, .active: [.server]
+        case .anyServer, .eachServer, .allServers, .leader, .follower, .active, .initiallyActive: [.server]
         case .anyClient, .eachClient, .allClients: [.client]
         case .anyApiserver, .eachApiserver, .allApiservers, .activeApiserver: [.apiserver]
         case .eachPeer, .everyone: [.server, .client]

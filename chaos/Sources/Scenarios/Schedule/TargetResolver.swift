@@ -22,6 +22,8 @@ package struct TargetCandidates: Sendable, Equatable {
 /// The round-robin position of each plan with an `each …` target.
 package struct RoundRobin: Sendable {
     private var positions: [Int: Int] = [:]
+    /// What `initially active` stands for, from the first fault on.
+    var initiallyActive: String?
 
     package init() {}
 
@@ -56,10 +58,12 @@ package enum TargetResolver {
     package static func resolve(
         _ fault: ScheduledFault, candidates: TargetCandidates, view: ClusterView?, faulted: [String], roundRobin: inout RoundRobin
     ) -> Selection {
+        roundRobin.initiallyActive = roundRobin.initiallyActive ?? view?.clients.first?.active
         let victims = self.names(fault.plan.who, fault, candidates, view, faulted, &roundRobin)
         guard !victims.isEmpty else { return Selection(victims: [], reason: "there is no \(fault.plan.who.name) now") }
         let others = fault.plan.other.map { other in
             var none = RoundRobin()
+            none.initiallyActive = roundRobin.initiallyActive
             return self.names(other, fault, candidates, view, [], &none).filter { !victims.contains($0) }
         }
         if fault.plan.other != nil, others?.isEmpty ?? true {
@@ -119,6 +123,7 @@ package enum TargetResolver {
         case .leader: return view?.leader.map { [$0] } ?? []
         case .follower: return one(candidates.servers.filter { $0 != view?.leader })
         case .active: return active.map { [$0] } ?? []
+        case .initiallyActive: return roundRobin.initiallyActive.map { [$0] } ?? []
         case .activeApiserver: return active.flatMap { candidates.partner(of: $0) }.map { [$0] } ?? []
         case .everyone: return candidates.servers + candidates.clients
         }

@@ -22,7 +22,7 @@ package enum ContinuitySuite {
             cut("cut-back", "silent cut, server to client", "do: cut_one_way, between: [active, worker-1]"),
             self.experiment(
                 "resets", "link reset 5 times a second", topology: "proxied: true", longStreams,
-                fault: "do: reset, between: [worker-1, active], first: 4s, every: 200ms",
+                fault: "do: reset, between: [worker-1, initially active], first: 4s, every: 200ms",
                 expect: "failed_new: 0, slowest_new_over_median: 50ms, affected_streams: survive"),
             self.experiment(
                 "apiserver", "SIGKILL of its apiserver", longStreams, fault: "do: kill, who: active apiserver, at: 2s, for: 8s",
