@@ -119,7 +119,7 @@ extension Integration {
                 try group.folder.write("next", "#!/bin/sh\nsleep 2\nexec '\(try Programs.server)' \"$@\"\n", mode: 0o700)
                 let result = try await server.admin.ctl("upgrade")
                 #expect(result.end == .exit(0), "\(result)")
-                let pause = try #require(result.output.firstMatch(of: /waited (\d+) ms/).flatMap { Int($0.1) })
+                let pause = try #require(result.output.firstMatch(of: /paused for (\d+) ms/).flatMap { Int($0.1) })
                 #expect(pause >= 2_000, "expected the next program to have been slow")
                 for stream in streams {
                     try await stream.goesOn()
