@@ -12,18 +12,18 @@ import TunnelWire
 /// > cluster ABC              A, B and C start, are linked, and have been up for E
 /// > cluster AB of ABC        only A and B start
 /// > timeout A                only A's clock advances, to its next election deadline
-/// > wait A 500               A's clock goes on by 500 ms
-/// > sleep A 500              the same, but it looks at its clock only at the end
-/// > pass 500                 all clocks go on by 500 ms, and after each 50 ms all settles
+/// > wait A 500               A's clock advances by 500 ms
+/// > sleep A 500              the same, but A reads its clock only at the end
+/// > pass 500                 all clocks advance by 500 ms, with a `settle` every 50 ms
 /// > deliver A→B vote?        the messages in flight with this prefix, or all of them; `A→` to any server, `→B`
 /// > drop A→B                 they are lost
 /// > again A→B write          the last delivered or lost message with this prefix arrives once more
 /// > late A→B install         holds a message back; `again` delivers it
-/// > store AB                 what A and B want on disk is on disk
+/// > store AB                 the pending disk writes of A and B complete
 /// > settle                   all messages arrive and all disks write at once, until nothing is left to do
 /// > elect A                  timeout A and settle, without logging
-/// > crash A, restart A, wipe A    silently; what is not on disk is lost; with `wipe` the disk is
-/// > reset A-B, silence A-B, link A-B    the link breaks; it is given up since nothing is heard; there is a new one
+/// > crash A, restart A, wipe A    silently; what is not on disk is lost; `wipe` also erases the disk
+/// > reset A-B, silence A-B, link A-B    the link breaks; it times out; a new one comes up
 /// > request A 1 w1           client w1 wants a port, at A; the request is number 1 there
 /// > register A w1, forget A w1    w1 is registered at A
 /// > add A 2 D, remove A 2 D, transfer A 2 D, found A 2    operators' commands at A
