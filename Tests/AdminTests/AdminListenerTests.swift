@@ -27,7 +27,7 @@ import Musl
             #expect(UnixSocket.probe(path) == .stale)
             let second = try AdminListener.unix(path: path)
             #expect(UnixSocket.probe(path) == .live)
-            // The first one's file is not there any more; removing it must not remove the second's.
+            // The first listener's file has been replaced, so its cleanup must not remove the second's.
             first.removeFile()
             #expect(UnixSocket.probe(path) == .live)
             second.discard()

@@ -14,7 +14,7 @@ import Glibc
 import Musl
 #endif
 
-/// A daemon that answers with samples and writes down what it was told to do.
+/// A daemon that returns sample values and records the commands it gets.
 final class FakeSource: AdminSource {
     private let calls = Mutex<[String]>([])
     private let reason = Mutex<String?>(nil)
@@ -121,8 +121,7 @@ final class FakeSource: AdminSource {
         #expect(refused.filter(check.allows) == [])
     }
 
-    /// NIO ends the process when a connection that it accepted is dropped before anybody took it, which a cancelled loop
-    /// over new connections does.
+    /// NIO traps if an accepted connection is dropped before it is consumed, which happens when the accept loop is cancelled.
     @Test func connectionsThatArriveDuringAShutdownAreClosed() async throws {
         for _ in 0..<30 {
             var connections: [CInt] = []
@@ -225,8 +224,8 @@ final class FakeSource: AdminSource {
         limits.request = .milliseconds(300)
         limits.connections = 2
         try await withServer(limits: limits) { socket, _, _ in
-            // Neither a head that never ends nor a body that never ends holds its connection: both calls return because the
-            // server closes.
+            // Neither an unfinished head nor an unfinished body keeps its connection open: both calls return because the server
+            // closes it.
             let head = try await RawHTTP.unix(socket, "GET /healthz HTTP/1.1\r\nHo")
             #expect(head.status == 0)
             let body = try await RawHTTP.unix(socket, "POST /v1/drain HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{")
@@ -243,7 +242,7 @@ final class FakeSource: AdminSource {
 
     @Test func aCallerThatStaysDoesNotHoldUpTheEnd() async throws {
         var held: CInt = -1
-        // Returns only when the server has ended, although this connection is still open at the caller's end.
+        // Returns only once the server has stopped, although the client still has this connection open.
         try await withServer { socket, _, _ in
             held = try RawHTTP.connect(unix: socket)
             let answer = try await RawHTTP.unix(socket, "GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
@@ -259,7 +258,7 @@ final class FakeSource: AdminSource {
         #expect(try await withDeadline(.seconds(60)) { 7 } == 7)
     }
 
-    /// What it asks, such as an event loop, may end together with the admin API.
+    /// What a request queries, such as an event loop, may shut down together with the admin API.
     @Test func aQuestionThatIsCancelledIsOverWhenItsCallerGoesOn() async throws {
         let source = FakeSource()
         let asker = Task {

@@ -12,7 +12,7 @@ import Glibc
 import Musl
 #endif
 
-/// Keeps the lines it is given.
+/// Records the lines written to it.
 private final class MemorySink: LogSink {
     private let kept = Mutex<[String]>([])
 
@@ -92,7 +92,7 @@ private final class MemorySink: LogSink {
             sink.lines.joined().hasSuffix("a=\(String(repeating: "v", count: 197))... b=\(String(repeating: "w", count: 200))\n"))
     }
 
-    /// They are ours, and what to do stands at their end.
+    /// These notes are trusted text and end with the fix, so they must not be truncated.
     @Test(arguments: [LineFormat.Style.text, .json, .journal])
     func notesAboutTheConfigurationAreWhole(style: LineFormat.Style) {
         let note = String(repeating: "n", count: 600)
@@ -137,7 +137,7 @@ private final class MemorySink: LogSink {
         defer { for end in ends { close(end) } }
         let sink = DescriptorSink(descriptor: ends[1], timeout: 0)
         let line = Array(repeating: UInt8(ascii: "x"), count: 999) + [UInt8(ascii: "\n")]
-        // A pipe holds 64 KiB: far fewer than these, and none of them may block.
+        // A pipe holds 64 KiB, far less than this, and no write may block.
         for _ in 0..<500 { sink.write(line) }
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
         let first = read(ends[0], &buffer, buffer.count)

@@ -4,11 +4,10 @@ import Testing
 
 @testable import Support
 
-/// The barest HTTP client: sends the text it is given and reads until the server closes. Blocking calls, on a thread of their
-/// own.
+/// A minimal HTTP client: sends raw text and reads until the server closes. Makes blocking calls on a dedicated thread.
 enum RawHTTP {
     struct Answer: Sendable {
-        /// 0 when the server closed without an answer.
+        /// 0 if the server closed without a response.
         var status: Int
         var head: String
         var body: String
@@ -71,7 +70,7 @@ enum RawHTTP {
     }
 }
 
-/// A fresh directory with a short path (a socket's may have 107 bytes), removed at the end.
+/// A temporary directory with a short path, because a socket path is limited to 107 bytes.
 func withDirectory(_ body: (String) async throws -> Void) async throws {
     let path = try makeDirectory()
     defer { try? FileManager.default.removeItem(atPath: path) }

@@ -23,7 +23,7 @@ import Testing
         #expect(StopRequest(store: 20, capacity: 10).room(besides: 82) == 0)
     }
 
-    /// Anybody who may stop the process may write anything there.
+    /// Anyone who is allowed to stop the process can send arbitrary values.
     @Test(arguments: [Int.max, Int.min, -1]) func absurdNumbersDoNoHarm(number: Int) {
         for request in [
             StopRequest(store: number), StopRequest(store: 7, capacity: number), StopRequest(store: number, capacity: number),

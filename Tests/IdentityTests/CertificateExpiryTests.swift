@@ -13,7 +13,7 @@ import Testing
         #expect(expiry.stage(at: testTime - secondsLeft) == stage)
     }
 
-    /// Longer values are cut, and what to do stands at the end.
+    /// Longer log values are truncated, which would drop the fix at the end.
     @Test(arguments: [CertificateExpiry.Holder.own, .authority])
     func theAdviceFitsIntoALogLine(holder: CertificateExpiry.Holder) {
         #expect(CertificateExpiry(holder, file: "", date: testTime).hint.utf8.count <= PrintableText.limit)

@@ -92,7 +92,7 @@ import X509
     }
 
     @Test func anExpiredAuthorityIsRefused() async throws {
-        // What an authority issues ends with it; this one was certified for longer afterwards, and not everybody was told.
+        // A leaf normally expires with its CA. This CA was renewed, but the verifier still has the old certificate.
         let renewed = try CertificateAuthority.create(cluster: "lab", at: testTime, validDays: 100)
         let leaf = try renewed.issue(role: .client, name: "a", at: testTime, validDays: 100).leafDER
         let key = try P256.Signing.PrivateKey(pemRepresentation: renewed.keyPEM)
@@ -137,7 +137,7 @@ import X509
         #expect(await verify([huge]) == .failure(.unreadable(index: 0)))
     }
 
-    /// One changed bit anywhere in the certificate makes it unreadable, untrusted or somebody else's, never the same person.
+    /// Flipping any bit makes a certificate unparsable, untrusted or another identity, never the same identity.
     @Test func aChangedCertificateIsNeverBelieved() async throws {
         let leaf = try authority.issue(role: .client, name: "a", at: testTime).leafDER
         for index in stride(from: 0, to: leaf.count, by: 3) {
@@ -271,7 +271,7 @@ import X509
         #expect(problem { _ = try pki.authority() }?.kind == .tooOpen)
         try directory.put(key, at: "pki/ca.key")
         #expect(throws: Never.self) { try pki.authority() }
-        // A leaf with its own key is no authority.
+        // A leaf certificate with its key is not a CA.
         let paths = try pki.issue(role: .client, name: "w1", at: testTime)
         let leaf = try ServerCertificate.load(certificate: paths.certificate, key: paths.key)
         #expect(

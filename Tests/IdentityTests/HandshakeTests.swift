@@ -4,7 +4,7 @@ import Testing
 
 @testable import Identity
 
-/// The known answers were computed with Python's `hmac` and `hashlib`, apart from this code:
+/// The known answers were computed independently of this code, with Python's `hmac` and `hashlib`:
 ///
 ///     def hkdf(ikm, info, salt=b""):
 ///         prk = hmac.new(salt or bytes(32), ikm, "sha256").digest()
@@ -68,7 +68,7 @@ import Testing
         return try #require(SessionSecret(bytes))
     }
 
-    /// Every transcript that differs from the true one in one place: what an attacker would have to pass off.
+    /// Every transcript that differs from the real one in a single place, as an attacker's would.
     private var mutants: [(what: String, transcript: HandshakeTranscript)] {
         var mutants: [(String, HandshakeTranscript)] = []
         func add(_ what: String, _ change: (inout HandshakeTranscript) -> Void) {

@@ -84,7 +84,7 @@ import Testing
         #expect(try Token(plainHex).id == "de0c0165")
     }
 
-    /// What is computed here is what the document prints.
+    /// The document shows the values that are computed here.
     @Test func documentShowsTheseValues() throws {
         let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
         let document = String(decoding: try Data(contentsOf: root.appending(path: "docs/protocol.md")), as: UTF8.self)

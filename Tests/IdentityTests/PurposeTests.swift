@@ -2,7 +2,7 @@ import Testing
 
 @testable import Identity
 
-/// Client tokens and cluster secrets never stand for each other.
+/// Client tokens and cluster secrets are not interchangeable.
 @Suite struct PurposeTests {
     private static let text = "gt1_0a1b2c3d_000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 
@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    /// The role is a byte of the HELLO, and the HELLO is in the proof.
+    /// The role is a byte of the HELLO, and the proof covers the HELLO.
     @Test func aProofIsForOneHello() throws {
         let key = AuthenticationKey(try Token(Self.text), for: .clusterSecret)
         let proof = self.transcript(dialer: [0, 1, 0, 1, 1]).proof(for: .dialer, key: key)

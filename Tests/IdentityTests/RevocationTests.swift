@@ -6,7 +6,7 @@ import X509
 
 @testable import Identity
 
-/// Which of the certificates that an authority has signed are accepted, and for how long.
+/// Which certificates signed by a CA are accepted, and for how long.
 @Suite struct RevocationTests {
     let authority: CertificateAuthority
 
@@ -31,7 +31,7 @@ import X509
                 == .denied("edge-1", key: "deny_names"))
         let other = try CertificateAuthority.create(cluster: "lab", at: testTime)
         #expect(try await CertificateTrust(pem: other.certificatePEM, place: "ca.crt").refusal(of: verified) != nil)
-        // It has expired by now, which does not count.
+        // The certificate has expired by now, which this check ignores.
         #expect(try await trust(.init(deniedSerials: ["1"])).refusal(of: verified) == nil)
     }
 

@@ -71,7 +71,7 @@ import X509
         #expect(directory.mode("deep/state") == 0o700)
     }
 
-    /// Each damage, and what is said of it. Nothing may be overwritten.
+    /// Each kind of corruption with its error message. No file may be overwritten.
     @Test(arguments: [
         ("server.crt", "", IdentityProblem.Kind.damaged), ("server.crt", "no certificate", .damaged),
         ("server.crt", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", .damaged), ("server.key", "", .damaged),
@@ -147,7 +147,8 @@ import X509
         #expect(exempt.fingerprint == made.fingerprint)
     }
 
-    /// A pair as `openssl ecparam -genkey` and `openssl x509 -text` write it: with text, parameters and CRLF around.
+    /// A key and certificate as `openssl ecparam -genkey` and `openssl x509 -text` write them: with extra text, parameters and
+    /// CRLF.
     @Test func openSSLsWayOfWritingIsUnderstood() throws {
         let made = try load()
         let key = try P256.Signing.PrivateKey(pemRepresentation: made.keyPEM)

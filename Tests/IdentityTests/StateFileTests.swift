@@ -20,7 +20,7 @@ import Testing
         #expect(try StateFile.read(directory.file("file"))?.text == "secret")
     }
 
-    /// As the kubelet presents a Secret, and a persistent volume, to a pod with `fsGroup`.
+    /// The kubelet mounts a Secret or a persistent volume like this in a pod with `fsGroup`.
     @Test func theGroupOfAVolumeMayRead() throws {
         let volume = try TemporaryDirectory()
         try volume.put("a", at: "key", mode: 0o440)
@@ -71,7 +71,7 @@ import Testing
         try StateFile.write(Array("new".utf8), to: directory.file("file"), mode: 0o600)
         #expect(try directory.text("file") == "new")
         #expect(directory.mode("file") == 0o600)
-        // More than the usual umask leaves over: the mode is exactly the one asked for.
+        // More than the usual umask allows: the mode must be exactly as requested.
         try StateFile.write([], to: directory.file("empty"), mode: 0o666)
         #expect(directory.mode("empty") == 0o666)
         #expect(try directory.names() == ["empty", "file"])
@@ -147,7 +147,7 @@ import Testing
         #expect(throws: IdentityProblem.self) { try InstallationID.loadOrCreate(directory: directory.path, using: &generator) }
     }
 
-    /// Asked of a directory that is not there yet, or cannot be, as before a program takes another one's place.
+    /// The check before an upgrade may run on a directory that does not exist yet or cannot be created.
     @Test func aTryLeavesNothingBehind() throws {
         try StateFile.tryWriting(into: directory.file("one/two/three"))
         #expect(!StateFile.exists(directory.file("one")))

@@ -3,7 +3,7 @@ import Glibc
 
 @testable import Identity
 
-/// A directory of a test's own, removed when the test lets go of it.
+/// A directory for one test, removed on deinit.
 final class TemporaryDirectory: Sendable {
     let path: String
 
@@ -16,7 +16,7 @@ final class TemporaryDirectory: Sendable {
 
     func file(_ name: String) -> String { "\(path)/\(name)" }
 
-    /// Writes a file without any of the care of the code under test.
+    /// Writes a file directly, without the safeguards of the code under test.
     func put(_ text: String, at name: String, mode: mode_t = 0o600) throws {
         try Data(text.utf8).write(to: URL(filePath: file(name)))
         guard chmod(file(name), mode) == 0 else { throw POSIXError(.EPERM) }
@@ -42,11 +42,11 @@ final class TemporaryDirectory: Sendable {
 let testTime = Date(timeIntervalSince1970: 1_772_366_400)
 let day = 86_400.0
 
-/// The digits 00 01 … 1f: 256 bits that no generator makes.
+/// The bytes 00 01 … 1f: an obviously non-random 256-bit value.
 let plainHex = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 let otherHex = "ff0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 
-/// What a throwing call threw, for comparing several properties of it.
+/// The error that `body` throws, for checking several of its properties.
 func problem(_ body: () throws -> Void) -> IdentityProblem? {
     do {
         try body()

@@ -33,7 +33,7 @@ import Testing
         let verified = try #require(verify(first, claiming: first.id, in: ring))
         #expect(verified.id == first.id)
         #expect(verified.label == "racks")
-        // The acceptor answers with a proof that the dialer, who has only the token, can verify.
+        // The acceptor answers with a proof that the dialer can verify with only the token.
         let answer = transcript(first.id).proof(for: .acceptor, key: verified.key)
         let dialersKey = AuthenticationKey(first, for: .clientToken)
         #expect(transcript(first.id).verify(answer, for: .acceptor, key: dialersKey))
@@ -48,7 +48,7 @@ import Testing
         #expect(verify(first, claiming: second.id, in: ring) == nil, "the right secret under a wrong id")
     }
 
-    /// The decoy's own key is the hardest case: the proof itself is right, and still nobody is accepted.
+    /// The decoy's own key is the hardest case: the proof is valid, but must still be refused.
     @Test func anUnknownIDIsVerifiedAgainstARandomKeyAndNeverAccepted() throws {
         let unknown = transcript("ffffffff")
         for seed in [UInt64(1), 2] {

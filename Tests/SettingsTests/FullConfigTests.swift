@@ -2,7 +2,7 @@ import Settings
 import Support
 import Testing
 
-/// The whole documented file, key by key, and what applies when keys are left out.
+/// Every documented key, and the defaults.
 @Suite struct FullConfigTests {
     private static let serverText = """
         server:
@@ -200,7 +200,7 @@ import Testing
         let settings = try client("client: {server_addr: \"a:1\", tls: {certificate: /c.crt, key: /c.key, ca: /ca.crt}}")
         #expect(settings.token == nil)
         #expect(settings.tls?.certificate == "/c.crt" && settings.tls?.key == "/c.key" && settings.tls?.ca == "/ca.crt")
-        // The variable may be set for another process: a certificate is not mixed with it.
+        // The variable may be meant for another process, so it is ignored when there is a certificate.
         let around = configEnvironment(["GOTUNNEL_TOKEN": strongToken])
         #expect(
             try client("client: {server_addr: \"a:1\", tls: {certificate: /c.crt, key: /c.key, ca: /ca.crt}}", in: around).token

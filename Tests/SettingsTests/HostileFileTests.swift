@@ -2,7 +2,7 @@ import Settings
 import Support
 import Testing
 
-/// Files that nobody wrote for good: the loader answers with settings or with problems, each on one printable line.
+/// Malicious files: the loader returns settings or problems, each problem on one printable line.
 @Suite struct HostileFileTests {
     private func examine(_ bytes: [UInt8]) -> Int {
         var files = MemoryFiles()
@@ -47,7 +47,7 @@ import Testing
             for _ in 0..<Int.random(in: 1...4, using: &random) { mutate(&bytes, &random) }
             if examine(bytes) > 0 { refused += 1 }
         }
-        // Were nothing refused, the mutations would not reach the decoder.
+        // If nothing were refused, the mutations would not be reaching the decoder.
         #expect(refused > 500)
     }
 
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test func aliasesCannotMultiply() {
-        // Nine levels of nine would be 387 million parts.
+        // Nine levels of nine aliases would expand to 387 million nodes.
         var levels = ["a0: &a0 [x, x, x, x, x, x, x, x, x]"]
         for level in 1..<9 {
             let name = "*a\(level - 1)"

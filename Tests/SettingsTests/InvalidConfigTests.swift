@@ -150,7 +150,7 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
 
     @Test(arguments: client)
     func inAClient(_ invalid: InvalidLine) {
-        // A case in braces stands for several keys, one a line.
+        // A case in braces stands for several keys, one per line.
         let keys =
             invalid.yaml.hasPrefix("{")
             ? invalid.yaml.dropFirst().dropLast().split(separator: ", ").joined(separator: "\n  ") : invalid.yaml
@@ -257,7 +257,7 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
         InvalidLine("<<: base", "3: server.\"<<\": unknown key; write <<: *NAME, where &NAME marks a mapping"),
     ]
 
-    /// Lists that could not be sent whole are refused here, in one line each, not cut on the way.
+    /// Lists too long for the protocol are refused at load time, with one line each, instead of being truncated when sent.
     @Test func moreThanTheProtocolHolds() {
         func addresses(_ count: Int) -> String { (1...count).map { "\"10.0.0.\($0):17000\"" }.joined(separator: ", ") }
         func exposures(_ count: Int) -> String {
@@ -427,7 +427,7 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
 }
 
 extension String {
-    /// With the first `old` replaced; the whole if there is none.
+    /// Replaces the first `old`, if there is one.
     fileprivate func replacingFirst(_ old: String, _ new: String) -> String {
         guard let range = self.firstRange(of: old) else { return self }
         return replacingCharacters(in: range, with: new)

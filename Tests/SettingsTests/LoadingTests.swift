@@ -252,7 +252,7 @@ import Testing
     }
 }
 
-/// The machine's own files, in a directory made for the test.
+/// Uses the real file system, in a temporary directory.
 @Suite struct SystemFilesTests {
     private func inDirectory(_ body: (String) throws -> Void) throws {
         let path = FileManager.default.temporaryDirectory.appendingPathComponent("gotunnel-settings-\(UUID().uuidString)").path

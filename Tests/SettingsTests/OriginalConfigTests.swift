@@ -1,7 +1,7 @@
 import Settings
 import Testing
 
-/// Every configuration of the original gotunnel's Kubernetes guide, word for word (shell substitutions done, as its shell does).
+/// Every configuration in the original gotunnel's Kubernetes guide, verbatim after shell substitution.
 @Suite struct OriginalConfigTests {
     @Test(arguments: [
         """
@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test func theRecommendedFragmentLacksOnlyServerAndToken() {
-        // Section IV of the guide shows these two lines alone, to be put into a whole file.
+        // Section IV of the guide shows only these two lines, to be added to a complete file.
         let text = """
             # Worker side: Only map kube-apiserver port
             client:
@@ -153,7 +153,7 @@ import Testing
                 "config.yaml:5: server.log_lang: messages are English; log_lang has no effect"))
     }
 
-    /// A beat of 10 s makes the timeout that is not written 30 s, as it was.
+    /// A heartbeat interval of 10 s makes the default timeout 30 s, as in the original.
     @Test(arguments: [
         ("heartbeat_interval: 10, heartbeat_timeout: 30", "health_check_interval: 30s"),
         ("heartbeat_interval: 10", "health_check_interval: 30s"),
@@ -174,7 +174,7 @@ import Testing
     func aDurationOfZeroWasUnset(_ key: String) throws {
         let text = "client: {token: \(strongToken), server_addr: \"a:1\""
         #expect(try client("\(text), \(key): 0}") == client("\(text)}"))
-        // The original had no links. In a later file, 0 turns the health checks off.
+        // The original had no `links`. In a newer file, 0 turns the health checks off.
         #expect(problems("\(text), links: 2, \(key): 0}").isEmpty == (key == "health_check_interval"))
     }
 
@@ -197,7 +197,7 @@ import Testing
             ])
     }
 
-    /// The template has both sections, and whoever took it filled in one.
+    /// The template has both sections, and a user typically fills in only one.
     @Test func aProcessMindsOnlyItsOwnHalfOfTheTemplate() throws {
         let text = """
             server:
@@ -226,7 +226,7 @@ import Testing
             "config.yaml:10: client.server_addr: \"<server_ip>:17000\": its host is neither a name nor an IP address; correct the host"
         ]
         #expect(error?.lines == invalid)
-        // Nobody says which of the two will run.
+        // Here it is unknown which of the two processes will run.
         #expect(problems(text) == invalid)
     }
 

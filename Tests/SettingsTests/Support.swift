@@ -1,7 +1,7 @@
 import Settings
 import Testing
 
-/// A table of files in place of a disk.
+/// An in-memory file system.
 struct MemoryFiles: FileAccess {
     var files: [String: FileContents] = [:]
     var errors: [String: FileError] = [:]
@@ -24,14 +24,14 @@ struct MemoryFiles: FileAccess {
 let strongToken = "8f14e45fceea167a5a36dedd4bea2543c9f0f895fb98ab9159f51fd0297e236d"
 let otherToken = "1679091c5a880faf6fb5e6087eb1b2dc45c48cce2e2d7fbdea1afc51c7c6ad26"
 
-/// What every test's file is read in, unless it says otherwise: a host named node-1, user 1000, no variables.
+/// The default environment of the tests: a host named node-1, user 1000, no variables.
 func configEnvironment(
     _ environment: [String: String] = [:], files: MemoryFiles = MemoryFiles(), host: String = "Node-1"
 ) -> ConfigEnvironment {
     ConfigEnvironment(environment: environment, hostName: host, userID: 1_000, files: files)
 }
 
-/// The lines of what is wrong with a text; empty when nothing is.
+/// The error lines for a configuration; empty if it is valid.
 func problems(_ text: String, in around: ConfigEnvironment = configEnvironment(), readsFiles: Bool = false) -> [String] {
     do {
         _ = try SettingsLoader.check(text: text, name: "config.yaml", in: around, readsFiles: readsFiles)

@@ -12,7 +12,7 @@ import Testing
         switch kind {
         case .server:
             #expect(checked.server?.services.map(\.name) == ["apiserver"])
-            // Every client is let in, also the one that the other example names.
+            // Every client is allowed, including the one that the other example names.
             #expect(checked.server?.clients == nil)
             #expect(checked.notices.isEmpty)
         case .client:
@@ -25,13 +25,13 @@ import Testing
         }
     }
 
-    /// What is commented out must be valid too: each such key, uncommented, gives a file that loads.
+    /// Commented-out keys must be valid too: uncommenting any one of them gives a file that loads.
     @Test func loadsWithWhatIsCommentedOut() {
-        // Names, state directories, pins: of both processes.
+        // The names, state directories and pins of both processes.
         #expect(ConfigExamples.Kind.allCases.reduce(0) { $0 + taken(from: $1) } >= 5)
     }
 
-    /// Takes in one commented key after the other, and counts them.
+    /// Uncomments each key in turn. Returns the number of keys.
     private func taken(from kind: ConfigExamples.Kind) -> Int {
         var count = 0
         let lines = ConfigExamples.text(for: kind).split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
@@ -124,7 +124,7 @@ import Testing
         #expect(try migrate(text).remarks == ["nothing to migrate: the file has keys that the original gotunnel did not have"])
     }
 
-    /// The template has both sections, and whoever took it filled in one.
+    /// The template has both sections, and a user typically fills in only one.
     @Test func theHalfThatIsFilledInIsMigrated() throws {
         let server = "server: {token: \(strongToken)}\n"
         let outcome = try migrate(server + "client: {token: \"<secret>\", server_addr: \"<server_ip>:17000\"}")
@@ -193,7 +193,7 @@ import Testing
         #expect(change.needsRestart == ["client.heartbeat_interval", "client.heartbeat_timeout"])
     }
 
-    /// An authority waits for a restart, and the tokens that it is to replace or to join wait with it.
+    /// Changing the CA needs a restart, so the token changes that come with it are deferred too.
     @Test func anotherWayOfAuthenticatingWaitsAsAWhole() throws {
         let tokens = "tokens: [{id: a, token: \(strongToken)}]"
         let others = "allow_weak_token: true, tokens: [{id: b, token: weak}]"
@@ -222,7 +222,7 @@ import Testing
         }
     }
 
-    /// What servers announce is taken over; whether there is a cluster, and the rest of it, is not.
+    /// A reload applies what servers announce, but not whether there is a cluster or its other settings.
     @Test func whatAServerAnnouncesIsTakenOver() throws {
         func settings(_ rest: String) throws -> ServerSettings { try server("server: {token: \(strongToken), \(rest)}") }
         let old = try settings("advertise: [\"a:1\"], cluster: {peers: [\"b:1\"], secret: \(otherToken)}")

@@ -6,7 +6,7 @@ import TunnelWire
 @testable import Simulation
 
 /// A check that never fires proves nothing.
-@Suite("The checks")
+@Suite("Invariant checks")
 struct CheckTests {
     private static func voter(_ number: UInt64) -> Voter { Voter(name: "s\(number)", id: WireID(high: 0, low: number)) }
     private static func voters(_ epoch: UInt64, _ numbers: ClosedRange<UInt64>) -> VoterSet {
@@ -24,7 +24,7 @@ struct CheckTests {
         return state
     }
 
-    @Test("Two leaders of one term are noticed; one that says it twice is not")
+    @Test("Two leaders in one term are detected; one leader reported twice is not")
     func leaders() {
         var check = LeaderCheck()
         #expect(check.leads(0, incarnation: 1, name: "s0", term: 4) == nil)
@@ -34,7 +34,7 @@ struct CheckTests {
         #expect(check.leads(1, incarnation: 2, name: "s1", term: 5) != nil)
     }
 
-    @Test("Two votes in one term are noticed, its own vote included")
+    @Test("Two votes in one term are detected, including a server's vote for itself")
     func votes() {
         func vote(_ term: UInt64, isPrevote: Bool = false) -> ElectionMessage {
             .voteReply(VoteReply(term: term, voter: Self.voter(1), isPrevote: isPrevote, isGranted: true, ballot: .zero))
@@ -50,7 +50,7 @@ struct CheckTests {
         #expect(check.sent(vote(3), by: Self.voter(1), to: "s3") != nil)
     }
 
-    @Test("Different states of one ballot are noticed")
+    @Test("Different states with the same ballot are detected")
     func ballots() {
         var check = BallotCheck(count: 2)
         let ballot = Ballot(term: 1, sequence: 1)
@@ -62,7 +62,7 @@ struct CheckTests {
         #expect(check.holds(1, other) != nil)
     }
 
-    @Test("A port that disappears or changes hands is noticed, one that is taken back in order is not")
+    @Test("A port that disappears or changes owner is detected; a properly reclaimed one is not")
     func commits() {
         let old = Ballot(term: 1, sequence: 1)
         func next(_ state: AssignmentState, after first: AssignmentState) -> String? {
@@ -86,7 +86,7 @@ struct CheckTests {
         #expect(next(other, after: given) != nil)
     }
 
-    @Test("A commit that is noticed late is compared with what came before and after it")
+    @Test("A commit that is observed late is compared with the commits before and after it")
     func lateCommit() {
         var check = CommitCheck()
         let given = Self.state([20_000: Self.grant("a", Ballot(term: 1, sequence: 1))])
@@ -98,7 +98,7 @@ struct CheckTests {
         #expect(check.isKnown(Ballot(term: 2, sequence: 1), by: "s1") != nil)
     }
 
-    @Test("An answer that no quorum has is noticed, and one that was over before it was asked")
+    @Test("An uncommitted answer is detected, and so is one that was already stale when requested")
     func answers() {
         var commits = CommitCheck()
         let token = Ballot(term: 1, sequence: 1)
@@ -123,7 +123,7 @@ struct CheckTests {
         #expect(check.answered(9, .done, by: 0, commits) != nil)
     }
 
-    @Test("Two sets whose quorums need not meet are noticed; neighbours are not")
+    @Test("Two voter sets whose quorums may be disjoint are detected; adjacent sets are not")
     func voterSets() {
         func holds(_ sets: [(UInt64, VoterSet)]) -> String? {
             var check = VoterSetCheck(count: 6)
@@ -143,7 +143,7 @@ struct CheckTests {
                 != nil)
     }
 
-    @Test("A commit without a quorum on disk is noticed")
+    @Test("A commit without a quorum on disk is detected")
     func quorum() {
         var check = VoterSetCheck(count: 3)
         let ballot = Ballot(term: 1, sequence: 1)
@@ -153,7 +153,7 @@ struct CheckTests {
         #expect(check.hasQuorum(ballot, Self.voters(1, 1...3), leader: "s1") == nil)
     }
 
-    @Test("An entry that its owner never had is noticed, and one that comes back")
+    @Test("An entry that its owner never published is detected, and so is a resurrected one")
     func registry() {
         let key = RegistryKey(.client, "worker")
         func record(_ stamp: UInt64) -> RegistryRecord {
@@ -177,7 +177,7 @@ struct CheckTests {
         #expect(check.changed(0, key, nil, seenBy: "s1", 1) == nil)
         #expect(check.changed(0, key, record(3), seenBy: "s1", 1) != nil)
 
-        // Hidden while its owner is taken for dead, it may come back as it was.
+        // An entry that is hidden while its owner is considered dead may reappear unchanged.
         check.set(0, key, record(4))
         #expect(check.changed(0, key, record(4), seenBy: "s1", 1) == nil)
         check.member(.dead, 0, seenBy: 1)
@@ -186,7 +186,7 @@ struct CheckTests {
         #expect(check.changed(0, key, record(4), seenBy: "s1", 1) == nil)
     }
 
-    @Test("Two targets behind one port are noticed")
+    @Test("Two targets behind one port are detected")
     func listeners() {
         func mapped(_ client: String, _ sequence: UInt64) -> MappedPort {
             Self.grant(client, Ballot(term: 1, sequence: sequence)).mapped(to: 20_000)

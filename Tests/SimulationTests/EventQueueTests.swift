@@ -3,9 +3,9 @@ import Testing
 
 @testable import Simulation
 
-@Suite("The queue of events")
+@Suite("The event queue")
 struct EventQueueTests {
-    @Test("gives the soonest first, and of equals the one planned first")
+    @Test("pops the earliest event first, and ties in insertion order")
     func order() {
         var queue = EventQueue<Int>()
         var random = SeededGenerator(seed: 7)
@@ -26,7 +26,7 @@ struct EventQueueTests {
         #expect(queue.isEmpty)
     }
 
-    @Test("takes events while others leave")
+    @Test("keeps its order when pushes and pops are interleaved")
     func mixed() {
         var queue = EventQueue<Int64>()
         var random = SeededGenerator(seed: 11)

@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import Simulation
 
-/// Known failure modes of such protocols, played step by step.
+/// Known failure modes of consensus protocols, reproduced step by step.
 @Suite("Known bad runs")
 struct KnownBadRunTests {
     private static let installation = WireID(high: 7, low: 7)
@@ -89,7 +89,7 @@ struct KnownBadRunTests {
         let first = world.request(Self.request, at: followers[0])
         world.run(for: .seconds(1))
         let before = try #require(self.assigned(world.answers[first]))
-        // One server is away, so that the port is being taken back for long.
+        // One server is unreachable, so reclaiming the port takes a long time.
         let cut = world.isolate(followers[1])
         world.set(RegistryKey(.client, "worker"), nil, at: followers[0])
         let isReached4 = world.run(upTo: .seconds(20)) { $0.grant(of: "worker", at: leader)?.grant.isEnding ?? false }

@@ -5,9 +5,9 @@ import Testing
 @testable import Simulation
 
 /// The mutants of `make mutants` that are caught at once.
-@Suite("Faults in the code")
+@Suite("Mutants")
 struct MutantTests {
-    @Test("are noticed", arguments: [ClusterMutant.skipFsync, .answerEarly, .quorumOfLiveView])
+    @Test("are detected", arguments: [ClusterMutant.skipFsync, .answerEarly, .quorumOfLiveView])
     func noticed(mutant: ClusterMutant) {
         let isNoticed = (1...5 as ClosedRange<UInt64>).contains { seed in
             !Simulation.run(SimulationPlan(seed: seed, duration: .seconds(60), mutant: mutant)).violations.isEmpty

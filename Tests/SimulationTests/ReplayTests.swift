@@ -26,7 +26,7 @@ struct ReplayTests {
         #expect(digests.count == 4)
     }
 
-    @Test("Nothing is violated, ports are told, and all agree in the end", arguments: 1...6 as ClosedRange<UInt64>)
+    @Test("No invariant is violated, ports are assigned, and all servers converge", arguments: 1...6 as ClosedRange<UInt64>)
     func holds(seed: UInt64) {
         let report = Simulation.run(self.plan(seed))
         #expect(report.violations.map(\.text) == [])
@@ -35,7 +35,7 @@ struct ReplayTests {
         #expect(report.coverage.messages > 1_000)
     }
 
-    @Test("Many seeds at once give the same as one after the other")
+    @Test("Running seeds in parallel gives the same results as running them in sequence")
     func lanes() async {
         var digests: [UInt64: UInt64] = [:]
         await Simulation.run(seeds: 1...4, lanes: 2, plan: { self.plan($0) }) { report in

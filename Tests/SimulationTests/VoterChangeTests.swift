@@ -5,8 +5,8 @@ import TunnelWire
 
 @testable import Simulation
 
-/// Changes of the voter set that meet changes of the leader (Ongaro, "bug in single-server membership changes", raft-dev, 2015).
-@Suite("Changes of voters")
+/// Voter set changes that race with leader changes (Ongaro, "bug in single-server membership changes", raft-dev, 2015).
+@Suite("Voter set changes")
 struct VoterChangeTests {
     private static let request = PortRequest(client: "worker", installation: WireID(high: 7, low: 7), exposure: "kubelet")
 
@@ -14,7 +14,7 @@ struct VoterChangeTests {
         one.flatMap { left in other.flatMap { right in [(left, right), (right, left)] } }
     }
 
-    @Test("A leader that was elected by a voter set which never came into force overwrites nothing")
+    @Test("A leader elected by a voter set that never took effect overwrites nothing")
     func uncommittedSet() throws {
         var world = World(.scripted(nodes: 5))
         let isBootstrapped = world.run(upTo: .seconds(10)) { $0.leader != nil }
@@ -36,7 +36,7 @@ struct VoterChangeTests {
         #expect(isLed)
         #expect(world.places[fifth].node?.stored.voters.voters.count == 5)
         world.run(for: .milliseconds(300))
-        // The others remove the old leader: three voters, of whom one does not hear of it.
+        // The others remove the old leader, which leaves three voters; one of them misses the change.
         let leader = try #require(rest.first { world.places[$0].node?.leadership.isServing == true })
         let deaf = try #require(rest.last { $0 != leader })
         world.cut(self.ways([deaf], rest.filter { $0 != deaf }), for: nil)
@@ -45,7 +45,7 @@ struct VoterChangeTests {
         let port = world.request(Self.request, at: leader)
         let isChanged = world.run(upTo: .seconds(1)) { $0.answers[second] == .done && $0.answers[port] != nil }
         #expect(isChanged)
-        // Now the deaf one hears the old leader again, which counts by five voters.
+        // That voter now hears from the old leader again, whose quorum is based on five voters.
         for way in self.ways([deaf], [old, fifth]) {
             world.faults.cuts[apart]?.removeAll { $0 == way }
             if world.paths.repair(way.from, way.to), let link = world.reference(way.from, way.to) {

@@ -29,7 +29,7 @@ struct WorldTests {
         }
     }
 
-    @Test("What is sent over a cut way waits, and arrives in its order when the way is open again")
+    @Test("Messages sent during a partition wait, and arrive in order when it heals")
     func stall() throws {
         var world = self.world()
         let client = RegistryKey(.client, "worker")
@@ -50,7 +50,7 @@ struct WorldTests {
         #expect(world.violations.map(\.text) == [])
     }
 
-    @Test("A killed process is known to its peers at once, a dead machine only by its silence")
+    @Test("Peers detect a killed process at once, but a dead machine only by its silence")
     func endings() {
         var world = self.world()
         world.kill(2, withMachine: false)
@@ -67,7 +67,7 @@ struct WorldTests {
         #expect(other.coverage.silentLinks == 2)
     }
 
-    @Test("A paused process reads what came in the meantime, in its order, and links that broke are made again")
+    @Test("A paused process reads its pending messages in order on resuming, and broken links reconnect")
     func pause() {
         var world = self.world()
         let victim = world.leader == 1 ? 2 : 1
@@ -82,7 +82,7 @@ struct WorldTests {
         #expect(world.violations.map(\.text) == [])
     }
 
-    @Test("A link that breaks at one end is found out by the other, and replaced")
+    @Test("A link that breaks at one end is detected by the other end and replaced")
     func halfBroken() {
         var world = self.world()
         let links = world.coverage.links
@@ -93,7 +93,7 @@ struct WorldTests {
         #expect(world.coverage.links > links)
     }
 
-    @Test("A disk keeps what was written, and of what was being written all or nothing")
+    @Test("A disk keeps completed writes, and a write in progress is atomic")
     func disk() {
         func state(_ term: UInt64) -> StoredState { StoredState(generation: 1, term: term) }
         var disk = SimulatedDisk(id: WireID(high: 0, low: 1))
@@ -108,7 +108,7 @@ struct WorldTests {
         #expect(first?.ticket == 1)
         #expect(first?.continues == true)
         #expect(disk.durable?.term == 1)
-        // The second was overtaken while it waited.
+        // The second write was superseded while it was queued.
         #expect(disk.writing?.ticket == 3)
         var lucky = disk
         lucky.crash(keepsWrite: true)
@@ -119,7 +119,7 @@ struct WorldTests {
         #expect(none == nil)
     }
 
-    @Test("A clock says when it shows a moment", arguments: [0.9, 1, 1.1])
+    @Test("A clock converts a reading back to simulation time", arguments: [0.9, 1, 1.1])
     func clock(rate: Double) {
         let clock = SimulatedClock(offset: 123_456_789, rate: rate)
         for time in [0, 1, 999, 1_000_000_007, 3_600_000_000_000] as [Int64] {

@@ -25,7 +25,7 @@ import Testing
         #expect(error?.description.utf8.allSatisfy { (0x20...0x7E).contains($0) } == true)
     }
 
-    /// The obvious matcher, exponential and beyond doubt, for short texts.
+    /// A naive reference matcher: obviously correct but exponential, so only for short strings.
     private func reference(_ pattern: Substring, _ name: Substring) -> Bool {
         guard let head = pattern.first else { return name.isEmpty }
         if head == "*" { return reference(pattern.dropFirst(), name) || (!name.isEmpty && reference(pattern, name.dropFirst())) }
@@ -47,7 +47,7 @@ import Testing
         #expect((1_000...19_000).contains(matches), "the samples have to show both answers")
     }
 
-    /// Would take longer than the universe has with a matcher that tries every star again.
+    /// A matcher that backtracks at every star would never finish.
     @Test func manyStarsDoNotBlowUp() throws {
         let pattern = try NamePattern(String(repeating: "*a", count: 125) + "*b")
         #expect(!pattern.matches(String(repeating: "a", count: 253)))

@@ -20,7 +20,7 @@ extension SystemdTests {
 
         @Test(arguments: [[:], ["CREDENTIALS_DIRECTORY": ""], ["CREDENTIALS_DIRECTORY": "relative"]])
         func withoutADirectoryThereIsNone(variables: [String: String]) {
-            // Set or not, a variable of the test's own name is restored.
+            // Always includes the variable, so that it is restored whether or not the test sets it.
             let all = ["CREDENTIALS_DIRECTORY": ""].merging(variables) { $1 }
             Environment.with(all) { #expect(CredentialsDirectory.current == nil) }
         }

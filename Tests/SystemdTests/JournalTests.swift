@@ -68,7 +68,7 @@ extension SystemdTests {
             #expect(sink.all.map(\.message) == [shown])
         }
 
-        /// They are ours, and what to do stands at their end.
+        /// These notes are trusted text and end with the fix, so they must not be truncated.
         @Test func notesAboutTheConfigurationAreWhole() {
             let sink = Collector()
             let note = String(repeating: "n", count: 600)

@@ -10,7 +10,7 @@ extension SystemdTests {
     @Suite struct JournalWriterTests {
         private final class Sent: Sendable {
             let messages = Mutex<[String]>([])
-            /// Signalled at the beginning of each call, which then waits for the other.
+            /// Signalled at the start of each call, which then waits for the other semaphore.
             let began = DispatchSemaphore(value: 0)
             let mayEnd = DispatchSemaphore(value: 0)
 
@@ -38,7 +38,7 @@ extension SystemdTests {
             }
             writer.write(entry("first"))
             sent.began.wait()
-            // The thread is stuck with the first; ten may wait; the others are dropped.
+            // The thread blocks on the first entry, ten are queued, and the rest are dropped.
             for number in 0..<1000 { writer.write(entry("\(number)")) }
             #expect(!writer.flush(timeout: .milliseconds(20)))
             for _ in 0..<12 { sent.mayEnd.signal() }
@@ -60,11 +60,11 @@ extension SystemdTests {
             isRefusing.withLock { $0 = false }
             writer.write(entry("taken"))
             #expect(writer.flush(timeout: .seconds(60)))
-            // The count may go out before the entry or after it.
+            // The count may be sent before or after the entry.
             #expect(sent.all.sorted() == ["log entries dropped because the journal did not accept them: 3", "taken"])
         }
 
-        /// With journald itself, where one runs: under systemd, and so in a systemd in namespaces.
+        /// Uses the real journald where one runs, including under a systemd in namespaces.
         @Test(.enabled(if: access("/run/systemd/journal/socket", W_OK) == 0))
         func journaldKeepsTheFields() throws {
             let mark = "test-\(UInt64.random(in: 0 ... .max))"

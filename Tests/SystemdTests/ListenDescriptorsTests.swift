@@ -64,7 +64,7 @@ extension SystemdTests {
             }
         }
 
-        /// Another process of this program, executed as systemd does it: descriptors from 3 on, and the process's own id.
+        /// Runs this program again as systemd would: with descriptors from 3 up and `LISTEN_PID` set to its pid.
         @Test func anActivatedProcessFindsItsSockets() throws {
             let listener = try Descriptors.tcpListener()
             let file = try Descriptors.file()
@@ -95,11 +95,11 @@ extension SystemdTests {
     }
 }
 
-/// This test program, run again with the descriptors of another systemd.
+/// This test program, run again with descriptors passed as by socket activation.
 enum ActivatedProcess {
     private static let variable = "GOTUNNEL_TEST_ACTIVATED"
 
-    /// Where the process is to write what it found; `nil` in an ordinary run of the tests.
+    /// Where the process writes its result; `nil` in an ordinary test run.
     static var reportPath: String? { Environment.value(Self.variable) }
 
     /// - Returns: the exit code.
@@ -107,16 +107,16 @@ enum ActivatedProcess {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        // Two reports of tests on one terminal would only confuse.
+        // A second test report on the same terminal would be confusing.
         posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
-        // By way of high numbers, so that no descriptor is overwritten before it is copied; adddup2 clears close-on-exec.
+        // Goes through high numbers, so that no descriptor is overwritten before it is copied; adddup2 clears close-on-exec.
         for (index, descriptor) in descriptors.enumerated() {
             posix_spawn_file_actions_adddup2(&actions, descriptor, 900 + CInt(index))
         }
         for index in descriptors.indices { posix_spawn_file_actions_adddup2(&actions, 900 + CInt(index), 3 + CInt(index)) }
         for index in descriptors.indices { posix_spawn_file_actions_addclose(&actions, 900 + CInt(index)) }
         let program = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-        // Only the shell knows the process's id before the program runs.
+        // Only the shell knows the pid before the program runs.
         let script = "LISTEN_PID=$$ exec \"$0\" \"$@\""
         let arguments = ["/bin/sh", "-c", script, program] + Self.ownArguments + ["--filter", "reportWhatThisProcessWasGiven"]
         let variables = ProcessInfo.processInfo.environment.merging([
@@ -132,7 +132,7 @@ enum ActivatedProcess {
         return status & 0x7F == 0 ? status >> 8 & 0xFF : -(status & 0x7F)
     }
 
-    /// What makes this program run the same tests again; its filter is replaced.
+    /// The arguments that run this test program again, without its filter.
     private static var ownArguments: [String] {
         var arguments: [String] = []
         var rest = CommandLine.arguments.dropFirst()

@@ -4,7 +4,7 @@ import Testing
 
 extension SystemdTests {
     @Suite struct ServiceManagerTests {
-        /// Runs the body as a service of a manager that listens at a place of its own.
+        /// Runs `body` as a service of a fake manager with its own socket.
         private func withManager(
             _ place: FakeManager.Place = .abstract, answersBarriers: Bool = true,
             _ body: (ServiceManager, FakeManager) throws -> Void

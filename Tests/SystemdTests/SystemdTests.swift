@@ -1,5 +1,5 @@
 import Testing
 
-/// One after the other, because libsystemd is spoken to through the environment of the process.
+/// Serialized, because libsystemd is configured through the process environment.
 @Suite(.serialized, .timeLimit(.minutes(5)))
 enum SystemdTests {}

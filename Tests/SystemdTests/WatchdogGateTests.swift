@@ -78,20 +78,20 @@ extension SystemdTests {
             #expect(gate.margin(now: at(7)) == 0.75)
         }
 
-        /// The process was stopped for a minute: nobody could answer, and the sources get the time they had.
+        /// While the process is stopped for a minute no source can answer, so the sources keep the time they had left.
         @Test func aStoppedProcessIsNotHeldAgainstItsSources() {
             var gate = gate()
             let source = gate.register("loop 0", now: at(0))
             #expect(gate.tick(now: at(2)) == .ping)
             gate.answered(source, now: at(2))
             #expect(gate.tick(now: at(62)) == .ping)
-            // It is stuck for real, as is found out without another minute's grace.
+            // A source that really is stuck is detected without another minute's grace.
             #expect(gate.tick(now: at(64)) == .withhold(late: ["loop 0"]))
             #expect(gate.tick(now: at(66)) == .withhold(late: ["loop 0"]))
             #expect(gate.tick(now: at(68)) == .trigger(stuck: ["loop 0"]))
         }
 
-        /// The trigger comes when the interval is over, not at the tick after.
+        /// The watchdog triggers when the interval ends, not at the next regular tick.
         @Test func theNextTickIsAtALimitThatComesBefore() {
             var gate = gate()
             _ = gate.register("loop 0", now: at(0))
@@ -101,7 +101,7 @@ extension SystemdTests {
             #expect(gate.nextTick(after: at(8)) == at(10))
         }
 
-        /// Whatever happens when: a source that goes silent is stuck at the latest one interval later, and never before.
+        /// In any schedule, a source that goes silent is declared stuck at most one interval later, and never early.
         @Test(arguments: 1...50)
         func aSilentSourceIsFoundWithinTheInterval(seed: UInt64) {
             var random = SeededGenerator(seed: seed)

@@ -7,9 +7,9 @@ import Testing
 @testable import Systemd
 
 extension SystemdTests {
-    /// An interval of 8 s of a clock that stands still unless a test turns it.
+    /// An interval of 8 s on a manually advanced clock.
     @Suite struct WatchdogTests {
-        /// What the watchdog does, and questions that are answered when the test wants it.
+        /// Records the watchdog's actions, and holds its probes until the test answers them.
         private final class World: Sendable {
             struct State {
                 var now = Instant(nanoseconds: 0)
@@ -122,7 +122,7 @@ extension SystemdTests {
             world.beat(watchdog, at: 2)
             for completion in first { completion() }
             world.beat(watchdog, at: 4)
-            // The second answer to the first question is no answer to the second one, which is still open.
+            // A duplicate answer to the first probe does not count for the second, which is still pending.
             #expect(world.open("loop") == 1)
             #expect(world.said == ["ping", "ping"])
         }
@@ -154,7 +154,7 @@ extension SystemdTests {
             #expect(world.said == ["ping"])
         }
 
-        /// With its thread and the real clock: it goes on while the pool that others share is stuck, and stops when a source is.
+        /// With its own thread and the real clock, it keeps running while the shared pool is blocked, and stops when a source is.
         @Test func theThreadIsItsOwn() async {
             let pings = Mutex(0)
             let triggered = AsyncStream.makeStream(of: Void.self)

@@ -25,10 +25,10 @@ struct AgreementTests {
         return Agreement.leader(of: statuses, servers: Self.names)
     }
 
-    @Test("all name the same leader, in one term, and hold each other alive")
+    @Test("all name the same leader and term, and consider each other alive")
     func agreed() { #expect(self.leader() == "server-2") }
 
-    @Test("anything less is no agreement")
+    @Test("any disagreement is detected")
     func disagreed() {
         #expect(self.leader { $0.removeLast() } == nil)
         #expect(self.leader { $0[0] = self.status("server-1", leader: nil) } == nil)
@@ -40,7 +40,7 @@ struct AgreementTests {
         #expect(self.leader { $0[2].peers.removeLast() } == nil)
     }
 
-    @Test("those of one side of a split may agree without the others")
+    @Test("one side of a partition may agree without the other")
     func side() {
         var statuses = ["server-1", "server-2"].map { self.status($0) }
         for index in statuses.indices { statuses[index].peers[1].state = .dead }
@@ -53,7 +53,7 @@ struct AgreementTests {
             streams: streams, exposures: ["web"])
     }
 
-    @Test("registries are the same when they differ in what only the holder of a session knows")
+    @Test("registries are equal if they differ only in what just the session's owner knows")
     func registries() {
         func tale(_ client: ClientRow, port: Int? = 20_000, voters: [String] = ["b", "a"]) -> Agreement.Registry {
             let row = ExposureRow(client: "worker", name: "web", port: port, healthy: true, servers: client.servers.sorted())
@@ -67,7 +67,7 @@ struct AgreementTests {
         #expect(one != tale(self.client(1, servers: ["x", "y"]), voters: ["a"]))
     }
 
-    @Test("a port that leads to two exposures is found")
+    @Test("a port that leads to two exposures is detected")
     func doubled() {
         let rows = [("a", 1), ("b", 2), ("c", 1), ("d", nil), ("e", nil)].map { name, port in
             ExposureRow(client: name, name: "web", port: port, healthy: true, servers: [])

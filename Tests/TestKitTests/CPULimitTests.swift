@@ -10,7 +10,7 @@ import Glibc
 extension KernelFaults {
     @Suite("CPU limits")
     struct CPULimitTests {
-        /// Two processes that compute all the time.
+        /// Two CPU-bound processes.
         private static let busy = ["bash", "-c", "(while :; do :; done) & while :; do :; done"]
 
         private func cpuTime(_ pid: pid_t) -> Double {
@@ -43,14 +43,14 @@ extension KernelFaults {
             }
         }
 
-        @Test("with signals it gets its share and no more, its children included, until it ends")
+        @Test("signals limit a process and its children to their share until the limit ends")
         func signals() async throws { try await self.starve(.signals) }
 
-        @Test("by a control group it gets its share and no more", .enabled(if: isRoot && ControlGroup.cpu() != nil, "needs root"))
+        @Test("a cgroup limits a process to its share", .enabled(if: isRoot && ControlGroup.cpu() != nil, "needs root"))
         func group() async throws { try await self.starve(.cgroup) }
 
         @Test(
-            "of two the latest holds, whichever ends first, and no group is left",
+            "the later of two limits applies, whichever ends first, and no cgroup is left behind",
             .enabled(if: isRoot && ControlGroup.cpu()?.version == .one))
         func two() async throws {
             try await withProgram(["sleep", "60"]) { process, _ in
@@ -81,7 +81,7 @@ extension KernelFaults {
             #expect(throws: TestError.self) { try CPULimit(of: .max, share: 0.5) }
         }
 
-        @Test("what is written to the kernel's files, and read from them, in both versions")
+        @Test("cgroup files are written and parsed for both v1 and v2")
         func files() {
             #expect(ControlGroup.limit(0.05, .one).map(\.text) == ["100000", "5000"])
             #expect(ControlGroup.limit(0.05, .two).map(\.text) == ["5000 100000"])

@@ -68,7 +68,7 @@ struct ChildProcessTests {
         }
     }
 
-    @Test("processes of one name append to the same files")
+    @Test("processes with the same name append to the same files")
     func appends() async throws {
         try await TemporaryFolder.with { folder in
             for word in ["one", "two"] {

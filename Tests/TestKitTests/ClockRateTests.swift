@@ -3,14 +3,14 @@ import Testing
 
 @testable import TestKit
 
-@Suite("Clocks at another rate")
+@Suite("Scaled clocks")
 struct ClockRateTests {
     private static let sleeperVariable = "GOTUNNEL_FAULTS_TEST_SLEEPER"
     private static let isSleeper = ProcessInfo.processInfo.environment[sleeperVariable] != nil
 
     private static let canBuild = ["cc", "clang", "gcc"].contains { (try? Command.run(["which", $0])) != nil }
 
-    /// Prints how much each clock moved for each second of the kernel's own, which `/proc/uptime` tells.
+    /// Prints how far each clock advances per second of kernel time, as read from `/proc/uptime`.
     private static let observer = """
         use Time::HiRes qw(clock_gettime CLOCK_REALTIME CLOCK_MONOTONIC time); my @clocks = (CLOCK_REALTIME, CLOCK_MONOTONIC, 7);
         sub real { open(my $f, '<', '/proc/uptime'); (split ' ', <$f>)[0] }
@@ -28,7 +28,7 @@ struct ClockRateTests {
                 #expect(await process.waitForEnd(within: .seconds(60)))
                 let rates = readFile(log).split(whereSeparator: \.isWhitespace).compactMap { Double($0) }
                 #expect(rates.count == 4, "\(readFile(log))")
-                // A look at the two clocks takes time in between, in which the program may have to wait.
+                // The program may be descheduled between reading the two clocks.
                 #expect(rates.allSatisfy { $0 > rate * 0.8 && $0 < rate * 1.2 }, "\(rates)")
             }
         }
@@ -46,7 +46,7 @@ struct ClockRateTests {
         print(continuous.duration(to: .now) >= whole && suspending.duration(to: .now) >= whole ? "slept well" : "woke early")
     }
 
-    @Test("the sleeps of Swift's tasks and of Dispatch end by it", .enabled(if: canBuild, "needs a C compiler"))
+    @Test("Swift task sleeps and Dispatch timers follow the scaled clock", .enabled(if: canBuild, "needs a C compiler"))
     func sleeps() async throws {
         try await withFolder { folder in
             var environment = try ClockRate(1_000, folder: "\(folder)/clock").environment
@@ -61,7 +61,7 @@ struct ClockRateTests {
         }
     }
 
-    @Test("rates that no clock has are refused, and what a machine lacks is said to be the machine's")
+    @Test("invalid rates are rejected, and a missing prerequisite is reported as unsupported")
     func refused() {
         for rate in [0, -1, 2_000, .nan] { #expect(throws: TestError.self) { try ClockRate(rate) } }
         let error = #expect(throws: TestError.self) { try ClockRate(2, folder: "/proc/nowhere") }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import TestKit
 
-/// With helpers only. The integration tests and the chaos scenarios cover servers and clients.
+/// Uses helper processes only. The integration tests and the chaos scenarios cover servers and clients.
 @Suite("Deployments")
 struct DeploymentTests {
     private func withSleeper(_ body: (Deployment) async throws -> Void) async throws {

@@ -9,7 +9,7 @@ import Glibc
 
 @Suite("File descriptor limits")
 struct FileDescriptorLimitTests {
-    /// Opens as many files as it can whenever it is told to, says how many it could and why no more, and closes them.
+    /// On request, opens as many files as it can, prints the count and the error, and closes them.
     static let opener = [
         "perl", "-e",
         """
@@ -25,7 +25,7 @@ struct FileDescriptorLimitTests {
         return readFile(log).split(separator: "\n").last?.split(separator: " ").compactMap { Int($0) } ?? []
     }
 
-    @Test("it can open so many more and no more, the lowest of several holds, and all is as before when they end")
+    @Test("a process can open only the given number more, the lowest limit applies, and the original is restored")
     func exhausted() async throws {
         try await withProgram(Self.opener) { process, log in
             try await eventually("the program") { readFile(log) == "ready\n" }
@@ -46,7 +46,7 @@ struct FileDescriptorLimitTests {
         }
     }
 
-    @Test("the limit leaves exactly so many free numbers below it")
+    @Test("the limit leaves exactly the given number of free descriptors below it")
     func numbers() {
         #expect(FileDescriptorLimit.limit(open: [0, 1, 2], more: 0) == 3)
         #expect(FileDescriptorLimit.limit(open: [0, 1, 2, 9], more: 0) == 3)

@@ -38,7 +38,7 @@ extension KernelFaults {
             limit.end()
         }
 
-        @Test("leaves nothing behind when the next one has begun: no process, namespace, mount, group or folder")
+        @Test("is cleaned up by the next run: no process, namespace, mount, cgroup or directory is left")
         func killed() async throws {
             try await withFolder { folder in
                 let own = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")

@@ -7,14 +7,14 @@ import Testing
 import Glibc
 #endif
 
-@Suite("What a run notes")
+@Suite("A run's resource journal")
 struct LeftoverNoteTests {
     private static let all: [Leftover] = [
         .group(5, start: 6), .namespace("gtc1-1"), .mount("/a b", source: "s"), .cgroup("/c"), .setting("/f", was: "max 1\n"),
         .stopped(7, start: 8), .folder("/tmp/line\nbreak"), .socket("/run/\u{1F480}"),
     ]
 
-    @Test("notes come back as they were made, without what was forgotten, and without a torn last line")
+    @Test("entries are read back, except forgotten ones and a torn last line")
     func notes() throws {
         let made = try Self.all.flatMap { try LeftoverNotes.line(.made($0)) }
         #expect(made.count { $0 == UInt8(ascii: "\n") } == Self.all.count)
@@ -25,7 +25,7 @@ struct LeftoverNoteTests {
         #expect(LeftoverNotes.resources(Data("{}\nx\n\n".utf8) + Data(made)) == Self.all)
     }
 
-    @Test("a living run's note is left alone by others, and is gone when the run ends, with what was made")
+    @Test("a live run's journal is left alone by other runs, and is removed with its resources when the run ends")
     func lives() async throws {
         try await withFolder { folder in
             let notes = "\(folder)/notes"
@@ -76,7 +76,7 @@ struct LeftoverNoteTests {
         }
     }
 
-    @Test("a folder that others may write to is not trusted with what to remove")
+    @Test("journals in a directory that other users can write to are not trusted")
     func trust() async throws {
         try await withFolder { folder in
             #expect(chmod(folder, 0o777) == 0)
@@ -86,7 +86,7 @@ struct LeftoverNoteTests {
         }
     }
 
-    @Test("a mark tells a run that is over from one that lives, and from one of another PID namespace")
+    @Test("a mark distinguishes finished runs, live runs and runs in another PID namespace")
     func marks() {
         #expect(RunMark(RunMark.own.text) == RunMark.own && !RunMark.own.isOver)
         var other = RunMark(pid: getpid(), start: RunMark.own.start + 1, pidNamespace: RunMark.own.pidNamespace)

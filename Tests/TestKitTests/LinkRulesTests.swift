@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Rules for network faults")
 struct LinkRulesTests {
-    @Test("a cut drops the packets of its direction, and leaves ARP where only one is cut")
+    @Test("a cut drops the packets of its direction, and a one-way cut lets ARP through")
     func cuts() {
         let (one, other) = ("{ \"v4\", \"d4\" }", "{ \"v1\", \"d1\" }")
         #expect(
@@ -21,7 +21,7 @@ struct LinkRulesTests {
         #expect(text.split(separator: "\n").count == 4 && text.hasPrefix("flush chain bridge cuts forward\n"))
     }
 
-    @Test("of several rates the lowest holds, delays add up, each for its host")
+    @Test("for each host, the lowest rate applies and delays add up")
     func sums() {
         let faults: [LinkFault] = [
             .rate(0, 9_000), .rate(1, 1_000), .rate(0, 5_000), .delay(0, .milliseconds(3)), .delay(0, .milliseconds(4)),
@@ -44,7 +44,7 @@ struct LinkRulesTests {
         }
     }
 
-    @Test("a program of a host runs inside its namespace, one of loopback as it is")
+    @Test("a host's program runs inside its namespace, a loopback program runs directly")
     func commands() {
         #expect(
             TestHost(address: "10.98.0.1", namespace: "gtc1-1").command(["x", "y"]) == [

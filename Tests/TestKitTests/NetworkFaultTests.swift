@@ -4,10 +4,10 @@ import Testing
 @testable import TestKit
 
 extension KernelFaults {
-    /// Real packets between real namespaces. Datagrams are numbered and answered, so that each lost one is known.
-    @Suite("Faults of a network", .enabled(if: isRoot, "needs root"))
+    /// Real packets between real namespaces. Datagrams are numbered and echoed, so that every loss is detected.
+    @Suite("Network faults", .enabled(if: isRoot, "needs root"))
     struct NetworkFaultTests {
-        /// Answers every datagram on port 7.
+        /// Echoes every datagram on port 7.
         private static let echo = [
             "perl", "-MIO::Socket::INET", "-e",
             """
@@ -16,8 +16,8 @@ extension KernelFaults {
             """,
         ]
 
-        /// Sends so many datagrams, half a millisecond apart; prints how many answers came back within half a second
-        /// after the last, and the shortest time that one took, in milliseconds.
+        /// Sends the given number of datagrams, 0.5 ms apart. Prints how many replies arrived by 0.5 s after the last one, and
+        /// the shortest round trip in milliseconds.
         private static let probe = """
             use IO::Socket::INET; use IO::Select; use Time::HiRes qw(clock_gettime CLOCK_MONOTONIC sleep);
             my ($to, $count) = @ARGV; my $s = IO::Socket::INET->new(Proto => 'udp', PeerAddr => "$to:7") or die $!;
@@ -52,7 +52,7 @@ extension KernelFaults {
                 try await eventually("the echo servers") {
                     network.hosts.indices.allSatisfy { readFile("\(folder)/\($0)") == "ready\n" }
                 }
-                // The first packets wait for addresses to be resolved.
+                // The first packets wait for ARP.
                 for one in network.hosts.indices {
                     for other in network.hosts.indices where one != other { _ = try self.ask(network, from: one, to: other) }
                 }
@@ -65,7 +65,7 @@ extension KernelFaults {
             for host in network.hosts { #expect(!FileManager.default.fileExists(atPath: "/run/netns/\(host.namespace ?? "")")) }
         }
 
-        @Test("cuts come and go by themselves: each drops its own packets, and ending one leaves the others")
+        @Test("cuts are independent: each drops its own packets, and ending one leaves the others")
         func cuts() async throws {
             try await withNetwork { network in
                 #expect(try self.ask(network, from: 0, to: 1).count == 20)
@@ -96,11 +96,11 @@ extension KernelFaults {
             }
         }
 
-        @Test("a share of the packets is lost, those that reach the host only, the shares of two together")
+        @Test("packet loss affects only packets to the host, and two losses combine")
         func loss() async throws {
             try await withNetwork { network in
                 let half = try network.begin(.loss(1, 0.5))
-                // By chance: outside of this once in 10^15 times.
+                // The chance of falling outside this range is 1 in 10^15.
                 let count = try self.ask(network, from: 0, to: 1, 400).count
                 #expect((120...280).contains(count), "\(count)")
                 #expect(try self.ask(network, from: 0, to: 2).count == 20)
@@ -117,7 +117,7 @@ extension KernelFaults {
             }
         }
 
-        @Test("what a host sends is late by the delays at work and by that of the network, and in time again afterwards")
+        @Test("a host's packets are delayed by the active faults plus the network's delay, until the faults end")
         func delays() async throws {
             try await withNetwork { network in
                 let one = try network.begin(.delay(0, .milliseconds(30)))
@@ -131,7 +131,7 @@ extension KernelFaults {
                 try network.end(one)
                 #expect(try self.ask(network, from: 0, to: 1).fastest >= 20)
                 try network.end(other)
-                // The best of many: a busy machine may delay some, not all.
+                // Takes the minimum, because a busy machine may delay some packets but not all.
                 try await eventually("packets in time") { try self.ask(network, from: 0, to: 1).fastest < 20 }
                 #expect(try self.ask(network, from: 0, to: 1).count == 20)
             }
@@ -144,7 +144,7 @@ extension KernelFaults {
             }
         }
 
-        @Test("what a host sends is held to the lowest rate at work, until none is")
+        @Test("a host's packets are limited to the lowest active rate, until no limit is left")
         func rates() async throws {
             try await withNetwork { network in
                 let fast = try network.begin(.rate(0, 100_000))
@@ -161,7 +161,7 @@ extension KernelFaults {
                 let (before, start) = (try self.received(network, 2), monotonicSeconds())
                 _ = try Command.run(network.hosts[0].command(["perl", "-e", script, network.hosts[2].address]))
                 let received = try self.received(network, 2) - before
-                // No more than the bucket and what the rate lets pass in that time, however long it was.
+                // At most the bucket size plus what the rate allows in the elapsed time.
                 let most = 131_072 + 100_000 * (monotonicSeconds() - start)
                 #expect(received > 50_000 && Double(received) < most * 1.1, "\(received) of \(most)")
                 try network.end(fast)
@@ -177,7 +177,7 @@ extension KernelFaults {
             return Int(try Command.run(command).trimmingCharacters(in: .whitespacesAndNewlines)) ?? 0
         }
 
-        @Test("a connection that exists is cut in silence, and goes on when the cut ends")
+        @Test("an established connection is cut silently, and continues when the cut ends")
         func connection() async throws {
             try await withNetwork { network in
                 let server = """

@@ -7,9 +7,9 @@ import Testing
 import Glibc
 #endif
 
-@Suite("What the kernel says of processes")
+@Suite("The process table")
 struct ProcessTableTests {
-    @Test("a process is one of its id and its start; one that has ended is none")
+    @Test("a process is identified by its pid and start time, and is not found after it exits")
     func identity() async throws {
         let own = try #require(ProcessTable.startTime(of: getpid()))
         #expect(ProcessTable.isRunning(getpid(), since: own))
@@ -26,7 +26,7 @@ struct ProcessTableTests {
         #expect(start >= own)
     }
 
-    @Test("the family of a process is it, its children, and theirs")
+    @Test("a process's family is itself and all its descendants")
     func family() async throws {
         try await withProgram(["sh", "-c", "sh -c 'sleep 60 & wait' & wait"]) { process, _ in
             try await eventually("three generations") { ProcessTable.family(of: process.pid).count == 3 }
@@ -36,20 +36,20 @@ struct ProcessTableTests {
         #expect(ProcessTable.family(of: .max).isEmpty)
     }
 
-    @Test("the name of a program may hold anything")
+    @Test("a program name may contain any character")
     func names() {
         #expect(ProcessTable.fields(stat: "42 (a ) b (c) S 1 40\n")?.map(String.init) == ["S", "1", "40"])
         #expect(ProcessTable.fields(stat: "42") == nil)
     }
 
-    @Test("a sample says what a process holds, and grows with it")
+    @Test("a sample reports a process's resource usage, and grows with it")
     func samples() async throws {
         let few = try #require(ProcessSample(of: getpid(), name: "own", at: 7))
         #expect(few.name == "own" && few.t == 7 && few.memory > 1 << 20 && few.openFiles > 2)
         let script = "exec 7</dev/null 8</dev/null; i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; exec sleep 60"
         try await withProgram(["bash", "-c", script]) { process, log in
             try await eventually("the work to be done", within: .seconds(60)) { readFile(log) == "done\n" }
-            // The shell becomes another program, which opens its libraries for a moment.
+            // The shell execs another program, which briefly opens its libraries.
             try await eventually("its own files alone") {
                 ProcessSample(of: process.pid, name: "worker", at: 0)?.openFiles == 5
             }
@@ -60,7 +60,7 @@ struct ProcessTableTests {
         }
     }
 
-    @Test("mounts are read as the kernel writes them, spaces in octal")
+    @Test("mounts are parsed in the kernel's format, with spaces escaped in octal")
     func mounts() {
         let text = """
             22 1 0:21 / /sys/fs/cgroup/cpu rw,relatime shared:1 - cgroup cgroup rw,cpu,cpuacct

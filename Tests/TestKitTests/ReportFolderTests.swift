@@ -3,8 +3,8 @@ import Testing
 
 @testable import TestKit
 
-@Suite("The folder of a report") struct ReportFolderTests {
-    @Test("what an earlier run wrote goes")
+@Suite("The report directory") struct ReportFolderTests {
+    @Test("an earlier run's files are removed")
     func again() async throws {
         try await withFolder { folder in
             try ReportFolder.prepare("\(folder)/new")
@@ -16,7 +16,7 @@ import Testing
         }
     }
 
-    @Test("files of anybody else stay, and the run does not begin")
+    @Test("foreign files are kept, and the run does not start")
     func files() async throws {
         try await withFolder { folder in
             try Data("mine".utf8).write(to: URL(filePath: "\(folder)/scenario.yaml"))

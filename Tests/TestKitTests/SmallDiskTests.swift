@@ -10,7 +10,7 @@ import Glibc
 extension KernelFaults {
     @Suite("A small disk", .enabled(if: isRoot, "needs root"))
     struct SmallDiskTests {
-        /// The error number of writing one byte to a file of its own.
+        /// The errno of writing one byte to a new file.
         private func failure(_ path: String) -> Int32 {
             let file = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
             guard file >= 0 else { return errno }
@@ -18,7 +18,7 @@ extension KernelFaults {
             return write(file, "x", 1) == 1 ? 0 : errno
         }
 
-        @Test("it has no byte left when it is filled, again when somebody makes room, and is itself when it is freed")
+        @Test("a filled disk has no space, is refilled when space appears, and is restored when freed")
         func full() async throws {
             try await withFolder { folder in
                 let place = "\(folder)/a disk"
@@ -29,7 +29,7 @@ extension KernelFaults {
                 try disk.fill()
                 #expect(self.failure("\(place)/new") == ENOSPC)
                 try FileManager.default.removeItem(atPath: "\(place)/ballast")
-                // A file of one byte has a page of memory, which it may fill: each look is at another one.
+                // A one-byte file occupies a whole page and could grow within it, so each attempt uses a new file.
                 var looks = 0
                 try await eventually("the room to be taken") {
                     looks += 1
@@ -51,7 +51,7 @@ extension KernelFaults {
             }
         }
 
-        @Test("one that is too small for anything is refused")
+        @Test("a size that is too small is rejected")
         func tiny() {
             #expect(throws: TestError.self) { try SmallDisk(at: "/nowhere", bytes: 10) }
         }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import TunnelClient
 
-/// A reload after which the client is to prove itself in another way: it goes on as it is until the restart.
+/// A reload that changes the client's authentication method takes effect only after a restart.
 @Suite struct AuthenticationReloadTests {
     private static let token = "allow_weak_token: true, token: weak"
     private static let other = "token_file: /other"

@@ -6,7 +6,7 @@ import Testing
 @testable import TunnelClient
 
 @Suite struct LearnedServersFileTests {
-    /// A state directory of one test, removed with it.
+    /// A temporary state directory for one test.
     private final class StateDirectory {
         let path = "\(FileManager.default.temporaryDirectory.path)/learned-servers-\(UUID().uuidString)"
 

@@ -5,9 +5,9 @@ import TunnelSession
 
 @testable import TunnelClient
 
-/// What servers that mean no good, or do not work, can make a plan do.
+/// How a plan copes with malicious or broken servers.
 @Suite struct LinkPlanMisuseTests {
-    /// A server that tells of hundreds of addresses where nobody answers must not keep a client from its own list.
+    /// A server that announces hundreds of dead addresses must not keep a client from dialling its configured ones.
     @Test func configuredAddressesComeBeforeLearnedOnes() throws {
         let configured = try literal(1)
         let learned = try (2...200).map(literal)
@@ -24,7 +24,7 @@ import TunnelSession
         }
     }
 
-    /// A server that ends each session as soon as it stands is dialled less and less often.
+    /// A server that ends each session as soon as it is established is dialled with increasing backoff.
     @Test func sessionsThatEndAtOnceAreMadeLessAndLessOften() throws {
         var script = PlanScript(links: 1, [try literal(1)])
         var sessions = 0
@@ -40,7 +40,7 @@ import TunnelSession
         #expect(sessions >= 8 && sessions <= 20, "\(sessions) sessions in a minute")
     }
 
-    /// One that lasted makes up for what went before.
+    /// A long-lived session resets the backoff.
     @Test func aSessionThatLastedStartsOver() throws {
         var script = PlanScript(links: 1, [try literal(1)])
         for _ in 0..<8 {

@@ -5,7 +5,7 @@ import TunnelSession
 
 @testable import TunnelClient
 
-/// DNS names, and entries that come and go.
+/// DNS names, and entries that are added and removed.
 @Suite struct LinkPlanNamesTests {
     private let name: HostPort
 
@@ -77,7 +77,7 @@ import TunnelSession
             }
             if steps.isEmpty { script.now = script.plan.nextTimer ?? end }
         }
-        // 100 ms, doubled each time up to 15 s, of which a random part may be left out.
+        // The backoff starts at 100 ms and doubles up to 15 s, less a random jitter.
         #expect((8...24).contains(dials))
     }
 

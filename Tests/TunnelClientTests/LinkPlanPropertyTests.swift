@@ -6,7 +6,7 @@ import TunnelSession
 @testable import TunnelClient
 
 @Suite struct LinkPlanPropertyTests {
-    /// Once everything is well: the longest wait for an address that was known to lead elsewhere, and the handshake.
+    /// The recovery time after the last fault: the longest wait for an address known to lead elsewhere, plus the handshake.
     private static let healing = Duration.seconds(75 + 15 + 3)
 
     @Test(arguments: 0..<8)
@@ -17,7 +17,7 @@ import TunnelSession
             world.heal()
             world.run(until: world.script.now + Self.healing)
             #expect(world.script.plan.hotLinks >= world.attainable, "seed \(seed)")
-            // What was one too many for a minute is gone.
+            // Links that were surplus for a minute have been retired.
             world.run(until: world.script.now + .seconds(90))
             #expect((world.attainable...world.links).contains(world.script.plan.hotLinks), "seed \(seed)")
         }

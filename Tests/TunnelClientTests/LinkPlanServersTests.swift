@@ -5,13 +5,13 @@ import TunnelSession
 
 @testable import TunnelClient
 
-/// Who answers: aliases, takeovers, one link too many, servers that are asked for.
+/// Which server answers a dial: aliases, takeovers, surplus links and requested servers.
 @Suite struct LinkPlanServersTests {
     private let three: [HostPort]
 
     init() throws { self.three = try [literal(1), literal(2), literal(3)] }
 
-    // MARK: Who answers
+    // MARK: Server identity
 
     @Test func onlyOneOfTwoAliasesDialledAtOnceGoesOn() throws {
         var script = PlanScript(links: 2, self.three)
@@ -44,7 +44,7 @@ import TunnelSession
         script.fail(dialled[1])
         #expect(script.pass(.seconds(59)).isEmpty)
         #expect(script.pass(.seconds(17)).map(\.endpoint) == [dialled[1]])
-        // It has moved to another server.
+        // The address has moved to another server.
         #expect(script.meet(2, at: dialled[1]) == .go)
     }
 
@@ -105,9 +105,9 @@ import TunnelSession
         }
     }
 
-    // MARK: One too many
+    // MARK: Surplus links
 
-    /// A plan with two links wanted and three up: the last of them usable again after a while.
+    /// A plan that wants two links and has three, because one was unusable for a while.
     private func surplus() throws -> (PlanScript, [Endpoint]) {
         var script = PlanScript(links: 2, self.three)
         var linked = try script.connectAll()
@@ -131,7 +131,7 @@ import TunnelSession
         #expect(script.pass(.seconds(600)).isEmpty)
     }
 
-    /// The others may have it; and if none has, each is asked once.
+    /// Another server may have the service; if none does, each is tried once.
     @Test func besideAServerWhereAServiceIsDownAnotherOneIsWanted() throws {
         var script = PlanScript(links: 1, self.three)
         var linked = try script.connectAll()

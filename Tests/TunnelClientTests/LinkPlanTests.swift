@@ -13,7 +13,7 @@ import TunnelSession
         self.three = try [literal(1), literal(2), literal(3)]
     }
 
-    // MARK: How many, and where
+    // MARK: Choice of endpoints
 
     @Test func theFirstLinksAreDialledAtOnce() throws {
         var script = PlanScript(links: 2, self.three)
@@ -53,7 +53,7 @@ import TunnelSession
         script.begin(second, server: 2)
         script.end(second)
         script.now = script.now + .seconds(1)
-        // One failure each; then two for whichever comes first now.
+        // Each has one failure; the one that is dialled first now gets a second.
         script.fail(try script.firstDial())
         script.now = script.now + .seconds(30)
         let fewest = script.plan.endpoints.min {
@@ -77,7 +77,7 @@ import TunnelSession
         #expect(script.dials().count == 2)
     }
 
-    // MARK: Waiting
+    // MARK: Backoff
 
     @Test func anEndpointThatFailsIsRetriedLaterEachTimeButWithin15Seconds() throws {
         var script = PlanScript(links: 1, [try literal(1)])
@@ -195,7 +195,7 @@ import TunnelSession
         #expect(script.pass(.seconds(10)).isEmpty)
     }
 
-    // MARK: Hurry
+    // MARK: Shortened backoff
 
     @Test func aWaitingConnectionHurriesWhatIsFarOff() throws {
         var script = PlanScript(links: 1, [try literal(1)])

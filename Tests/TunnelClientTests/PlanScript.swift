@@ -9,7 +9,7 @@ import TunnelWire
 /// `10.0.0.N:17000`.
 func literal(_ number: Int) throws -> HostPort { try #require(HostPort("10.0.0.\(number):17000")) }
 
-/// A plan, its clock and its dice, so that a test reads as what happens.
+/// A plan with its clock and random generator, so that a test reads like a script.
 struct PlanScript {
     var plan: LinkPlan
     var rng: SeededGenerator
@@ -21,7 +21,7 @@ struct PlanScript {
         self.plan.setEntries(entries, now: self.now, using: &self.rng)
     }
 
-    /// Everything to do at this moment.
+    /// The steps that are due now.
     mutating func steps() -> [LinkPlan.Step] {
         var steps: [LinkPlan.Step] = []
         while steps.count < 1_000, let step = self.plan.next(now: self.now, using: &self.rng) { steps.append(step) }
@@ -30,7 +30,7 @@ struct PlanScript {
         return steps
     }
 
-    /// The endpoints to dial at this moment; nothing else may be asked for.
+    /// The endpoints to dial now; no other step may be due.
     mutating func dials() -> [Endpoint] {
         self.steps().compactMap { step in
             if case .dial(let endpoint) = step { return endpoint }
@@ -39,20 +39,20 @@ struct PlanScript {
         }
     }
 
-    /// The endpoints to dial at this moment, so many.
+    /// The endpoints to dial now, which must number `count`.
     mutating func dials(_ count: Int) throws -> [Endpoint] {
         let dialled = self.dials()
         try #require(dialled.count == count)
         return dialled
     }
 
-    /// The first endpoint to dial at this moment.
+    /// The first endpoint to dial now.
     mutating func firstDial() throws -> Endpoint {
         let dialled = self.dials()
         return try #require(dialled.first)
     }
 
-    /// Lets time pass as the driver would, and gathers what is dialled on the way; with when.
+    /// Advances the clock as the driver would. Returns the dials with their times.
     mutating func pass(_ span: Duration) -> [(endpoint: Endpoint, at: Instant)] {
         let end = self.now + span
         var dialled = self.dials().map { ($0, self.now) }
@@ -98,7 +98,7 @@ struct PlanScript {
         self.plan.resolved(entry, addresses, now: self.now, using: &self.rng)
     }
 
-    /// Dials the first endpoints and lets every one lead to a server of its own: the numbers are those of the addresses.
+    /// Dials the first endpoints and connects each to its own server, numbered like its address.
     mutating func connectAll() throws -> [Endpoint] {
         let dialled = try self.dials(min(self.plan.links, self.plan.endpoints.count))
         for endpoint in dialled { self.begin(endpoint, server: Self.server(of: endpoint)) }

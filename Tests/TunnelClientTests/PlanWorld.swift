@@ -5,8 +5,8 @@ import TunnelSession
 
 @testable import TunnelClient
 
-/// A small world around a plan: servers that fail in several ways, addresses that lead to them, a name server, and dials
-/// that take their time. It checks at every step what must always hold.
+/// A simulation around a plan: servers that fail in several ways, their addresses, a DNS server, and dials that take time. It
+/// checks the invariants at every step.
 struct PlanWorld {
     enum Health: CaseIterable { case up, down, silent, refusing, full }
 
@@ -33,7 +33,7 @@ struct PlanWorld {
     private var events: [(at: Instant, event: Event)] = []
     private var sessions: [Endpoint: (server: Int, serial: Int)] = [:]
     private var serial = 0
-    /// Since when each endpoint could have been dialled and was needed.
+    /// Since when each endpoint has been needed and eligible for a dial.
     private var neglectedSince: [Endpoint: Instant] = [:]
     private var isHealing = false
 
@@ -61,13 +61,12 @@ struct PlanWorld {
         self.schedule(.fault, within: .seconds(2))
     }
 
-    /// The most sessions there can be once everything is well.
+    /// The maximum number of sessions once all faults are repaired.
     var attainable: Int {
         let reached = self.allEntries.flatMap { self.records[$0] ?? [$0] }.compactMap { self.homes[$0] }
         return min(self.links, Set(reached).count)
     }
 
-    /// Lets the world run until a moment.
     mutating func run(until end: Instant) {
         self.pump()
         while true {
@@ -81,7 +80,7 @@ struct PlanWorld {
         self.script.now = end
     }
 
-    /// From now on nothing fails any more.
+    /// Ends all faults.
     mutating func heal() {
         self.isHealing = true
         for server in self.health.keys { self.health[server] = .up }
@@ -97,7 +96,7 @@ struct PlanWorld {
 
     private mutating func schedule(_ event: Event, after span: Duration) { self.events.append((self.script.now + span, event)) }
 
-    // MARK: What the driver does
+    // MARK: Driver
 
     private mutating func pump() {
         let steps = self.script.steps()
@@ -177,7 +176,7 @@ struct PlanWorld {
         }
     }
 
-    // MARK: What goes wrong
+    // MARK: Faults
 
     private mutating func fault() {
         guard !self.isHealing else { return }
@@ -207,7 +206,7 @@ struct PlanWorld {
         }
     }
 
-    /// Another server has this address now; sessions with the one before cannot go on there.
+    /// Moves an address to another server, where sessions with the previous one cannot resume.
     private mutating func moveAddress() {
         let addresses = self.homes.keys.sorted { $0.description < $1.description }
         guard let address = addresses.randomElement(using: &self.dice) else { return }
@@ -229,7 +228,7 @@ struct PlanWorld {
         }
     }
 
-    // MARK: What must always hold
+    // MARK: Invariants
 
     private mutating func check() {
         let plan = self.script.plan
@@ -252,7 +251,7 @@ struct PlanWorld {
             }
             let since = self.neglectedSince[endpoint] ?? self.script.now
             self.neglectedSince[endpoint] = since
-            // The longest wait, the spread of a replacement, and what the others before it may take.
+            // The maximum backoff, the jitter of a replacement, and the time that the endpoints before it may take.
             let limit = Duration.seconds(15 + 2) + LinkPlan.attemptDelay * known.count
             #expect(self.script.now - since <= limit, "seed \(self.seed): \(endpoint) is neglected")
             #expect(plan.nextTimer != nil, "seed \(self.seed): a link is missing and nothing will be done about it")

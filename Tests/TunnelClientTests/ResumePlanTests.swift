@@ -90,7 +90,7 @@ import TunnelSession
         }
     }
 
-    /// A network that is silent for a while and then back: somebody must dial soon after, and not in the pauses of the kernel.
+    /// After a silent outage, a new dial must follow soon instead of waiting for the kernel's SYN backoff.
     @Test mutating func aNetworkThatComesBackIsMetWithinASecondWheneverThatIs() {
         for _ in 0..<200 {
             var (now, starts) = (Duration.zero, [Duration.zero])

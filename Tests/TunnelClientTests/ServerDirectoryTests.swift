@@ -61,7 +61,7 @@ import Testing
         #expect(directory.expire(at: self.start + 7 * Self.day) == false)
         directory.heard(from: "c1", at: self.start + 7 * Self.day)
         #expect(directory.expire(at: self.start + 14 * Self.day) == false)
-        // The same announcement again says that it is alive, too.
+        // A repeated announcement also shows that the server is alive.
         directory.learn(
             self.announcement(1, [("c2", [try literal(2)])]), from: "c1", instance: Self.life, at: self.start + 14 * Self.day)
         #expect(directory.expire(at: self.start + 21 * Self.day) == false)

@@ -7,7 +7,7 @@ import TunnelWire
 @testable import ClusterEmbedded
 @testable import TunnelServer
 
-/// A server that is gone for good leaves nothing behind.
+/// A permanently removed server leaves no state behind.
 @Suite struct ForgottenServerTests {
     private var dials = ControlDials()
     private var rng = SystemRandomNumberGenerator()

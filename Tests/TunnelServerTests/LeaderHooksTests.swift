@@ -16,7 +16,7 @@ import Testing
             onLeader: ["/bin/sh", "-c", "echo $GOTUNNEL_TERM >> \(terms); until [ -e \(end) ]; do sleep 0.01; done"],
             onFollower: [], server: "a", logger: Logger(label: "test"))
         hooks.run(.leader, term: 5)
-        // Without a suspension: among hundreds of tests that could last longer than a command may.
+        // Blocks instead of suspending: among hundreds of tests, a suspension could outlast the hook's timeout.
         while !FileManager.default.fileExists(atPath: terms) { usleep(1_000) }
         hooks.run(.follower, term: 6)
         hooks.run(.leader, term: 7)

@@ -12,7 +12,7 @@ import TunnelSession
     @Test func anOrdinaryShareIsNoReason() {
         #expect(self.isHoarder(300) && self.isHoarder(65))
         #expect(!self.isHoarder(64))
-        // One fast transfer fills its replay buffer and its windows, 16 MiB each, which may be all that a small budget has.
+        // One fast transfer fills its replay buffer and its windows, 16 MiB each, which may use up a small budget.
         #expect(!self.isHoarder(32, of: 16))
     }
 

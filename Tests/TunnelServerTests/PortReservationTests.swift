@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import TunnelServer
 
-/// Fixed ports whose clients are away, on servers that hear of each other late.
+/// Fixed ports whose clients are disconnected, on servers that exchange state with a delay.
 @Suite struct PortReservationTests {
     private struct Server {
         let name: String
@@ -60,7 +60,7 @@ import TunnelWire
         #expect(self.a.table.conflict(on: 20_001, for: renamed) == nil && self.a.table.claimedAt(20_001, by: renamed) == 10)
     }
 
-    /// Every session begins with one, and a server's rules may forbid a port by mistake.
+    /// Every session begins with an empty record, and a server's rules may forbid a port by mistake.
     @Test mutating func anEmptyRecordGivesNothingUp() {
         self.reserveForW1()
         self.a.hear("w1", [], from: "a", at: 30)
@@ -96,7 +96,7 @@ import TunnelWire
     @Test mutating func aServerThatWasDownDoesNotUndoARelease() {
         self.reserveForW1()
         self.b.merge(self.a, at: 30)
-        // By a clock that is behind.
+        // The releasing server's clock is behind.
         #expect(self.a.table.release(20_001, time: 5) == .released(client: "w1"))
         self.a.merge(self.b, at: 50)
         self.b.merge(self.a, at: 50)
@@ -107,7 +107,7 @@ import TunnelWire
     @Test mutating func aPortInUseIsNotReleased() {
         self.a.register("w1", [20_001], at: 10)
         #expect(self.a.table.release(20_001, time: 20) == .inUse(PortHolder(client: "w1", exposure: "e20001")))
-        // Not by a server that is cut off from the client's either.
+        // Nor can a server that is partitioned from the client's server release it.
         self.b.merge(self.a, at: 30)
         #expect(self.b.table.release(20_001, time: 40) == .released(client: "w1"))
         self.a.merge(self.b, at: 50)
@@ -139,7 +139,7 @@ import TunnelWire
         #expect(self.b.table.reservations.active(of: "w1").count == Limits.exposures)
     }
 
-    /// Each change is published and merged by the others: that has to end.
+    /// Each change is published and merged by the other servers, which must terminate.
     @Test(arguments: 0..<20 as Range<UInt64>) func copiesConverge(seed: UInt64) {
         var servers = ["a", "b", "c"].map { Server(name: $0) }
         var state = seed

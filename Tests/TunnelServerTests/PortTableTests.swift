@@ -84,7 +84,7 @@ import TunnelWire
         #expect(self.table.takeChanged() == [20_001])
     }
 
-    /// A client names all of its ports again whenever one of its targets is up or down.
+    /// A client registers all its ports again whenever one of its targets goes up or down.
     @Test mutating func onlyPortsThatDifferCountAsChanged() {
         let source = PortTable.Source(server: "a", client: "w1")
         let changes = [[true, true, true], [true, true, true], [true, false, true]].map { health in

@@ -34,7 +34,7 @@ import TunnelWire
         for flags in UInt8(3)...255 { #expect(refusal(try Gossip.decode([flags, 0, 0, 0, 0])) == .malformed) }
         let tooLong = [UInt8](repeating: 0, count: ClusterLimits.controlMessage + 1)
         #expect(refusal(try ClusterFrame.decode(tooLong)) == .tooLong)
-        // CLUSTER has no place in a session.
+        // CLUSTER is not allowed in a session.
         #expect(refusal(try ControlMessage(.cluster, payload: ByteBuffer())) == .unexpected)
         for type in [FrameType.cluster, .gossip] {
             #expect(refusal(try FrameHeader(stream: 0, type: type, length: 65_537).check()) == .tooLong)

@@ -3,10 +3,10 @@ import Support
 import Testing
 import TunnelWire
 
-/// The two promises of the decoder: it does not matter how bytes are cut into reads, and it does not matter where a link
-/// is cut, as long as the next one goes on from the count.
+/// The decoder's two guarantees: its output depends neither on how bytes are split into reads nor on where a link is cut, as long
+/// as the next link resumes from the received count.
 @Suite struct DecoderPropertyTests {
-    /// One conversation of every kind of frame, cut in two reads at many places, and then in reads of one byte.
+    /// A conversation with every kind of frame, split into two reads at many offsets, and then into one-byte reads.
     @Test func anySplitGivesTheSameFrames() {
         var random = SeededGenerator(seed: 1)
         let wire = Traffic(frames: 20, using: &random).link(after: 0, using: &random).bytes
@@ -18,7 +18,8 @@ import TunnelWire
         #expect(FrameDecoderCheck.compare(wire: Array(wire.prefix(500)), steps: Array(repeating: single, count: 500)) == nil)
     }
 
-    /// The reference has a table of its own. A type that only one of the two knows shows here, not by the luck of a fuzzer.
+    /// The reference decoder has its own table of types. This finds a type that only one of the two knows without relying on
+    /// fuzzing.
     @Test(arguments: [false, true], [StreamID(0), 1])
     func bothDecodersJudgeEveryTypeAlike(isHandshake: Bool, stream: StreamID) {
         for type in (UInt8.min...UInt8.max).map(FrameType.init) {
@@ -42,8 +43,8 @@ import TunnelWire
         #expect(FrameDecoderCheck.compare(wire: wire, steps: steps) == nil)
     }
 
-    /// Links break at random bytes until all has arrived: about ten thousand cuts over all seeds. Every sequenced frame
-    /// comes out once and in order, and of the unsequenced ones those that arrived whole.
+    /// Links break at random bytes until everything has arrived: about ten thousand cuts over all seeds. Every sequenced frame is
+    /// decoded once and in order, as is every unsequenced frame that arrived whole.
     @Test(arguments: UInt64(1)...400)
     func cutLinksLoseNothing(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
@@ -57,7 +58,7 @@ import TunnelWire
             try #require(links < 2_000, "the count does not come to its end")
             let before = decoder.received
             let link = traffic.link(after: Int(before), using: &random)
-            // Short links most of the time; the more of them break, the longer they live, so that an end comes.
+            // Mostly short links. They live longer the more of them break, so that the test terminates.
             let cut = Int.random(in: 0...min(link.bytes.count, 60 + links * 40), using: &random)
             expectedUnsequenced += link.unsequencedFrames(within: cut)
             var rest = link.bytes.prefix(cut)
@@ -79,7 +80,7 @@ import TunnelWire
         #expect(decoder.heldBytes == 0)
     }
 
-    /// One cut at every byte of a conversation, and what comes after it.
+    /// Cuts a conversation at every byte in turn, and resumes it.
     @Test func aCutAtEveryByte() throws {
         var random = SeededGenerator(seed: 7)
         let traffic = Traffic(frames: 14, using: &random)

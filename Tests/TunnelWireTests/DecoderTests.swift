@@ -4,7 +4,7 @@ import TunnelWire
 
 /// The rules of the decoder, one by one.
 @Suite struct DecoderTests {
-    // MARK: Data is passed on as it comes
+    // MARK: Data is streamed
 
     @Test func dataIsNotGathered() throws {
         var decoder = FrameDecoder()
@@ -37,7 +37,7 @@ import TunnelWire
         + [(0x41, 512), (0x42, 512), (0x43, 512), (0x44, 512), (0x50, 4_096), (0x51, 1_024), (0x52, 1_024)]
         + [(0x80, 65_536), (0xBF, 65_536), (0xC0, 512), (0xC1, 65_536), (0xFF, 65_536)]
 
-    /// The header alone decides: no byte of a payload that is too long is waited for.
+    /// An oversized frame is refused on its header alone, without waiting for its payload.
     @Test(arguments: Self.limits)
     func anOverLongPayloadIsRefusedByItsHeader(type: UInt8, limit: Int) throws {
         let stream: StreamID = (0x01...0x08).contains(type) ? 1 : 0
@@ -57,7 +57,7 @@ import TunnelWire
         #expect(decoder.heldBytes == 0, "nothing is set aside for bytes that have not come")
     }
 
-    /// Only the payload of the frame at hand is kept, and never more than its type allows.
+    /// Only the current frame's payload is buffered, and never more than its type allows.
     @Test func heldBytesAreThoseOfOneFrame() throws {
         var decoder = FrameDecoder()
         let frame = rawFrame(0x10, Array(repeating: 9, count: 65_536))
@@ -95,7 +95,7 @@ import TunnelWire
         #expect(decoder.received == (isCounted ? 11 : 0))
     }
 
-    /// PEERS is optional and known here: counted and continued like every sequenced frame, and handed over, not skipped.
+    /// PEERS is optional but known: it is counted and resumed like every sequenced frame, and delivered instead of skipped.
     @Test func aCutOptionalFrameThatIsKnownGoesOnAndComesOut() throws {
         let peers = Peers(version: 7, servers: [PeerServer(name: "a", addresses: [PeerAddress(host: "::1", port: 1)])])
         let frame = peers.frame().bytes
@@ -133,7 +133,7 @@ import TunnelWire
         #expect(refusal(try decoder.take(rawFrame(type, stream: 1))) == .unexpected)
     }
 
-    /// Before a peer has proved anything, only HELLO, PROOF, WELCOME and CLOSE are taken, and nothing else is even skipped.
+    /// Before authentication, only HELLO, PROOF, WELCOME and CLOSE are accepted; other types are not even skipped.
     @Test(arguments: UInt8.min...UInt8.max)
     func onlyHandshakeFramesInAHandshake(type: UInt8) throws {
         let stream: StreamID = (0x01...0x08).contains(type) ? 1 : 0

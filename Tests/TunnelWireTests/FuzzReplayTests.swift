@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Runs the inputs that the fuzz targets start from, and every input that ever broke one, through the same checks.
+/// Runs the fuzz targets' checks on their seed corpora and regression inputs.
 @Suite struct FuzzReplayTests {
     @Test(arguments: ["FrameDecoderFuzz", "HandshakeMessagesFuzz", "ControlMessagesFuzz", "ClusterMessagesFuzz"])
     func replay(target: String) throws {
@@ -20,7 +20,7 @@ import Testing
         }
     }
 
-    /// The files of one folder in a stable order; none when the folder does not exist.
+    /// The files of a directory in a stable order; empty if it does not exist.
     private static func inputs(_ folder: String, _ target: String) throws -> [URL] {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../Fuzz").standardized
         let directory = root.appendingPathComponent(folder).appendingPathComponent(target)

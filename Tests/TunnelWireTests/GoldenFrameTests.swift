@@ -2,8 +2,8 @@ import NIOCore
 import Testing
 import TunnelWire
 
-/// Frames written out by hand from the description of the protocol: another implementation can be checked against them.
-/// Each is encoded to exactly these bytes and decoded back to the same value.
+/// Frames transcribed from the protocol specification, against which another implementation can be checked. Each is encoded to
+/// exactly these bytes and decoded back to the same value.
 @Suite struct GoldenFrameTests {
     private static let installation = WireID(high: 0x0001_0203_0405_0607, low: 0x0809_0A0B_0C0D_0E0F)
     private static let instance = WireID(high: 0x1011_1213_1415_1617, low: 0x1819_1A1B_1C1D_1E1F)
@@ -190,7 +190,7 @@ import TunnelWire
         #expect(FrameType.move.isOptional && FrameType.move.isSequenced && FrameType.move.isKnown)
     }
 
-    /// The same frames as in section 14 of the protocol's description.
+    /// The frames in section 14 of the protocol specification.
     @Test func peersAndMoveAsDescribed() throws {
         try self.check(
             Peers(

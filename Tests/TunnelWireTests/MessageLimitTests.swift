@@ -3,9 +3,9 @@ import Support
 import Testing
 import TunnelWire
 
-/// What a hostile or broken peer may put into a message, and what becomes of it.
+/// How messages from a hostile or broken peer are handled.
 @Suite struct MessageLimitTests {
-    /// Every message that ends before its last field does is malformed, at whichever byte it ends.
+    /// A message truncated at any byte before the end of its last field is malformed.
     @Test func truncatedAnywhere() throws {
         try self.truncate(
             Hello(
@@ -66,7 +66,7 @@ import TunnelWire
         #expect(refusal(try Services.decode(hex("0001") + bytes + [0])) == .malformed)
         #expect(refusal(try Register.decode(hex("0000000000000001 0001") + bytes + [0, 0, 0])) == .malformed)
         #expect(refusal(try Move.decode(bytes)) == .malformed)
-        // In PEERS alone an empty name has a meaning: not known yet.
+        // Only PEERS allows an empty name, which means "not known yet".
         let expected: WireError.Kind? = name.isEmpty ? nil : .malformed
         #expect(refusal(try Peers.decode(hex("0000000000000001 0001") + bytes + [0])) == expected)
     }
@@ -158,7 +158,7 @@ import TunnelWire
 
     // MARK: Lists
 
-    /// The count is refused before a single entry is read, so it cannot make anyone reserve memory.
+    /// The count is refused before any entry is read, so it cannot force an allocation.
     @Test(arguments: [1_025, 65_535])
     func aListThatIsTooLongIsRefused(count: Int) {
         let word = [UInt8(count >> 8), UInt8(count & 255)]
@@ -172,7 +172,7 @@ import TunnelWire
         #expect(try Register.decode(hex("0000000000000001 0400") + entries).exposures.count == 1_024)
     }
 
-    /// Whatever a list holds, its frame is one that a reader takes.
+    /// Whatever a list holds, its frame is valid for the receiver.
     @Test func listsFitIntoAFrame() throws {
         let name = String(repeating: "a.", count: 126) + "a"
         let port = UInt16(20_000)
@@ -213,7 +213,7 @@ import TunnelWire
         #expect(try Peers.decode(version + hex("0001 01 61 08") + addresses).servers.first?.addresses.count == 8)
     }
 
-    /// What is announced is cut to what a reader takes: the first servers, the first addresses of each, one frame.
+    /// An announcement is truncated to the receiver's limits: the first servers, the first addresses of each, one frame.
     @Test func announcedServersFitIntoAFrame() throws {
         let name = String(repeating: "a.", count: 126) + "a"
         let addresses = (1...20).map { PeerAddress(host: "10.0.0.\($0)", port: 17_000) }

@@ -5,7 +5,7 @@ import Support
 import Testing
 import TunnelWire
 
-/// Entries, digests and deltas of the registry come out as they went in, and nothing else gets in.
+/// Registry entries, digests and deltas round-trip, and invalid ones are refused.
 @Suite struct RegistryRecordsTests {
     @Test func messagesComeBackAsTheyWent() throws {
         for seed in UInt64(1)...300 {
@@ -79,7 +79,7 @@ import TunnelWire
         #expect(refusal(try buffer.readPackedName("name")) == .malformed)
     }
 
-    /// 64 KiB of REGISTER, with as many exposures as there may be, each with a fixed port.
+    /// A 64 KiB REGISTER with the maximum number of exposures, each with a fixed port.
     @Test(arguments: [1_024, 700, 254]) func theLargestRegistrationFitsIntoAFrame(count: Int) throws {
         let length = min(Limits.name, (Limits.framePayload - 10) / count - 4)
         let exposures = (0..<count).map { number in

@@ -3,7 +3,7 @@ import Support
 import Testing
 import TunnelWire
 
-/// Random messages come out of the decoder as they went into the encoder, whatever a later version appends to them.
+/// Random messages round-trip, whatever a later version appends to them.
 @Suite struct RoundTripTests {
     private func check<Message: WirePayload & Equatable>(_ message: Message, _ random: inout SeededGenerator) throws {
         let payload = message.payload().bytes
@@ -114,7 +114,7 @@ import TunnelWire
         #expect(WireID(bytes: [1, 2, 3]) == nil)
     }
 
-    /// A code that a later version adds is not an error here, it is read as the least specific one.
+    /// A code added by a later version is not an error; it is read as the least specific code.
     @Test func codesOfALaterVersion() throws {
         #expect(try Refusal.decode(hex("ffff 00")).code == .other)
         #expect(try Reset.decode(hex("ffff")).code == .other)

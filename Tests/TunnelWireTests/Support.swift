@@ -28,7 +28,7 @@ extension SeededGenerator {
     mutating func wireID() -> WireID { WireID.random(using: &self) }
 }
 
-/// Bytes written as hexadecimal digits, with spaces and line breaks where they help the eye.
+/// Parses hex digits, ignoring spaces and line breaks.
 func hex(_ digits: String) -> [UInt8] {
     let digits = digits.filter { !$0.isWhitespace }
     var bytes: [UInt8] = []
@@ -44,7 +44,7 @@ extension ByteBuffer {
     var bytes: [UInt8] { Array(self.readableBytesView) }
 }
 
-/// A frame of any type with any payload, as the wire carries it.
+/// The wire encoding of a frame with any type and payload.
 func rawFrame(_ type: UInt8, stream: StreamID = 0, _ payload: [UInt8] = []) -> [UInt8] {
     var buffer = ByteBuffer()
     buffer.writeInteger(FrameHeader(stream: stream, type: FrameType(rawValue: type), length: payload.count).packed)
@@ -53,7 +53,7 @@ func rawFrame(_ type: UInt8, stream: StreamID = 0, _ payload: [UInt8] = []) -> [
 }
 
 extension FrameDecoder {
-    /// Feeds the bytes and takes all that is ready.
+    /// Feeds the bytes and returns all decoded frames.
     mutating func take(_ bytes: some Sequence<UInt8>) throws(WireError) -> [DecodedFrame] {
         self.feed(ByteBuffer(bytes: bytes))
         var frames: [DecodedFrame] = []
@@ -76,7 +76,7 @@ extension Destination {
     }
 }
 
-/// The kind of the wire error that an expression throws, nil when it throws none.
+/// The kind of wire error that an expression throws; nil if it succeeds.
 func refusal<T>(_ expression: @autoclosure () throws -> T) -> WireError.Kind? {
     do {
         _ = try expression()

@@ -2,9 +2,9 @@ import NIOCore
 import Support
 import TunnelWire
 
-/// A random conversation: what one end sends, frame by frame, with the frames that no version of the protocol knows yet.
+/// A random conversation: the frames that one end sends, including types that no protocol version defines yet.
 struct Traffic {
-    /// Whole sequenced frames in the order of their sequence.
+    /// Complete sequenced frames, in order.
     var sequenced: [[UInt8]] = []
 
     /// The bytes that are counted and replayed.
@@ -43,7 +43,7 @@ struct Traffic {
         return Peers(version: random.next(), servers: servers)
     }
 
-    /// The type of a sequenced frame that may name any stream, because nobody here knows it.
+    /// A sequenced frame type that is unknown to the decoder and may therefore name any stream.
     private static func unknownOptionalType(using random: inout SeededGenerator) -> UInt8 {
         (UInt8(0x80)...0xBF).filter { ![0x95, 0x96, 0x98, 0x99, 0x9A, 0x9B].contains($0) }.randomElement(using: &random) ?? 0x80
     }
@@ -58,8 +58,8 @@ struct Traffic {
         }
     }
 
-    /// What a fresh link carries to a receiver that has `received` bytes: the rest of the frame it was cut in, then the
-    /// frames after it, with unsequenced ones between frames.
+    /// What a new link carries to a receiver that has `received` bytes: the rest of the interrupted frame, then the following
+    /// frames, with unsequenced ones in between.
     func link(after received: Int, using random: inout SeededGenerator) -> LinkBytes {
         var link = LinkBytes()
         var start = 0
@@ -77,7 +77,7 @@ struct Traffic {
     }
 }
 
-/// The bytes of one link and where its unsequenced frames lie in them.
+/// The bytes of one link, and the positions of its unsequenced frames.
 struct LinkBytes {
     var bytes: [UInt8] = []
     private var unsequenced: [Range<Int>] = []
@@ -87,13 +87,13 @@ struct LinkBytes {
         self.bytes += frame
     }
 
-    /// The unsequenced frames of known types that lie whole within the first `count` bytes.
+    /// The unsequenced frames of known types that fit entirely within the first `count` bytes.
     func unsequencedFrames(within count: Int) -> [[UInt8]] {
         self.unsequenced.filter { $0.upperBound <= count }.map { Array(self.bytes[$0]) }.filter { $0[4] & 0x80 == 0 }
     }
 }
 
-/// Collects what comes out of a decoder: data as one run per stream, the unsequenced frames apart.
+/// Collects a decoder's output: data concatenated per stream, and the unsequenced frames separately.
 struct Collector {
     private(set) var sequenced: [ReferenceDecoder.Item] = []
     private(set) var unsequenced: [[UInt8]] = []

@@ -9,7 +9,7 @@ import Testing
 /// Damage that TLS cannot see, because it happens to whole messages above it.
 @Suite("Verification of HTTP bodies")
 struct HTTPIntegrityTests {
-    /// The blocks of a body in the order in which they arrive, where 3 is the trailer, and the error that they amount to.
+    /// A body's blocks in arrival order, where 3 is the trailer, and the expected error.
     static let bodies: [([Int], Observation.Harm?)] = [
         ([0, 1, 2, 3], nil), ([0, 2, 3], .lost), ([0, 1, 3], .lost), ([0, 1, 2], .lost), ([0, 1, 1, 2, 3], .repeated),
         ([0, 2, 1, 3], .reordered),

@@ -10,7 +10,7 @@ struct KubectlTests {
 
     // MARK: Programs
 
-    @Test("programs are found in the order of the path, and those that are missing are named")
+    @Test("programs are found in PATH order, and missing ones are named")
     func programs() {
         let there: Set<String> = ["/a/kubectl", "/b/kubectl", "/b/etcd", "/b/kube-apiserver", "/b/openssl", "kubectl"]
         #expect(
@@ -29,7 +29,7 @@ struct KubectlTests {
 
     // MARK: Arguments
 
-    @Test("every request has its configuration and its limit; a watch has no limit")
+    @Test("every request has its kubeconfig and a timeout; a watch has no timeout")
     func arguments() {
         let base = ["/bin/kubectl", "--kubeconfig", "/f/k", "--cache-dir", "/f/k.cache"]
         for command in [
@@ -58,9 +58,9 @@ struct KubectlTests {
         )
     }
 
-    // MARK: What is read
+    // MARK: Output
 
-    @Test("watch output is told from error messages")
+    @Test("watch output is distinguished from error messages")
     func ticks() {
         #expect(KubectlTick("MODIFIED 17 1234.5").map { [Double($0.number), $0.at] } == [17, 1234.5])
         #expect(KubectlTick("ADDED 0 0")?.number == 0)

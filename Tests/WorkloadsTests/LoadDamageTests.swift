@@ -26,15 +26,15 @@ extension LoadTests {
     }
 }
 
-/// Passes connections on and changes one byte of each, 64 KiB after its beginning.
+/// Relays connections and corrupts one byte of each, at offset 64 KiB.
 private final class ChangingRelay: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private let other: any Channel
-    /// How many bytes come before the one that is changed; nil: none is.
+    /// Bytes left before the corrupted one; nil if none is to be corrupted.
     private var left: Int?
 
-    /// - Parameter isForDialer: whether what goes to the end that dialled is changed, or what comes from it.
+    /// - Parameter isForDialer: whether to corrupt the data sent to the dialer, or the data sent by it.
     static func start(to target: SocketAddress, isForDialer: Bool) async throws -> any Channel {
         try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelInitializer { near in

@@ -50,14 +50,14 @@ struct PatternTests {
         }
     }
 
-    @Test("swapped blocks are told from lost ones", arguments: [16, 1_024, 16_000])
+    @Test("swapped blocks are distinguished from lost ones", arguments: [16, 1_024, 16_000])
     func reordered(_ size: Int) {
         let sent = self.bytes(40_000)
         let (start, middle, end) = (64, 64 + size, 64 + 2 * size)
         #expect(self.damage([sent[..<start], sent[middle..<end], sent[start..<middle], sent[end...]].joined()) == .reordered)
     }
 
-    @Test("bytes changed in place are told from moved ones", arguments: [1, 8, 1_000])
+    @Test("bytes changed in place are distinguished from moved ones", arguments: [1, 8, 1_000])
     func changed(_ count: Int) {
         var bytes = self.bytes(8_000)
         for index in 333..<333 + count { bytes[index] ^= 0x11 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Workloads
 
-@Suite("Plans and results of traffic")
+@Suite("Traffic plans and results")
 struct TrafficPlanTests {
     @Test("streams finish spread over the range, the first and the last at its ends")
     func finishes() throws {

@@ -87,7 +87,7 @@ struct TrafficRequestTests {
         #expect(try await traffic.run().requests.isEmpty)
     }
 
-    @Test("health checks are counted apart from requests")
+    @Test("health checks are counted separately from requests")
     func probes() throws {
         let counters = BackendCounters()
         func ask(_ paths: [String]) throws -> [String] {
@@ -112,7 +112,7 @@ struct TrafficRequestTests {
         let counted = try JSONDecoder().decode(BackendStats.self, from: Data(#require(stats.first).utf8))
         #expect(counted == counters.stats)
         #expect(counted.requests == 2)
-        // One that asked for objects, and one that asked for nothing.
+        // One connection that requested objects, and one that requested nothing.
         #expect(counted.httpsConnections == 2)
         #expect(counted.probeConnections == 2)
     }

@@ -64,12 +64,12 @@ struct TrafficStreamTests {
             let traffic = StreamTraffic(
                 plan(backend.patternAddress, count: 1, finishAfter: .seconds(1) ... .seconds(1), isPaceForBoth: true))
             let streams = try await traffic.run().streams
-            // One write of the backend's own pace would be 8 bytes.
+            // One write at the backend's default pace would be 8 bytes.
             #expect(streams.allSatisfy { $0.end == .finished && $0.bytesDown > 1_000 }, "\(streams)")
         }
     }
 
-    @Test("stalls are kept by the second in which they ended")
+    @Test("stalls are recorded under the second in which they ended")
     func stalls() {
         var record = StallRecord()
         #expect(record.milliseconds.isEmpty)

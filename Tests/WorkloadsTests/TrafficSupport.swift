@@ -4,7 +4,7 @@ import Testing
 
 @testable import Workloads
 
-/// Any free port of loopback.
+/// An ephemeral port on loopback.
 func loopback() throws -> SocketAddress { try SocketAddress(ipAddress: "127.0.0.1", port: 0) }
 
 /// Waits for a condition, for at most 20 s.
@@ -39,7 +39,7 @@ func withBackend<Result>(
     }
 }
 
-/// A listener on loopback that does one thing with each connection.
+/// A loopback listener that handles every connection in the same way.
 struct Listener {
     let channel: any Channel
     let address: SocketAddress
@@ -61,9 +61,9 @@ enum Tampering: Sendable {
     case flip(at: Int)
     case lose(at: Int, count: Int)
     case `repeat`(at: Int, count: Int)
-    /// FIN in place of everything from there on.
+    /// Sends FIN instead of the data from this offset on.
     case end(at: Int)
-    /// RST in place of everything from there on.
+    /// Sends RST instead of the data from this offset on.
     case reset(at: Int)
 }
 
@@ -82,7 +82,7 @@ func withRelay<Result>(
             }
             .connect(to: target)
         connecting.whenFailure { _ in near.close(promise: nil) }
-        // Nothing is read before there is somewhere to send it.
+        // Reading starts only once the other side is connected.
         try near.syncOptions?.setOption(.autoRead, value: false)
         connecting.whenSuccess { _ in
             near.setOption(.autoRead, value: true).whenFailure { _ in near.close(promise: nil) }

@@ -20,7 +20,7 @@ struct FileID: Equatable {
 }
 
 enum Descriptors {
-    /// A regular file without a name.
+    /// An anonymous regular file.
     static func file() throws -> CInt {
         var template = Array("/tmp/gotunnel-test-XXXXXX".utf8CString)
         let descriptor = mkstemp(&template)
@@ -41,7 +41,7 @@ enum Descriptors {
         return descriptor
     }
 
-    /// Both ends of a Unix stream.
+    /// A pair of connected Unix stream sockets.
     static func pair() throws -> (CInt, CInt) {
         var ends: [CInt] = [0, 0]
         guard socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue), 0, &ends) == 0 else { throw Failure("socketpair") }

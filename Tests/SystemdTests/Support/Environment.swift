@@ -1,6 +1,6 @@
 import Glibc
 
-/// The variables that systemd gives to a service, set for the time of a test.
+/// The environment variables that systemd gives a service, set for the duration of a test.
 enum Environment {
     static let names = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"]
 

@@ -2,7 +2,7 @@ import Foundation
 import Glibc
 import Synchronization
 
-/// Listens where systemd would, and keeps what it hears.
+/// Listens on a notify socket in place of systemd and records the messages.
 final class FakeManager: Sendable {
     struct Message {
         let text: String
@@ -22,7 +22,7 @@ final class FakeManager: Sendable {
     private let answersBarriers: Bool
     private let ended = DispatchSemaphore(value: 0)
 
-    /// - Parameter answersBarriers: whether a barrier's descriptor is closed at once, as systemd does it.
+    /// - Parameter answersBarriers: whether a barrier's descriptor is closed at once, as systemd does.
     init(_ place: Place = .abstract, answersBarriers: Bool = true) throws {
         let name = "gotunnel-test-\(getpid())-\(UInt32.random(in: 0 ... .max))"
         self.address = place == .path ? "\(NSTemporaryDirectory())/\(name)" : "@\(name)"
@@ -33,7 +33,7 @@ final class FakeManager: Sendable {
         thread.start()
     }
 
-    /// All messages so far; barriers too.
+    /// All messages so far, including barriers.
     var heard: [Message] { self.messages.withLock { $0 } }
     var texts: [String] { self.heard.map(\.text) }
 
@@ -63,7 +63,7 @@ final class FakeManager: Sendable {
             var request = pollfd(fd: self.descriptor, events: Int16(POLLIN), revents: 0)
             guard poll(&request, 1, 20) == 1, let message = self.next() else { continue }
             let isBarrier = message.text == "BARRIER=1" && self.answersBarriers
-            // Noted before it is answered: who waits for the answer finds it.
+            // Recorded before it is answered, so that a caller waiting for the answer sees the message.
             self.messages.withLock { $0.append(isBarrier ? Message(text: message.text, descriptors: []) : message) }
             if isBarrier { for one in message.descriptors { close(one) } }
         }

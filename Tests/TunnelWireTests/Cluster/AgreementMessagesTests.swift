@@ -5,7 +5,7 @@ import Support
 import Testing
 import TunnelWire
 
-/// The messages of elections, assignments and duties come out as they went in, and nothing else gets in.
+/// The messages of elections, assignments and duties round-trip, and invalid ones are refused.
 @Suite struct AgreementMessagesTests {
     private func bytes(_ message: ClusterMessage) -> ByteBuffer {
         var buffer = ByteBuffer()
@@ -61,7 +61,7 @@ import TunnelWire
 
     // MARK: Bytes
 
-    /// Servers of two versions have to understand each other.
+    /// The encoding must stay compatible between versions.
     @Test func theirBytes() throws {
         let voter = Voter(name: "ab", id: WireID(high: 1, low: 2))
         let id = hex("0000000000000001 0000000000000002")
@@ -104,9 +104,9 @@ import TunnelWire
         #expect(refusal(try self.read(hex("04 07 0000000000000001 01 0000") + holder)) == .malformed)
     }
 
-    // MARK: Bounds
+    // MARK: Limits
 
-    /// A length that a peer says is checked before anything is made of it.
+    /// A length from a peer is validated before it is used.
     @Test func listsHaveBounds() {
         let ballot = [UInt8](repeating: 0, count: 16)
         #expect(refusal(try self.read(hex("04 03") + ballot + ballot + hex("41"))) == .tooLong)
@@ -119,7 +119,7 @@ import TunnelWire
         #expect(refusal(try self.read(hex("04 04") + ballot + noVoters + hex("0000 00000000 00010000"))) == .tooLong)
     }
 
-    /// What only goes up by one cannot be near its end.
+    /// A counter that only grows by one cannot be near overflow.
     @Test func countersHaveBounds() {
         let none = [UInt8](repeating: 0, count: 8)
         let huge = hex("4000000000000001")
@@ -127,7 +127,7 @@ import TunnelWire
         #expect(refusal(try self.read(hex("04 04") + none + none + hex("00") + huge + hex("0000"))) == .malformed)
     }
 
-    /// What a full write takes fits into one message of the control link.
+    /// The largest write fits into one message of the control link.
     @Test func theLargestWriteFits() {
         let label = String(repeating: "a", count: 63)
         let name = [label, label, label, String(repeating: "a", count: 61)].joined(separator: ".")
@@ -139,7 +139,7 @@ import TunnelWire
         #expect(message.readableBytes <= ClusterLimits.controlMessage)
     }
 
-    /// Urgent messages never wait behind a state, which can be large.
+    /// Urgent messages never wait behind a snapshot, which can be large.
     @Test func onlyStatesTakeTheDataLane() {
         for seed in UInt64(1)...300 {
             var random = SeededGenerator(seed: seed)

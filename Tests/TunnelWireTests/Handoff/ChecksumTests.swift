@@ -4,7 +4,7 @@ import Testing
 @testable import TunnelWire
 
 @Suite struct ChecksumTests {
-    /// The examples of RFC 3720, appendix B.4, and the check value that catalogues of checksums give.
+    /// The examples of RFC 3720, appendix B.4, and the standard check value from CRC catalogues.
     @Test func knownValues() {
         #expect(Self.checksum(Array("123456789".utf8)) == 0xE306_9283)
         #expect(Self.checksum([UInt8](repeating: 0, count: 32)) == 0x8A91_36AA)
@@ -14,7 +14,7 @@ import Testing
         #expect(Checksum().value == 0)
     }
 
-    /// Eight bytes at a time, or fewer: where the bytes are cut makes no difference.
+    /// The checksum processes up to eight bytes at a time, but does not depend on how the input is split.
     @Test func piecesMakeNoDifference() {
         var random = SeededGenerator(seed: 1)
         let bytes = random.bytes(40)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import TunnelWire
 
-/// A handoff that is not what was written is refused, and never trapped upon.
+/// A corrupted handoff is refused and never causes a trap.
 @Suite struct HandoffDamageTests {
     private static let records = [
         HandoffRecord(.first, "the first"), HandoffRecord(.optional, "skipped"), HandoffRecord(.second, ""),
@@ -31,7 +31,7 @@ import Testing
             for pieces in [1, 1_000] {
                 switch handoffRefusal(changed, pieces: pieces) {
                 case .notAHandoff: #expect(bit / 8 < 8, "bit \(bit)")
-                // The checksum that notices it lies behind the change, never far: of a header, or of the same record.
+                // The checksum that detects it closely follows the change: it is a header's or the same record's.
                 case .damaged(let offset): #expect(offset > UInt64(bit / 8) && offset <= UInt64(bit / 8 + 64), "bit \(bit)")
                 case let other: Issue.record("bit \(bit): \(String(describing: other))")
                 }
@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    /// Nothing of a damaged record is handed out, and all records before it are.
+    /// No part of a damaged record is returned, but all records before it are.
     @Test func recordsBeforeTheDamageAreRead() throws {
         var file = handoff(Self.records)
         file[file.count - 35] ^= 1
@@ -74,7 +74,7 @@ import Testing
         #expect(error.description == "not a gotunnel handoff: wrong magic number")
     }
 
-    // MARK: Records that are whole, but not where they belong
+    // MARK: Intact but misplaced records
 
     @Test func recordsMovedDoubledOrLeftOut() {
         let file = handoff([HandoffRecord(.first, "one"), HandoffRecord(.first, "two"), HandoffRecord(.first, "six")])
@@ -101,7 +101,7 @@ import Testing
         #expect(HandoffError.bytesBehindTheEnd(at: 9).description == "the handoff has trailing data at byte 9")
     }
 
-    // MARK: Forged, with checksums that are right
+    // MARK: Forged records with valid checksums
 
     @Test func longRecordsAreRefusedByTheirHeaders() throws {
         for length in [UInt64(HandoffFormat.recordPayload) + 1, 1 << 32, 1 << 63, .max] {
@@ -109,7 +109,7 @@ import Testing
                 var forger = HandoffForger()
                 forger.add(kind, length: length)
                 var reader = HandoffReader(known: [.first])
-                // The record's header alone, without a byte of what it promises.
+                // Only the record's header, without any of the payload that it declares.
                 reader.feed(ByteBuffer(bytes: forger.file.bytes.prefix(78)))
                 #expect(throws: HandoffError.tooLong(kind, bytes: length, at: 64)) { try reader.next() }
                 #expect(reader.heldBytes == 0)
@@ -120,7 +120,7 @@ import Testing
                 == "the handoff has a record of kind 0x7e01 with 1048577 bytes at byte 64, more than 1048576")
     }
 
-    /// A record that promises much and brings little costs its bound at most.
+    /// A record that declares a large length but delivers little costs at most its size limit.
     @Test func promisesAreNotBelieved() throws {
         var forger = HandoffForger()
         forger.add(.first, length: UInt64(HandoffFormat.recordPayload))
@@ -155,7 +155,7 @@ import Testing
         #expect(handoffRefusal(misnumbered.file.bytes) == .damaged(at: 78))
     }
 
-    /// A caller that goes on after an error gets no record that was refused, and no trap.
+    /// A caller that continues after an error gets neither the refused record nor a trap.
     @Test func goingOnAfterAnError() {
         var random = SeededGenerator(seed: 6)
         let file = handoff(Self.records)

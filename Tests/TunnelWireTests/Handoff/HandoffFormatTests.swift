@@ -4,11 +4,11 @@ import Testing
 
 @testable import TunnelWire
 
-/// What is written is read back, in pieces of any size.
+/// Handoffs round-trip, read in chunks of any size.
 @Suite struct HandoffFormatTests {
     private static let small = [HandoffRecord(.first, "hello"), HandoffRecord(.second, ""), HandoffRecord(.first, "again")]
 
-    /// Written out by hand from the description of the format; the checksums were computed by another program.
+    /// Transcribed from the format's specification; the checksums were computed by another program.
     @Test func golden() throws {
         let golden = hex(
             """
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    /// A reader says where it is, and never holds more than a piece and a record.
+    /// A reader reports its offset, and never buffers more than one chunk and one record.
     @Test func readerCounts() throws {
         var reader = HandoffReader(known: [.first])
         let file = handoff([HandoffRecord(.optional, "skipped"), HandoffRecord(.first, "hello")])
@@ -87,7 +87,7 @@ import Testing
         #expect(try reader.next() == HandoffRecord(.optional, "known to this one"))
     }
 
-    /// What is skipped is not kept either, however slowly it comes.
+    /// Skipped records are not buffered, however slowly they arrive.
     @Test func skippedRecordsAreNotHeld() throws {
         var reader = HandoffReader(known: [.first])
         var rest = handoff([HandoffRecord(.optional, ByteBuffer(repeating: 1, count: 900_000))])[...]
@@ -113,7 +113,7 @@ import Testing
 
     @Test func otherFormatsAreNamed() {
         for format in [UInt16(0), HandoffFormat.newest + 1, .max] {
-            // Whatever follows: a program that cannot read the format does not try.
+            // A program that does not support the format refuses it, whatever follows.
             let forger = HandoffForger(format: format, software: Array("8.1\n".utf8))
             let error = handoffRefusal(forger.file.bytes + [1, 2, 3])
             #expect(error == .otherFormat(format, software: "8.1?"))

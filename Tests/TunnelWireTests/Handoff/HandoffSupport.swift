@@ -3,7 +3,7 @@ import NIOCore
 @testable import TunnelWire
 
 extension HandoffKind {
-    /// Kinds that nobody else has.
+    /// Kinds used only by tests.
     static let first = HandoffKind(rawValue: 0x7E01)
     static let second = HandoffKind(rawValue: 0x7E02)
     static let critical = HandoffKind(rawValue: 0x7EFF)
@@ -22,7 +22,7 @@ func handoff(_ records: [HandoffRecord], software: String = "1.2.3") -> [UInt8] 
     return writer.takeOutput().flatMap { Array($0.readableBytesView) }
 }
 
-/// What a reader that knows `first` and `second` makes of a file that is read in pieces of so many bytes.
+/// Reads a file in chunks of `pieces` bytes, with a reader that knows `first` and `second`.
 func readHandoff(_ file: some Collection<UInt8>, pieces: Int = 1 << 16) throws(HandoffError) -> [HandoffRecord] {
     var reader = HandoffReader(known: [.first, .second])
     var records: [HandoffRecord] = []
@@ -36,7 +36,7 @@ func readHandoff(_ file: some Collection<UInt8>, pieces: Int = 1 << 16) throws(H
     return records
 }
 
-/// Why a file is refused; nil when it is not.
+/// Why a file is refused; nil if it is accepted.
 func handoffRefusal(_ file: some Collection<UInt8>, pieces: Int = 1 << 16) -> HandoffError? {
     do throws(HandoffError) {
         _ = try readHandoff(file, pieces: pieces)
@@ -46,7 +46,7 @@ func handoffRefusal(_ file: some Collection<UInt8>, pieces: Int = 1 << 16) -> Ha
     }
 }
 
-/// A file written byte by byte, with checksums that are right: what no writer would make.
+/// Builds files with valid checksums that no real writer would produce.
 struct HandoffForger {
     private(set) var file = ByteBuffer()
     private var records: UInt64 = 0

@@ -3,7 +3,7 @@ import Testing
 
 @testable import TunnelWire
 
-/// The beginning of a frame moves to another decoder, which goes on with the rest.
+/// A partly received frame moves to another decoder, which continues with the rest.
 @Suite struct IncompleteFrameTests {
     private static let frames: [UInt8] =
         Open(destination: .service("apiserver"), source: "127.0.0.1:1").frame(stream: 1).bytes
@@ -11,7 +11,7 @@ import Testing
         + rawFrame(FrameType.fin.rawValue, stream: 1) + rawFrame(FrameType.data.rawValue, stream: 3)
         + LinkFrames.ping(5).bytes + StreamFrames.credit(9, stream: 1).bytes
 
-    /// What frames mean, DATA put together again: where a link is cut it comes in two pieces.
+    /// Describes frames with DATA reassembled, because a cut link splits it in two.
     private static func meaning(_ frames: [DecodedFrame]) -> [String] {
         var meaning: [String] = []
         var data: [UInt8] = []
@@ -24,7 +24,7 @@ import Testing
         return meaning + ["\(data)"]
     }
 
-    /// The link is cut behind every byte; the peer sends again what was not counted.
+    /// The link is cut after each byte in turn; the peer resends what was not counted.
     @Test func cutAnywhere() throws {
         var reference = FrameDecoder()
         let expected = Self.meaning(try reference.take(Self.frames))
@@ -37,7 +37,7 @@ import Testing
             #expect(first.incomplete.map { UInt64($0.taken) <= first.received } ?? true)
             var second = FrameDecoder(received: first.received, incomplete: first.incomplete)
             #expect(second.received == first.received && second.incomplete == first.incomplete)
-            // The count leaves out what is not sequenced.
+            // The count excludes unsequenced frames.
             let sequenced = Self.frames[..<ping.lowerBound] + Self.frames[ping.upperBound...]
             frames += try second.take(sequenced.dropFirst(Int(first.received)))
             let wanted = cut >= ping.upperBound ? expected : expected.filter { !$0.contains("rawValue: 66") }
@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    /// A newer program may know the type; it must not take the rest of such a frame for a whole one.
+    /// A newer program may know the type, and must not mistake the rest of such a frame for a whole one.
     @Test func unknownTypesStaySkipped() throws {
         var decoder = FrameDecoder()
         _ = try decoder.take(rawFrame(0xB0, stream: 7, Array(1...9)).prefix(10))
@@ -63,7 +63,7 @@ import Testing
         var decoder = FrameDecoder()
         _ = try decoder.take(LinkFrames.ping(5).bytes.prefix(12))
         #expect(decoder.incomplete == nil && decoder.received == 0)
-        // A frame that has arrived wholly, its last piece not even handed out.
+        // A frame that has arrived completely, even if its last piece has not been returned yet.
         decoder = FrameDecoder()
         decoder.feed(ByteBuffer(bytes: rawFrame(FrameType.data.rawValue, stream: 1, [1, 2, 3])))
         #expect(try decoder.next() != nil)

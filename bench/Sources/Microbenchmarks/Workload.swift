@@ -1,17 +1,17 @@
-/// Something that the sans-IO cores do all the time. It is timed, and its allocations are counted.
+/// A frequent operation of the sans-IO cores. It is timed, and its allocations are counted.
 struct Workload: Sendable {
-    /// What is done, in a few words; its ceiling stands under this name.
+    /// A short description, also the key of its allocation ceiling.
     let name: String
-    /// What is counted: "DATA frame".
+    /// The unit of work, such as "DATA frame".
     let unit: String
-    /// How many of them there are in one run.
+    /// The number of units in one run.
     let units: Int
-    /// Makes what the runs need, which may take a while.
+    /// One-time setup, which may be slow.
     let begin: @Sendable () -> Steps
 
     /// The two halves of a run, called in turn.
     struct Steps {
-        /// Brings everything to where `run` begins. Neither timed nor counted.
+        /// Sets up the state for `run`. Neither timed nor counted.
         let prepare: () -> Void
         let run: () -> Void
     }
@@ -19,7 +19,7 @@ struct Workload: Sendable {
     static let all = Self.codec + Self.sessions + Self.registry
 }
 
-/// What a workload does is legal: if it is refused, the workload is wrong, and its numbers would mean nothing.
+/// Workloads perform only valid operations: an error means that the workload is wrong and its numbers are meaningless.
 func legal<Value>(_ operation: () throws -> Value) -> Value {
     do {
         return try operation()

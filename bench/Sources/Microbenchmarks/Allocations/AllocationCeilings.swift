@@ -1,10 +1,9 @@
 import Foundation
 
-/// What was counted for one workload.
 struct AllocationCount {
     let name: String
     let unit: String
-    /// For each unit, to the hundredth: what lies below is the rare growth of a table.
+    /// Per unit, to two decimals; anything smaller is the occasional growth of a table.
     let allocations: Double
 
     init(workload: Workload, allocations: Double) {
@@ -18,7 +17,7 @@ struct AllocationCount {
     static func text(_ allocations: Double) -> String { String(format: "%.2f", allocations) }
 }
 
-/// Allocations for each unit, by the name of the workload: as a file, the most that are allowed.
+/// Allocations per unit, by workload name. The values in the file are the allowed maximums.
 struct AllocationCeilings {
     private let values: [String: Double]
 
@@ -26,7 +25,7 @@ struct AllocationCeilings {
         self.values = Dictionary(uniqueKeysWithValues: counts.map { ($0.name, $0.allocations) })
     }
 
-    /// A file that is not there allows nothing.
+    /// A missing file allows no allocations.
     init(path: String) throws {
         guard let text = FileManager.default.contents(atPath: path) else {
             self.values = [:]

@@ -2,7 +2,7 @@ import AdminModel
 import ArgumentParser
 import Foundation
 
-/// `Microbenchmarks allocations`: how often each workload allocates, and whether that is more than it may.
+/// `Microbenchmarks allocations`: counts each workload's allocations and checks them against its ceiling.
 struct AllocationsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "allocations", abstract: "Counts the allocations of each workload. Run it by scripts/allocations.")
@@ -46,7 +46,7 @@ struct AllocationsCommand: ParsableCommand {
         return table.render()
     }
 
-    /// Fails with a line for each workload above its ceiling, and notes the ceilings that would not notice it grow.
+    /// Fails with a line for each workload above its ceiling, and reports ceilings that are too high to catch a regression.
     private func judge(_ counts: [AllocationCount], _ ceilings: AllocationCeilings) throws {
         var isAbove = false
         for count in counts where count.allocations != ceilings[count.name] {
@@ -68,7 +68,7 @@ struct AllocationsCommand: ParsableCommand {
     }
 
     private func complain(_ line: String) {
-        fflush(nil)  // what was printed before comes first
+        fflush(nil)  // keeps the output in order
         FileHandle.standardError.write(Data((line + "\n").utf8))
     }
 }

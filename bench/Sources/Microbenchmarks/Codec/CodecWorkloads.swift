@@ -1,12 +1,12 @@
 import NIOCore
 import TunnelWire
 
-/// Frames to bytes and back.
+/// Frame encoding and decoding.
 extension Workload {
     static let codec = [
         Self.encode("CREDIT") { StreamFrames.credit(4 << 20, stream: 7) },
         Self.encode("OPEN") { Open.worker.frame(stream: 7) },
-        // What TLS hands on at a time is two records, if the socket had so much.
+        // TLS delivers two records at a time if the socket has that much.
         Self.decode("frames of 64 KiB", payload: Limits.framePayload - Limits.frameHeader, reads: 32_768),
         Self.decode("frames of 128 B", payload: 128, reads: 16_384),
         Self.decode("frames of 128 B in pieces of 50 B", payload: 128, reads: 50),
@@ -50,6 +50,6 @@ extension Workload {
 }
 
 extension Open {
-    /// A stream as workers ask for it.
+    /// A typical OPEN from a worker.
     static let worker = Open(destination: .service("apiserver"), source: "192.168.10.17:43210")
 }

@@ -3,10 +3,10 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// A server's registry with many clients, and the messages from which a newcomer learns them.
+/// A server's registry with many clients, and the messages from which a new server learns them.
 struct PublishedEntries {
     let name: ServerName
-    /// In the order in which the newcomer asks for them.
+    /// In the order in which the new server requests them.
     private(set) var deltas: [RegistryMessage] = []
     private var registry: Registry
 
@@ -14,7 +14,7 @@ struct PublishedEntries {
         self.name = owner
         self.registry = Registry(own: owner, generation: 1, now: .start)
         for number in 0..<count { _ = self.change(number, to: 0, peer: owner) }
-        // A newcomer knows nothing at first, and asks again from where the last answer ended.
+        // A new server starts empty, and each request continues where the last answer ended.
         var known: [RegistryDigest.Owner] = []
         repeat {
             let digest = RegistryDigest(owners: known, wantsDigest: false, asksForOwn: true)
@@ -24,7 +24,7 @@ struct PublishedEntries {
         } while !known.isEmpty
     }
 
-    /// Client `number` has a session that began `since` milliseconds after 1970. Returns what a peer is told.
+    /// Gives client `number` a session that began at `since`, in Unix milliseconds. Returns the messages for a peer.
     mutating func change(_ number: Int, to since: Int, peer: ServerName) -> [RegistryMessage] {
         let exposure = ExposureRecord(
             name: "kubelet", port: .fixed(20_000, claimedAt: 1_790_000_000_000), isHealthy: true)
@@ -37,7 +37,7 @@ struct PublishedEntries {
 }
 
 extension RegistryDelta.Part {
-    /// What whoever has applied the part says of its owner.
+    /// The digest entry for the part's owner once the part has been applied.
     fileprivate var end: RegistryDigest.Owner {
         RegistryDigest.Owner(
             name: self.owner, generation: self.generation, version: self.upTo, asOf: self.asOf, collected: self.collected)
@@ -51,7 +51,7 @@ extension Registry {
 }
 
 extension [RegistryAction] {
-    /// What is to be sent.
+    /// The messages to send.
     var messages: [RegistryMessage] {
         self.compactMap { action in
             guard case .send(let message, _) = action else { return nil }

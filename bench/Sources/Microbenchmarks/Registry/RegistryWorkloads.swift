@@ -2,13 +2,13 @@ import ClusterCore
 import Support
 import TunnelWire
 
-/// What servers tell each other of their clients.
+/// Registry replication between servers.
 extension Workload {
     static let registry = [
         Self.digest, Self.merge(entries: 1_000), Self.merge(entries: 100_000), Self.change(among: 10_000),
     ]
 
-    /// What an idle second costs the one that is asked: twenty servers, and nothing new.
+    /// The cost of an idle second for the server that receives a digest: twenty servers and no changes.
     private static var digest: Workload {
         Workload(name: "answer a digest of 20 servers", unit: "digest", units: 16) {
             var asking = Registry(own: "asking", generation: 1, now: .start)
@@ -23,7 +23,7 @@ extension Workload {
         }
     }
 
-    /// A newcomer learns all the clients of a server.
+    /// A new server learns all the clients of another.
     private static func merge(entries: Int) -> Workload {
         Workload(name: "merge \(entries) registry entries", unit: "entry", units: entries) {
             let owner = PublishedEntries(owner: "owner", count: entries)
@@ -37,7 +37,7 @@ extension Workload {
         }
     }
 
-    /// A client registers anew with its server, and another server learns it.
+    /// A client registers again with its server, and another server learns of it.
     private static func change(among entries: Int) -> Workload {
         Workload(name: "change one of \(entries) registry entries", unit: "change", units: 16) {
             var owner = PublishedEntries(owner: "owner", count: entries)

@@ -5,21 +5,21 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// A session with what its driver does around it (`SessionDriver`, `LinkHandler`, `StreamSocket`), without sockets.
+/// A session with the work of its driver (`SessionDriver`, `LinkHandler`, `StreamSocket`), but without sockets.
 ///
-/// Programs behind its streams take everything at once, and those with a source always have more. Time stands still: an ACK
-/// becomes due by bytes alone, and the link's round trip is zero.
+/// The programs behind its streams consume everything at once, and sources never run out. The clock is stopped, so an ACK becomes
+/// due by byte count alone, and the link's round trip is zero.
 final class End {
     var session: Session
-    /// How often data has arrived since `consume` was called last.
+    /// The number of deliveries since the last call of `consume`.
     var arrivals: Int { self.delivered.count }
 
     private let pool = BufferPool()
     private let sizing = ReadSizing()
-    /// What each read from a source brings at most, in bytes.
+    /// The maximum size of a read from a source, in bytes.
     private let readBytes: Int
     private var sources: [StreamID: StreamReadAllocator] = [:]
-    /// Streams whose sources are to be read; as with a socket, asking twice is asking once.
+    /// Streams whose sources are to be read; as with a socket, repeated requests are coalesced.
     private var hungry: OrderedSet<StreamID> = []
     private var delivered: [(id: StreamID, bytes: Int)] = []
     private var joined = ByteBufferAllocator().buffer(capacity: 16_384)
@@ -35,13 +35,13 @@ final class End {
 
     func open() -> StreamID { legal { try self.session.open(.worker) } }
 
-    /// From now on the stream's program sends without end.
+    /// Makes the stream's program send continuously.
     func addSource(_ id: StreamID) { self.sources[id] = StreamReadAllocator(pool: self.pool, sizing: self.sizing) }
 
     /// Reads once from each source that the session has asked for.
     func readSources() {
         for id in self.hungry {
-            // By index: to change a value by its key allocates.
+            // Mutates by index, because mutating by key allocates.
             guard let index = self.sources.index(forKey: id) else { continue }
             var buffer = self.sources.values[index].buffer(allocator: ByteBufferAllocator())
             buffer.moveWriterIndex(forwardBy: min(self.readBytes, buffer.writableBytes))
@@ -51,7 +51,7 @@ final class End {
         self.hungry.removeAll(keepingCapacity: true)
     }
 
-    /// Hands over what the session has for the link; small frames travel together. Returns how many frames it was.
+    /// Writes the session's pending frames to the link, coalescing small ones. Returns the number of frames.
     @discardableResult
     func pump(_ write: (ByteBuffer) -> Void) -> Int {
         var frames = 0
@@ -77,7 +77,7 @@ final class End {
         self.joined.clear()
     }
 
-    /// Takes bytes of the link.
+    /// Receives bytes from the link.
     func take(_ bytes: ByteBuffer) {
         self.session.feed(bytes, now: .start)
         while let event = legal({ try self.session.nextEvent(now: .start, pool: self.pool) }) {
@@ -90,7 +90,7 @@ final class End {
         }
     }
 
-    /// The programs have taken what was delivered. Returns how many bytes that was.
+    /// The programs consume what was delivered. Returns the number of bytes.
     @discardableResult
     func consume() -> Int {
         var sum = 0

@@ -1,7 +1,7 @@
 import TunnelSession
 import TunnelWire
 
-/// Two sessions with a link that is at once. The dialer's programs send as fast as they may.
+/// Two sessions on a zero-latency link. The dialer's programs send as fast as flow control allows.
 final class Pair {
     let dialer: End
     let acceptor: End
@@ -18,12 +18,12 @@ final class Pair {
         self.dialer.attach(peerReceived: 0)
         self.acceptor.attach(peerReceived: 0)
         for _ in 0..<streams { self.dialer.addSource(self.dialer.open()) }
-        // Until buffers, windows and pools have the size that they keep.
+        // Warms up until buffers, windows and pools have reached their steady-state size.
         for _ in 0..<256 { self.turn() }
     }
 
-    /// One turn of both event loops: each source is read once, everything travels, and the answers come back, before the sources
-    /// are read again. Returns how many bytes of data arrived.
+    /// One turn of both event loops: each source is read once, and all data and replies are delivered before the next read.
+    /// Returns the number of data bytes received.
     @discardableResult
     func turn() -> Int {
         self.sendData()
@@ -36,7 +36,7 @@ final class Pair {
         self.dialer.pump(self.acceptor.take)
     }
 
-    /// The acceptor's half: what it has taken is acknowledged, and gives new credit. Returns how many bytes that was.
+    /// The acceptor's half: acknowledges the consumed data and grants credit. Returns the number of bytes.
     @discardableResult
     func answer() -> Int {
         let bytes = self.acceptor.consume()
@@ -45,13 +45,14 @@ final class Pair {
         return bytes
     }
 
-    /// Both ends acknowledge what is too little to be due. With a clock they would do that after 20 ms, and have their buffers back.
+    /// Both ends acknowledge the bytes below the ACK threshold. With a running clock they would do so after 20 ms, which frees
+    /// their buffers.
     func acknowledgeRest() {
         self.dialer.take(self.acceptor.session.lastAcknowledgement())
         self.acceptor.take(self.dialer.session.lastAcknowledgement())
     }
 
-    /// The link breaks, and with what was written to it and not taken; a new one takes its place.
+    /// Breaks the link, losing the data in flight, and attaches a new one.
     func replaceLink() {
         self.dialer.detach()
         self.acceptor.detach()

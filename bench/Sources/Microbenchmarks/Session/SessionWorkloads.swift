@@ -1,7 +1,7 @@
 import NIOCore
 import TunnelWire
 
-/// Two sessions that talk to each other.
+/// Workloads with two connected sessions.
 extension Workload {
     static let sessions = [
         Self.data("DATA of 64 KiB", readBytes: Limits.framePayload),
@@ -11,7 +11,7 @@ extension Workload {
         Self.stream, Self.resume,
     ]
 
-    /// From a read to the program at the other end, without the answers.
+    /// From a read to the program at the other end, excluding the replies.
     private static func data(_ name: String, readBytes: Int) -> Workload {
         Workload(name: name, unit: "DATA frame", units: 32) {
             let pair = Pair(streams: 1, readBytes: readBytes)
@@ -27,7 +27,7 @@ extension Workload {
         }
     }
 
-    /// An ACK of five full buffers, more than 256 KiB, from its sender until the buffers that it releases are free.
+    /// An ACK of five full buffers (more than 256 KiB), from sending it until those buffers are freed.
     private static var acknowledgement: Workload {
         Workload(name: "ACK", unit: "ACK", units: 1) {
             let pair = Pair(streams: 1)
@@ -44,7 +44,7 @@ extension Workload {
         }
     }
 
-    /// With the least window there is, so that each read makes credit due.
+    /// Uses the minimum window, so that each read makes credit due.
     private static var credit: Workload {
         Workload(name: "CREDIT", unit: "CREDIT", units: 1) {
             let pair = Pair(streams: 1, readBytes: Limits.initialCredit / 2, largestWindow: Limits.initialCredit)
@@ -62,7 +62,7 @@ extension Workload {
         }
     }
 
-    /// Everything together, ACK and CREDIT included, in whatever frames the scheduler makes of it.
+    /// A whole transfer, including ACK and CREDIT, framed as the scheduler chooses.
     private static func transfer(streams: Int) -> Workload {
         Workload(name: "transfer, streams: \(streams)", unit: "MiB", units: 4) {
             let pair = Pair(streams: streams)
@@ -95,7 +95,7 @@ extension Workload {
         }
     }
 
-    /// 4 MiB were under way when the link broke.
+    /// Resumes with 4 MiB in flight when the link broke.
     private static var resume: Workload {
         Workload(name: "resume a session", unit: "DATA frame", units: 64) {
             let pair = Pair(streams: 1)
