@@ -63,8 +63,8 @@ struct HandoffForger {
     }
 
     /// - Parameters:
-    ///   - length: what the record says of its length, if that is not true.
-    ///   - number: what it counts itself as, if that is not true.
+    ///   - length: overrides the length that the record declares.
+    ///   - number: overrides its record number.
     mutating func add(_ kind: HandoffKind, _ payload: [UInt8] = [], length: UInt64? = nil, number: UInt64? = nil) {
         let length = length ?? UInt64(payload.count)
         var checksum = Checksum(record: number ?? self.records, kind: kind, length: length)

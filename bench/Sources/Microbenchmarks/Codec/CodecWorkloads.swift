@@ -25,8 +25,8 @@ extension Workload {
     }
 
     /// - Parameters:
-    ///   - payload: of each frame, in bytes.
-    ///   - reads: the bytes that arrive at a time.
+    ///   - payload: the payload size of each frame, in bytes.
+    ///   - reads: the size of each read, in bytes.
     private static func decode(_ title: String, payload: Int, reads: Int) -> Workload {
         Workload(name: "decode \(title)", unit: "frame", units: 64) {
             var bytes = ByteBuffer()

@@ -7,9 +7,9 @@ final class Pair {
     let acceptor: End
 
     /// - Parameters:
-    ///   - streams: that send all the time.
-    ///   - readBytes: what each read from one of them brings at most.
-    ///   - largestWindow: what the window of a stream may grow to, in bytes.
+    ///   - streams: the number of streams that send continuously.
+    ///   - readBytes: the maximum size of each read, in bytes.
+    ///   - largestWindow: the maximum window of a stream, in bytes.
     init(streams: Int = 0, readBytes: Int = Limits.framePayload, largestWindow: Int? = nil) {
         var configuration = SessionConfiguration()
         configuration.maximumStreamWindow = largestWindow ?? configuration.maximumStreamWindow
