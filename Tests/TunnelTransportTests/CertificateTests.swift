@@ -8,7 +8,7 @@ import TunnelWire
 extension Transport {
     /// Certificates in place of tokens: mutual TLS with roles and names.
     @Suite struct CertificateTests {
-        /// An authority of the cluster, its files, and a server that believes it.
+        /// A cluster CA, its files, and a server that trusts it.
         private struct Pairing {
             let directory: TemporaryDirectory
             let pki: PKIDirectory
@@ -116,7 +116,7 @@ extension Transport {
             }
         }
 
-        /// Without a token nothing but TLS says who the server is: with neither authorities nor pins, a client goes no further.
+        /// Without a token only TLS authenticates the server, so a client with neither CAs nor pins does not proceed.
         @Test func aServerThatNothingVouchesForIsNotBelieved() async throws {
             let pairing = try Pairing()
             try await TunnelBed.with(try pairing.options()) { bed in

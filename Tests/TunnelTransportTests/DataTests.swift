@@ -5,7 +5,7 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// Bytes and ends of streams, over a link that holds.
+    /// Stream data and closing, over a stable link.
     @Suite struct DataTests {
         @Test func anEchoComesBackThroughAForward() async throws {
             try await TunnelBed.with { bed in
@@ -41,7 +41,7 @@ extension Transport {
             }
         }
 
-        /// The program at the far end speaks first: nothing waits for a byte from the opener.
+        /// The target sends first, so nothing may wait for a byte from the opener.
         @Test func theServerMaySpeakFirst() async throws {
             try await TunnelBed.with { bed in
                 bed.service("banner", try Backend(keptBy: bed) { try $0.send("220 ready\n") })
@@ -109,7 +109,7 @@ extension Transport {
                     "late",
                     try Backend(keptBy: bed) { socket in
                         arrived.add(socket.receive(question))
-                        // Only now, with the other direction over, does the answer begin.
+                        // The reply starts only after the other direction is closed.
                         try socket.send(answer, count: count)
                     })
                 let port = try await bed.client().forward(to: "late").port
@@ -150,7 +150,7 @@ extension Transport {
                 try await eventually("the backend has it all") { arrived.count == 1 }
                 let last = arrived.entries[0]
                 #expect(last.count == count && last.firstDifference == nil)
-                // Where the output was closed first, NIO says nothing of the input's end: it must not become an RST.
+                // If the output was closed first, NIO does not report EOF. That must not turn into an RST.
                 #expect(last.end == .finished)
                 try await bed.streamsAreForgotten(by: client)
             }
@@ -199,7 +199,7 @@ extension Transport {
             }
         }
 
-        /// As a TLS alert does, or an HTTP error about a request that was not read to its end.
+        /// Like a TLS alert, or an HTTP error for a request that was not fully read.
         @Test func anAnswerJustBeforeAResetArrives() async throws {
             try await TunnelBed.with { bed in
                 bed.service(
@@ -221,7 +221,7 @@ extension Transport {
             }
         }
 
-        /// FIN first, then RST: the second must not be taken for a clean end.
+        /// FIN, then RST: the RST must not be mistaken for a graceful close.
         @Test func aResetBehindAFinArrivesAsAReset() async throws {
             try await TunnelBed.with { bed in
                 let (proceed, ends) = (Log<Void>(), Log<RawSocket.End>())

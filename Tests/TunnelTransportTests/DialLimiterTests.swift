@@ -16,7 +16,7 @@ import Testing
         #expect(begun == [1, 2, 3, 4, 5])
     }
 
-    /// Nothing is left to dial with: all that wait fail, one after the other.
+    /// No resources are left to dial with: all queued dials fail, one after the other.
     @Test func dialsThatEndAtOnceNeedNoStack() {
         let limiter = DialLimiter(1)
         var ended = 0

@@ -5,9 +5,9 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// Sessions that end while a program still takes what they have brought.
+    /// Sessions that end while a program is still reading their data.
     @Suite struct EndingTests {
-        /// The whole answer is at the client's host; the program there reads slowly.
+        /// The whole response has reached the client's host, where the program reads slowly.
         @Test func aProgramGetsTheRestOfACompleteAnswer() async throws {
             try await TunnelBed.with { bed in
                 let (answer, count) = (Pattern(seed: 31), 8 << 20)
@@ -31,8 +31,8 @@ extension Transport {
             }
         }
 
-        /// A program that has not taken everything when the server has nothing left, and what it has taken. The last of it may just fit into
-        /// the kernel's buffers; then another one is tried.
+        /// Returns a program that still has data to read after the server has sent everything, and what it has read. If the
+        /// remainder happens to fit into the kernel's buffers, this retries with another program.
         private func programThatLags(
             _ port: Int, _ client: TestClient, _ bed: TunnelBed
         ) async throws -> (RawSocket, received: [UInt8]) {
@@ -46,7 +46,7 @@ extension Transport {
             throw Overdue(description: "no program that lags")
         }
 
-        /// Reads no more than the server needs to get rid of everything.
+        /// Reads just enough for the server to send everything.
         private func readUntilAllIsSent(_ program: RawSocket, by bed: TunnelBed) async throws -> [UInt8] {
             var received: [UInt8] = []
             while true {
@@ -55,7 +55,7 @@ extension Transport {
                 let isBusy = sessions.contains { $0.streams > 0 }
                 if !isBusy, held == 0, !received.isEmpty { return received }
                 let isLast = !isBusy && held < 200_000
-                // The last of it may be under way.
+                // The last bytes may still be in flight.
                 if isLast { try await Task.sleep(for: .milliseconds(50)) }
                 received += try await onThread { try program.receive(atMost: isLast ? 4_096 : 65_536) }
             }

@@ -20,7 +20,7 @@ import Testing
         for _ in 0..<3 { #expect(self.isAdmitted(pending.enter(source: "a") {})) }
         for _ in 0..<2 { #expect(!self.isAdmitted(pending.enter(source: "a") {})) }
         #expect(pending.active == 3 && pending.queue.count == 2)
-        // The queue is full, and yet another source has room.
+        // The queue is full, but another source still has room.
         #expect(self.isRefused(pending.enter(source: "a") {}))
         #expect(self.isAdmitted(pending.enter(source: "b") {}))
     }
@@ -30,7 +30,7 @@ import Testing
         var pending = PendingHandshakes(limit: 2, perSource: 1, waiting: 9)
         let (a, b) = (self.ticket(pending.enter(source: "a") {}), self.ticket(pending.enter(source: "b") {}))
         for source in ["a", "b", "a", "c"] { _ = pending.enter(source: source) { order.add(source) } }
-        // b leaves: the a in front of the queue does not fit, the b behind it does.
+        // b leaves: the a at the head of the queue does not fit, but the b behind it does.
         for proceed in pending.leave(try #require(b)) { proceed() }
         #expect(order.entries == ["b"])
         for proceed in pending.leave(try #require(a)) { proceed() }
@@ -48,7 +48,7 @@ import Testing
         #expect(self.isAdmitted(pending.enter(source: "a") {}))
     }
 
-    /// One that holds many connections open keeps nobody out: neither those behind the same address nor, with all places, others.
+    /// A peer that holds many connections open locks out neither its own address nor, when it has every slot, other addresses.
     @Test func aNewcomerGetsThePlaceOfTheLongestSilent() throws {
         let (evicted, time) = (Log<Int>(), { NIODeadline.uptimeNanoseconds($0 * 1_000_000) })
         var pending = PendingHandshakes(limit: 4, perSource: 3, waiting: 9, evictAfter: .milliseconds(500))
@@ -58,13 +58,13 @@ import Testing
         let first = try #require(self.ticket(enter(&pending, "a", 0, 1)))
         for number in 2...3 { #expect(self.isAdmitted(enter(&pending, "a", UInt64(number) * 100, number))) }
         pending.receivedClientHello(first)
-        // Nobody has been silent for long enough.
+        // No connection has been idle for long enough.
         #expect(!self.isAdmitted(enter(&pending, "a", 600, 4)))
-        // The second has, and makes room before the fourth, which waits. Another address has a place of its own.
+        // The second has, and is evicted although the fourth is still queued. Another address has its own slot.
         #expect(self.isAdmitted(enter(&pending, "a", 800, 5)) && self.isAdmitted(enter(&pending, "b", 800, 6)))
         pending.evicted?()
         #expect(evicted.entries == [2] && pending.active == 4 && pending.queue.count == 1)
-        // All places are taken: whoever is silent makes room, wherever he is.
+        // All slots are taken: an idle connection is evicted, whatever its address.
         #expect(self.isAdmitted(enter(&pending, "c", 900, 7)))
         pending.evicted?()
         #expect(evicted.entries == [2, 3] && pending.active == 4)
@@ -79,7 +79,7 @@ import Testing
         #expect(pending.setLimit(2).isEmpty && pending.active == 4)
     }
 
-    /// Any order of comings and goings keeps the bounds, and loses nobody.
+    /// Any order of arrivals and departures respects the limits and loses no connection.
     @Test(arguments: UInt64(1)...20) func anyOrderKeepsTheBounds(seed: UInt64) {
         var rng = SeededGenerator(seed: seed)
         var pending = PendingHandshakes(limit: 6, perSource: 3, waiting: 8)

@@ -111,7 +111,7 @@ import TunnelWire
         }
     }
 
-    /// Who sends the dialer's own proof back, or makes one up, is not taken for a server.
+    /// A peer that reflects the dialer's proof, or forges one, is not accepted as a server.
     @Test func aServerHasToProveItselfToo() throws {
         var (dialer, acceptor) = (self.dialer(), try self.acceptor())
         let own = try self.proof(&dialer, &acceptor)
@@ -137,7 +137,7 @@ import TunnelWire
         }
         #expect(peer.hello.resume?.received == 12)
         #expect(peer.provesSession(right) && !peer.provesSession(wrong))
-        // A server that has the token but not the session's secret is noticed.
+        // A server that has the token but not the session's secret is detected.
         let welcome = Welcome(session: ticket.session, secret: [], resumed: true, received: 3)
         let lie = try self.frames(try #require(acceptor.welcome(welcome, secret: wrong)))
         let error = self.failure { _ = try dialer.receive(lie[0]) }

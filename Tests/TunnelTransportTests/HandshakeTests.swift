@@ -48,7 +48,7 @@ extension Transport {
             }
         }
 
-        /// Weak tokens are refused where they are read, unless allowed there: the handshake takes what it is given.
+        /// Weak tokens are rejected when they are loaded, unless allowed there; the handshake does not check their strength.
         @Test func anAllowedWeakTokenWorksLikeAnyOther() async throws {
             var options = TunnelBed.Options()
             options.tokenText = "hunter2"
@@ -71,17 +71,17 @@ extension Transport {
                 let relay = try await bed.relay(certificate: bed.certificate)
                 let pin = CertificateFingerprint(ofDER: [1, 2, 3])
                 let error = try await bed.refusal(try bed.dialer(pins: [pin]), port: relay.port)
-                // Whoever answers there may be an impostor that goes away: no reason to give up.
+                // The peer may be an impostor that goes away, so the client must not give up.
                 #expect(error.failure == .authentication && !error.isRefusal)
                 #expect(
                     error.detail == "the server's certificate (sha256:\(bed.certificate.fingerprint)) is not among server_pins")
                 #expect(relay.up.isEmpty)
-                // How far the relay's own TLS handshake had come by then is a race.
+                // How far the relay's own TLS handshake got by then is a race.
                 #expect([.disconnected, .tls].contains(try await bed.soleFailure()))
             }
         }
 
-        // MARK: In the middle
+        // MARK: Man in the middle
 
         @Test func aManInTheMiddleWithHisOwnCertificateGetsNoSession() async throws {
             try await TunnelBed.with { bed in
@@ -98,7 +98,7 @@ extension Transport {
             try await TunnelBed.with { bed in
                 let relay = try await bed.relay(certificate: bed.certificate)
                 _ = try await bed.dial(try bed.dialer(), port: relay.port).get()
-                // HELLO and PROOF as they went over the wire, and what came behind them.
+                // HELLO and PROOF as sent on the wire, and the bytes after them.
                 let recorded = relay.up
                 #expect(recorded.count > 150)
                 let thief = try await bed.rawPeer()
@@ -111,7 +111,7 @@ extension Transport {
             }
         }
 
-        /// Everything that ever crosses a link, in the clear: handshakes, a resume and data of streams.
+        /// Everything that crosses a link, decrypted: handshakes, a resume and stream data.
         @Test func noByteOfTheTokenIsEverSent() async throws {
             try await TunnelBed.with { bed in
                 bed.service("echo", try Backend.echo(keptBy: bed))
@@ -168,7 +168,7 @@ extension Transport {
             }
         }
 
-        /// Names that live on every loop, each several times, so that the accepting loop is now the right one and now another.
+        /// Several names for every loop, so that the accepting loop is sometimes the name's own and sometimes not.
         @Test func everyClientReachesTheLoopWhereItLives() async throws {
             var options = TunnelBed.Options()
             options.loops = 3

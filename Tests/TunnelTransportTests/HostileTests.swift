@@ -8,7 +8,7 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// Whoever is no client of ours: each is counted once, none harms the server, none keeps a connection.
+    /// Foreign and hostile peers: each is counted once, does no harm to the server, and is disconnected.
     @Suite struct HostileTests {
         private func shortTimeout() -> TunnelBed.Options {
             var options = TunnelBed.Options()
@@ -16,7 +16,7 @@ extension Transport {
             return options
         }
 
-        /// After whatever happened, a good client still gets in.
+        /// Checks that a valid client can still connect.
         private func serverIsWell(_ bed: TunnelBed) async throws {
             let before = bed.observer.failures.count
             _ = try await bed.dial(try bed.dialer()).get()
@@ -56,7 +56,7 @@ extension Transport {
             }
         }
 
-        /// Random bytes where HELLO is due: behind a TLS handshake that is in order.
+        /// Random bytes in place of the HELLO, after a valid TLS handshake.
         @Test func randomFrames() async throws {
             try await TunnelBed.with(self.shortTimeout()) { bed in
                 var rng = SeededGenerator(seed: 43)
@@ -97,7 +97,7 @@ extension Transport {
             }
         }
 
-        /// Over-long and out of place: named by what is wrong with it.
+        /// Oversized and unexpected frames are each reported by their cause.
         @Test(arguments: [
             (FrameType.hello, 4_097, "too_long"), (.data, 10, "unexpected"), (.register, 20, "unexpected"),
             (.proof, 66, "unexpected"), (FrameType(rawValue: 0x3F), 5, "unknown_frame"), (.welcome, 2_000, "too_long"),
@@ -117,7 +117,7 @@ extension Transport {
             }
         }
 
-        // MARK: Time
+        // MARK: Timeouts
 
         @Test func aHelloInDribletsIsOverdue() async throws {
             try await TunnelBed.with(self.shortTimeout()) { bed in
@@ -125,7 +125,7 @@ extension Transport {
                 try await peer.waitSecured()
                 let hello = bed.party().hello(
                     method: .token, tokenID: "0badcafe", nonce: [UInt8](repeating: 1, count: 32), resume: nil)
-                // One byte after the other, so slowly that the whole would take many times what is allowed.
+                // Byte by byte, so slowly that the whole frame would take many times the timeout.
                 for byte in hello.frame().readableBytesView where !peer.isClosed {
                     peer.send([byte])
                     try await Task.sleep(for: .milliseconds(20))
@@ -136,7 +136,7 @@ extension Transport {
             }
         }
 
-        /// A ClientHello sent byte by byte has the same timeout, also when the connection then belongs on another loop.
+        /// The same timeout applies to a ClientHello sent byte by byte, even if the connection then moves to another loop.
         @Test func aClientHelloSentByteByByteTimesOut() async throws {
             try await TunnelBed.with(self.shortTimeout()) { bed in
                 let socket = try await onThread { try RawSocket.connect(port: bed.serverPort) }
@@ -178,7 +178,8 @@ extension Transport {
             }
         }
 
-        /// Who fails and then does not answer TLS's good-bye keeps its connection for a while, and its place in the gate with it.
+        /// A peer that fails and then ignores the TLS close_notify keeps its connection for a while, and with it its slot in the
+        /// gate.
         @Test func aPlaceIsKeptUntilTheConnectionIsClosed() async throws {
             try await TunnelBed.with { bed in
                 let peer = try await RawPeer.connect(
@@ -186,7 +187,7 @@ extension Transport {
                     group: bed.clientGroup)
                 try await peer.waitSecured()
                 _ = try await peer.frame(0)
-                // The frame passes; of what the server answers, the first byte is the last that does.
+                // Let the frame through, but only the first byte of the server's reply.
                 let frame: [UInt8] = [0, 0, 0, 1, FrameType.data.rawValue, 0, 0, 4, 1, 2, 3, 4]
                 bed.proxy.cut(after: frame.count + 22 + 1, .silence)
                 peer.send(frame)
@@ -199,7 +200,7 @@ extension Transport {
             }
         }
 
-        // MARK: Crowds
+        // MARK: Floods
 
         @Test func whatCannotEvenWaitIsReset() async throws {
             var options = TunnelBed.Options()
@@ -218,7 +219,7 @@ extension Transport {
             }
         }
 
-        /// Workers share the address of their network's router with whatever else is there.
+        /// Workers behind NAT share their address with every other host on their network.
         @Test func aFloodDoesNotKeepOutAClientBehindTheSameAddress() async throws {
             try await TunnelBed.with { bed in
                 let sockets = try await onThread { try (0..<500).map { _ in try RawSocket.connect(port: bed.serverPort) } }
@@ -226,7 +227,8 @@ extension Transport {
                     let load = bed.options.gate.load
                     return load.active == 64 && load.waiting > 0
                 }
-                // A client gives up after 5 s, and would be behind all that wait. Only who has been silent for a while makes room.
+                // A client times out after 5 s, and would queue behind all the others. Only connections that have been idle for a
+                // while are evicted.
                 try await eventually("a client to be in", within: .seconds(60)) {
                     try await Task.sleep(for: .milliseconds(600))
                     return (try? await bed.dial(try bed.dialer()).get()) != nil
@@ -239,7 +241,7 @@ extension Transport {
             }
         }
 
-        /// Two thousand half-open handshakes from one address do not keep out a client at another.
+        /// Two thousand half-open handshakes from one address do not lock out a client at another.
         @Test func aFloodFromOneAddressDoesNotKeepOutAnother() async throws {
             try await TunnelBed.with { bed in
                 let count = 2_000

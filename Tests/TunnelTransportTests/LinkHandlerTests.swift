@@ -14,7 +14,7 @@ import Testing
         func linkClosed(_ link: LinkHandler, cause: LinkLoss) { self.losses.append(cause) }
     }
 
-    /// The WELCOME is written before the link has its handler. If that fails, the connection is closed by then.
+    /// The WELCOME is written before the link gets its handler. If the write fails, the connection is already closed by then.
     @Test func aConnectionThatWasClosedBeforeIsReportedToo() throws {
         let (channel, owner) = (EmbeddedChannel(), Owner())
         channel.close(promise: nil)

@@ -7,7 +7,7 @@ import Testing
 
 @testable import TunnelTransport
 
-/// Connections to names while the name server is slow or fails.
+/// Connecting by host name while the DNS server is slow or failing.
 @Suite struct NameCacheTests {
     private let start = Instant(nanoseconds: 0)
     private let known: [SocketAddress]

@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test func aLiteralNeedsNoThread() async throws {
-        // Never started: whatever is given to it stays undone.
+        // Never started, so submitted work never runs.
         let idle = NIOThreadPool(numberOfThreads: 1)
         let addresses = try await NameResolver(pool: idle).resolve(host: "192.0.2.7", port: 1, on: self.loop).get()
         #expect(addresses.count == 1)
@@ -32,14 +32,14 @@ import Testing
         }
     }
 
-    /// A name that nobody answers for takes one thread, however often it is asked for.
+    /// A lookup that hangs occupies one thread, however often the name is requested.
     @Test func whoAsksForTheSameNameWaitsForTheSameAnswer() async throws {
         let pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
         let (resolver, busy) = (NameResolver(pool: pool), DispatchSemaphore(value: 0))
         pool.submit { _ in busy.wait() }
         let asked = (1...20).map { resolver.resolve(host: "localhost", port: $0, on: self.loop) }
-        // Behind the one lookup that all share.
+        // Queued behind the one shared lookup.
         let last = pool.runIfActive(eventLoop: self.loop) { true }
         busy.signal()
         _ = try await last.get()

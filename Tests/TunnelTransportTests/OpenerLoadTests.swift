@@ -10,20 +10,20 @@ extension Transport {
     /// Many connections at once, while a session breaks.
     @Suite struct OpenerLoadTests {
         enum Break: Sendable, CaseIterable {
-            /// The link, which comes back.
+            /// The link, which is then restored.
             case link
-            /// The session with it.
+            /// The link and its session.
             case session
         }
 
-        /// What came of one program's connection.
+        /// The outcome of one program's connection.
         private enum Fate: Equatable {
             case answered
             case reset
             case other(String)
         }
 
-        /// - Parameter bytes: how many pass before the break: in the midst of a thousand OPENs of forty bytes, or of answers.
+        /// - Parameter bytes: how many pass before the break, which falls among a thousand 40-byte OPENs or among the replies.
         @Test(arguments: Break.allCases, [20_000, 70_000])
         func everyConnectionHasOneFate(breaking: Break, after bytes: Int) async throws {
             let count = 1_000
@@ -35,7 +35,7 @@ extension Transport {
                     if breaking == .session { path.onLostLink = { path.driver?.end(.peerGone) } }
                 }
                 if breaking == .session {
-                    // The server is not told of the end: it gives up on the session after this long.
+                    // The server is not notified of the end, and gives up on the session after this long.
                     try await path.run { driver, _ in driver.setResumeWindow(.milliseconds(500)) }
                 }
                 let programs = try await site.connectAll(count)
@@ -43,8 +43,8 @@ extension Transport {
                 try await site.openAll()
                 let fates = try await onThread { Self.fates(of: programs) }
 
-                // The OPENs alone, all sent at once, are 40 000 bytes. On a slow machine the answers may come from the
-                // other session, which was asked meanwhile, and then fewer bytes than that pass here.
+                // The OPENs alone, all sent at once, are 40 000 bytes. On a slow machine the replies may come from a hedge on the
+                // other session, and then fewer bytes than that pass here.
                 #expect(path.losses.count == 1 || bytes > 40_000 && path.losses.count == 0)
                 #expect(fates.filter { $0 != .answered && $0 != .reset } == [])
                 let answered = fates.indices.filter { fates[$0] == .answered }.map { "program \($0)" }
@@ -53,7 +53,7 @@ extension Transport {
                 #expect(Set(heard).count == heard.count, "said twice")
                 #expect(Set(heard).isSuperset(of: answered))
                 #expect(site.refusals.count == 0)
-                // A link that comes back costs nobody anything; a session takes its open streams along.
+                // A restored link loses nothing; a lost session takes its open streams with it.
                 if breaking == .link { #expect(answered.count == count) }
                 for program in programs { program.close() }
                 try await site.settled()
@@ -62,7 +62,7 @@ extension Transport {
 
         private static func fates(of programs: [RawSocket]) -> [Fate] {
             for (index, program) in programs.enumerated() {
-                // Where this fails, the answer tells why.
+                // If this fails, the reply shows why.
                 try? program.send("program \(index)")
                 program.finish()
             }

@@ -7,7 +7,7 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// What happens to sessions while streams are being opened by them.
+    /// Session failures while streams are being opened.
     @Suite struct OpenerSessionTests {
         // MARK: Links and sessions that end
 
@@ -15,7 +15,7 @@ extension Transport {
         func aLinkThatBreaksBeforeItsAnswerMovesTheOpening(cut: BreakableProxy.Cut) async throws {
             try await OpenerBed.with { site in
                 let backends = try site.backends()
-                // Not asked because of the delay, only because of the break.
+                // Rules out a hedge, so that only the break causes the second session to be tried.
                 try await site.paths[1].offer(OpenerBed.service, isHealthy: false)
                 try await site.beds[0].stopped {
                     let program = try await site.connect()
@@ -85,7 +85,7 @@ extension Transport {
                     #expect(try await site.paths[0].isSuspect(in: site))
                     try await site.bytesHaveArrived()
                 }
-                // Its heartbeats are a minute apart: only the probe can tell.
+                // Its heartbeats are a minute apart, so only the probe can detect this.
                 try await eventually("the probe is answered") { try await !site.paths[0].isSuspect(in: site) }
                 try await site.settled()
                 #expect(site.beds.map(\.asked) == [0, 3])
@@ -154,7 +154,7 @@ extension Transport {
                 #expect(progress.entries == [.accepted, .ended(.opened)])
                 #expect(ends.entries == [.reset])
 
-                // Too late: the program of a stream that is gone is reset.
+                // Too late: the stream is gone, so the program's connection is reset.
                 let program = try await site.connectAll(1)[0]
                 try await site.adoptFirst(id, site.paths[0])
                 #expect(try await onThread { program.drain() } == (0, .reset))
@@ -173,7 +173,7 @@ extension Transport {
             }
         }
 
-        /// The client learns of its other links while this one is away.
+        /// The client's other links come up while this one is down.
         @Test func aResumeWindowSetWithoutALinkIsToldOnTheNext() async throws {
             try await OpenerBed.with(servers: 1) { site in
                 let path = site.paths[0]
@@ -188,7 +188,7 @@ extension Transport {
             }
         }
 
-        /// As a client does that has another link already when a session begins.
+        /// Like a client that already has another link when a session begins.
         @Test func aResumeWindowSetBeforeTheFirstLinkIsTold() async throws {
             try await OpenerBed.with(servers: 1, starts: false) { site in
                 site.paths[0].firstWindow = .seconds(7)
@@ -207,7 +207,7 @@ extension OpenerPath {
 }
 
 extension TunnelBed {
-    /// Waits until the server would wait so long for the client's next link.
+    /// Waits until the server's resume window for the client is `window`.
     fileprivate func waitsForResume(_ window: Duration) async throws {
         try await eventually("the server waits \(window) for a resume", within: .seconds(10)) {
             let host = self.hosts[0]

@@ -11,7 +11,7 @@ import Testing
         return link
     }
 
-    /// Left alone, the window would keep 200 ms in the queue.
+    /// Without pacing, the window would keep 200 ms of data in the queue.
     @Test(arguments: [(100.0, 20, 4), (300, 2, 3.5), (20, 20, 6), (50, 200, 30), (2, 40, 35)])
     func aLinkThatIsAloneFillsTheBottleneckAndNotItsQueue(megabits: Double, roundTrip: Int, delay: Double) {
         var link = Bottleneck(megabits: megabits, roundTrip: roundTrip)
@@ -22,7 +22,7 @@ import Testing
 
     @Test func aSenderThatFillsTheQueueDoesNotStarveIt() {
         var link = self.settled()
-        // Both have half of the capacity when both have the same in the queue.
+        // Each gets half the capacity when both have the same amount queued.
         link.foreignBytes = 150_000
         link.window = 150_000 + 125_000
         #expect(link.run(seconds: 30).share > 0.48)

@@ -7,12 +7,12 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// The most that was held while somebody looked.
+/// The highest memory usage that was sampled.
 private final class Peak: Sendable {
     private let most = Atomic<Int>(0)
     private let isOver = Atomic<Bool>(false)
 
-    /// Looks at `budget` every half millisecond until `stop`.
+    /// Samples `budget` every half millisecond until `stop`.
     init(of budget: MemoryBudget) {
         Thread { [self] in
             while !self.isOver.load(ordering: .relaxed) {
@@ -29,7 +29,7 @@ private final class Peak: Sendable {
 }
 
 extension Transport {
-    /// Slow readers, stalled sources, full budgets: memory is bounded, counted, and given back.
+    /// Slow readers, stalled sources and exhausted budgets: memory is bounded, accounted for and released.
     @Suite struct PressureTests {
         private func small() -> TunnelBed.Options {
             var options = TunnelBed.Options()
@@ -57,7 +57,7 @@ extension Transport {
                 let bulk = try await client.forward(to: "bulk").port
                 let echo = try await client.forward(to: "echo").port
                 let (here, there) = (Peak(of: bed.clientBudget), Peak(of: bed.serverBudget))
-                // As much as all buffers on the way take, and then more.
+                // More than all the buffers on the path can hold.
                 let stuffed = try await onThread { try RawSocket.connect(port: stalled) }
                 try await eventually("nothing more goes in") {
                     var sent = 0
@@ -86,7 +86,7 @@ extension Transport {
                 }
                 try await transfer
                 #expect(received.entries.map(\.count) == [count] && received.entries[0].firstDifference == nil)
-                // The replay buffer, the windows, and a few buffers on their way.
+                // The replay buffer, the windows, and a few buffers in flight.
                 #expect(here.stop() <= (2 << 20) + (3 << 20) + (1 << 20))
                 #expect(there.stop() <= (2 << 20) + (3 << 20) + (1 << 20))
                 isOver.add(())
@@ -96,7 +96,7 @@ extension Transport {
             }
         }
 
-        /// NIO reads a socket that closes to its end, wanted or not: what that brings is counted, and none of it is lost.
+        /// NIO reads a closing socket to EOF regardless of backpressure. That data is accounted for, and none of it is lost.
         @Test func aThousandStalledSourcesThatCloseAtOnce() async throws {
             var options = TunnelBed.Options()
             options.clientBudget = 32 << 20
@@ -121,12 +121,12 @@ extension Transport {
                 }
                 let kept = count / 4 * 3
                 try await eventually("what was pending is read and counted") { bed.clientBudget.held >= kept * each }
-                // The bytes, and of the last buffer of each the part that is not filled.
+                // The payload, plus the unused part of each source's last buffer.
                 #expect(bed.clientBudget.held <= count * (each + 65_536))
                 try await eventually("those that were reset are gone") {
                     try await client.loop.run { client.driver?.streamCount == kept }
                 }
-                // The budget is more than used up: nobody else gets in.
+                // The budget is exceeded, so new connections are refused.
                 #expect(try await onThread { try RawSocket.connect(port: port).drain().end } == .reset)
                 try await eventually("the refusal is reported") {
                     client.outcomes.entries.last == .refused(Refusal(.busy, "the memory budget is nearly exhausted"))
@@ -143,7 +143,7 @@ extension Transport {
             }
         }
 
-        /// A budget far smaller than what is under way slows everything down and stops nothing.
+        /// A budget far smaller than the data in flight slows everything down but stalls nothing.
         @Test(arguments: [true, false]) func aTinyBudgetOnlySlowsDown(isUpload: Bool) async throws {
             var options = TunnelBed.Options()
             options.clientBudget = 128 << 10
@@ -245,7 +245,6 @@ extension Transport {
     }
 }
 
-/// A reference that keeps nothing alive.
 private final class WeakBox: @unchecked Sendable {
     weak var value: AnyObject?
     init(_ value: AnyObject) { self.value = value }

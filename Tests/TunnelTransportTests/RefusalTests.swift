@@ -5,9 +5,9 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// Streams whose target cannot be had: the opener's connection is reset and both ends know why.
+    /// Streams whose target is unavailable: the opener's connection is reset, and both ends know why.
     @Suite struct RefusalTests {
-        /// Opens a stream to `service` and returns how the local connection ended, and what both ends noted.
+        /// Opens a stream to `service`; returns how the local connection ended and what both ends recorded.
         private func attempt(
             _ bed: TunnelBed, _ service: String
         ) async throws -> (end: RawSocket.End, outcome: [OpenOutcome], server: [Refusal]) {
@@ -39,7 +39,7 @@ extension Transport {
 
         @Test func aTargetThatCannotBeRouted() async throws {
             try await TunnelBed.with { bed in
-                // TCP to the broadcast address: the kernel says ENETUNREACH and sends nothing.
+                // TCP to the broadcast address: the kernel returns ENETUNREACH and sends nothing.
                 bed.targets.add("nowhere", Targets.Target(host: "255.255.255.255", port: 9))
                 let (end, outcome, _) = try await self.attempt(bed, "nowhere")
                 #expect(end == .reset)
@@ -66,7 +66,7 @@ extension Transport {
             }
         }
 
-        /// The kernel repeats the attempt after a second and meets nobody.
+        /// The kernel retransmits the SYN after a second and finds no listener.
         @Test func aTargetThatVanishesWhileItIsDialled() async throws {
             try await TunnelBed.with { bed in
                 let target = try UnansweringTarget()
@@ -97,14 +97,14 @@ extension Transport {
                 socket.reset()
                 try await bed.streamsAreForgotten(by: client)
                 #expect(client.outcomes.entries == [.reset(.connectionReset)])
-                // The dial succeeds all the same, and what it made is thrown away.
+                // The dial still succeeds, and its connection is discarded.
                 let end = try await onThread { try target.answer().drain().end }
                 #expect(end == .reset)
                 #expect(try await bed.serverSnapshots().allSatisfy { $0.streams == 0 })
             }
         }
 
-        /// On many machines `localhost` leads to ::1 and 127.0.0.1, of which only the second has a listener.
+        /// On many machines `localhost` resolves to ::1 and 127.0.0.1, and only the latter has a listener.
         @Test func aTargetGivenByName() async throws {
             try await TunnelBed.with { bed in
                 let backend = try Backend.echo(keptBy: bed)
@@ -119,7 +119,7 @@ extension Transport {
             }
         }
 
-        /// A stream that the session refuses by itself leaves no connection behind.
+        /// A stream that the session itself refuses leaks no connection.
         @Test func aSessionWithoutRoomResetsTheConnection() async throws {
             var options = TunnelBed.Options()
             options.client.streams = 2

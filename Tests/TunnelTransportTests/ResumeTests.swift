@@ -9,9 +9,9 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// Links break, sessions go on.
+    /// Sessions survive broken links.
     @Suite struct ResumeTests {
-        /// Cuts the link again and again, at random bytes and in every way, under a transfer in both directions.
+        /// Cuts the link repeatedly, at random offsets and in every way, during a bidirectional transfer.
         @Test(arguments: [UInt64(1), 2]) func nothingIsLostOverManyCuts(seed: UInt64) async throws {
             let wanted = 30
             let (up, down) = (Pattern(seed: seed), Pattern(seed: seed + 100))
@@ -21,7 +21,7 @@ extension Transport {
             try await TunnelBed.with(options) { bed in
                 let (arrived, returned) = (Log<Received>(), Log<Received>())
                 let isOver = Log<Void>()
-                // Both ends send until the cuts have been made, so that every cut falls into traffic.
+                // Both ends send until all cuts are done, so that every cut hits traffic.
                 bed.service(
                     "both",
                     try Backend(keptBy: bed) { socket in
@@ -37,7 +37,7 @@ extension Transport {
                 for index in 0..<wanted {
                     let before = bed.proxy.passed
                     try await eventually("bytes pass after cut \(index)") { bed.proxy.passed > before + 200_000 }
-                    // A silent link costs the heartbeat timeout, so that not every cut can be one.
+                    // Silence costs a heartbeat timeout, so only some of the cuts use it.
                     let cut = index % 10 == 9 ? .silence : [BreakableProxy.Cut.reset, .finish][index % 2]
                     bed.proxy.cut(after: Int.random(in: 1...100_000, using: &rng), cut)
                     try await eventually("cut \(index) is made") { bed.proxy.isCutDone }
@@ -58,7 +58,7 @@ extension Transport {
             }
         }
 
-        /// A cut in the middle of small, answered messages: none is repeated or left out.
+        /// A cut during small request-response messages: none is duplicated or lost.
         @Test func aConversationGoesOnOverCuts() async throws {
             try await TunnelBed.with(.quickHeartbeat) { bed in
                 bed.service("echo", try Backend.echo(keptBy: bed))
@@ -79,7 +79,7 @@ extension Transport {
             }
         }
 
-        /// While bulk fills the link no PING can be written: the silence must be noticed all the same.
+        /// While bulk data fills the link no PING can be written, but silence must still be detected.
         @Test(arguments: [true, false]) func silenceIsNoticedWhileTheLinkIsFull(isUpload: Bool) async throws {
             let pattern = Pattern(seed: 9)
             try await TunnelBed.with(.quickHeartbeat) { bed in
@@ -91,7 +91,7 @@ extension Transport {
                         : try Backend.source(pattern, count: count, keptBy: bed))
                 let client = try await bed.client()
                 let port = try await client.forward(to: "bulk").port
-                // By the proxy itself: everything may have passed before anybody looks.
+                // The proxy triggers the cut itself, because the transfer could finish before the test reacts.
                 bed.proxy.cut(after: 4 << 20, .silence)
                 async let transfer: Void = onThread {
                     let socket = try RawSocket.connect(port: port)
@@ -111,8 +111,8 @@ extension Transport {
             }
         }
 
-        /// On a link of 160 kbit/s a TLS record takes longer than the timeout, and nothing of it can be read before its end. Were the link
-        /// given up for that, the same record would begin again and again.
+        /// At 160 kbit/s a TLS record takes longer than the timeout, and cannot be read until it is complete. If the link timed
+        /// out for that, the same record would be resent forever.
         @Test func aVerySlowLinkIsNotSilent() async throws {
             let (pattern, count, received) = (Pattern(seed: 12), 60_000, Log<Received>())
             var options = TunnelBed.Options()
@@ -129,11 +129,11 @@ extension Transport {
         }
 
         #if FAULTS
-        /// A link that takes nothing must not make the loop run in circles over what is due, and is given up in time.
+        /// An unwritable link must time out, and must not make the event loop spin on overdue work.
         @Test func aFullLinkCostsNoTurnsOfTheLoop() async throws {
             var options = TunnelBed.Options()
             options.client.replayBuffer = 64 << 20
-            // What OPENED brought is to be acknowledged by the time that nothing can be written any more.
+            // Makes the acknowledgement of OPENED fall due once nothing can be written any more.
             options.client.acknowledgementDelay = .seconds(1)
             options.client.heartbeatTimeout = .seconds(8)
             options.server.heartbeatTimeout = .seconds(60)
@@ -154,7 +154,7 @@ extension Transport {
                 let before = try await client.loop.run { client.driver?.timerFirings ?? 0 }
                 try await Task.sleep(for: .milliseconds(500))
                 let after = try await client.loop.run { client.driver?.timerFirings ?? 0 }
-                // A few PINGs fall due; in circles there would be many thousand.
+                // A few PINGs fall due; a spinning loop would count many thousands.
                 #expect(after - before < 100)
                 #expect(try await client.loop.run { client.driver?.isLinkBlocked == true })
                 for socket in sockets { socket.finish() }
@@ -165,7 +165,7 @@ extension Transport {
         }
         #endif
 
-        /// A link was given up because it took nothing, and no other comes: the session ends in time all the same.
+        /// An unwritable link is abandoned and no other follows: the session must still time out.
         @Test func aSessionWhoseFullLinkWasGivenUpEndsInTime() async throws {
             var options = TunnelBed.Options()
             options.client.heartbeatTimeout = .milliseconds(500)
@@ -181,7 +181,7 @@ extension Transport {
                 bed.proxy.cutNow(.silence)
                 bed.proxy.setDown(true)
                 let block = [UInt8](repeating: 7, count: 65_536)
-                // On a slow machine the session ends meanwhile, and resets those that are left.
+                // On a slow machine the session ends meanwhile and resets the remaining sockets.
                 try await onThread { for socket in sockets { try? socket.send(block) } }
                 try await eventually("the session ends") { client.events.entries.contains(.ended(.resumeExpired)) }
                 #expect(client.events.entries.contains(.lostLink(.silent)))
@@ -189,9 +189,9 @@ extension Transport {
             }
         }
 
-        // MARK: Links that are not wanted
+        // MARK: Unwanted links
 
-        /// What comes first on a new link is taken for the rest of the frame that the last one was cut in: a CLOSE must not be.
+        /// The first bytes on a new link continue the frame in which the old link was cut. A CLOSE must not be mistaken for them.
         @Test(arguments: [90_000, 170_000, 250_000, 1_000_000]) func aLinkThatIsDeclinedChangesNoByte(cut: Int) async throws {
             let (pattern, count, received) = (Pattern(seed: 11), 4 << 20, Log<Received>())
             try await TunnelBed.with { bed in
@@ -226,7 +226,7 @@ extension Transport {
             }
         }
 
-        /// The link was dialled by a process that another has taken the place of: that one wants to resume the session.
+        /// The link was dialled by a process that has since handed off to another, which will resume the session.
         @Test func aLinkThatComesAfterTheHandoffDoesNotEndTheSession() async throws {
             try await self.withLostSession { bed, client, ticket, _ in
                 let dials = Log<Bool>()
@@ -257,7 +257,7 @@ extension Transport {
 
         // MARK: Refusals
 
-        /// A bed with a session that lost its link and does not look for another, and its ticket.
+        /// A bed with a session that has lost its link and does not redial, and the session's ticket.
         private func withLostSession(_ body: (TunnelBed, TestClient, ResumeTicket, LinkDialer) async throws -> Void) async throws
         {
             try await TunnelBed.with { bed in
@@ -336,11 +336,11 @@ extension Transport {
             }
         }
 
-        /// The client claims to have received more than was sent: authenticated, and refused all the same, once.
+        /// The client claims to have received more than was sent: it authenticates but is still refused, once.
         @Test func anImpossibleCountOfTheClientEndsTheSession() async throws {
             try await self.withLostSession { bed, _, ticket, dialer in
                 let result = try await bed.dial(dialer, ticket: ticket, received: 1 << 40)
-                // WELCOME comes before the count is looked at; the CLOSE behind it is what counts.
+                // WELCOME is sent before the count is checked; the CLOSE after it decides.
                 if case .failure(let error) = result { #expect(error.failure == .malformed || error.failure == .disconnected) }
                 try await eventually("the server ended the session") { try await bed.serverSnapshots().isEmpty }
                 #expect(bed.observer.kinds == [.malformed])
@@ -363,7 +363,7 @@ extension Transport {
                 let socket = try await onThread { try RawSocket.connect(port: port) }
                 for round in 0..<10 {
                     let text = "round \(round) over whichever link"
-                    // The link is given up by this end alone: at the server it still stands when the next one comes.
+                    // Only this end abandons the link: the server still has it when the next one arrives.
                     try await client.loop.run {
                         client.driver?.detachLink()
                         client.dial()
@@ -382,7 +382,7 @@ extension Transport {
             }
         }
 
-        /// What an older dial announced no longer holds when a link stood meanwhile: such a link is not attached.
+        /// The count that an older dial announced is stale if another link was up meanwhile, so its link is not attached.
         @Test func aLinkDialledBeforeMoreArrivedIsNotTaken() async throws {
             try await TunnelBed.with { bed in
                 bed.service("echo", try Backend.echo(keptBy: bed))

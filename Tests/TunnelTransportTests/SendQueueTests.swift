@@ -5,7 +5,7 @@ import Testing
 @testable import TunnelTransport
 
 @Suite(.timeLimit(.minutes(1))) struct SendQueueTests {
-    /// The receiver reads nothing, so that its window closes: what is written after that stays with the kernel of the sender.
+    /// The receiver does not read, so its window closes and further writes stay in the sender's kernel.
     @Test func whatAFullReceiverDoesNotTakeIsUnsent() async throws {
         let group = MultiThreadedEventLoopGroup.singleton
         let server = try await ServerBootstrap(group: group)

@@ -6,14 +6,14 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// A session that serves streams, on a link without TLS. The test is its peer, and the target that it dials.
+/// A session that serves streams on a link without TLS. The test acts as both its peer and its target.
 private final class Served: SessionDelegate, @unchecked Sendable {
     typealias Answer = @Sendable (SessionDriver, StreamID, StreamSocket) -> Void
 
     let target: RawSocket
     private let peer: RawSocket
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
-    /// Used on the loop alone.
+    /// Used only on the loop.
     private let driver: SessionDriver
     private let link = LinkHandler(allocator: ByteBufferAllocator())
     private let answer: Answer
@@ -49,7 +49,7 @@ private final class Served: SessionDelegate, @unchecked Sendable {
         }
     }
 
-    /// The frames arrive in one read; `then` happens before that turn of the loop is over.
+    /// Delivers the frames in one read; `then` runs within the same event loop tick.
     func receive(_ frames: [ByteBuffer], then: @escaping @Sendable (SessionDriver) -> Void = { _ in }) async throws {
         try await self.loop.run {
             for frame in frames { self.driver.link(self.link, received: frame) }
@@ -58,7 +58,7 @@ private final class Served: SessionDelegate, @unchecked Sendable {
         }
     }
 
-    /// The streams of the next frames of one type that the session sends.
+    /// The stream ids of the next frames of one type that the session sends.
     func streams(ofNext count: Int, _ type: FrameType) async throws -> Set<StreamID> {
         try await onThread {
             var streams: Set<StreamID> = []
@@ -83,7 +83,7 @@ private final class Served: SessionDelegate, @unchecked Sendable {
 }
 
 extension Transport {
-    /// What is put off until the peer has its answers is not forgotten.
+    /// Work that is deferred until the peer has its replies must still be done.
     @Suite struct ServingTests {
         private func open(_ id: StreamID) -> ByteBuffer { Open(destination: .service("a"), source: "test").frame(stream: id) }
 
@@ -98,7 +98,7 @@ extension Transport {
             }
         }
 
-        /// Left open, it would take bytes and drop them.
+        /// If left open, it would accept bytes and drop them.
         @Test(arguments: [true, false])
         func aStreamThatWasCalledOpenAndIsNotServedIsReset(isRefused: Bool) async throws {
             let answer: Served.Answer = { driver, id, socket in

@@ -7,7 +7,7 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// Local connections that become streams of the best of several sessions.
+    /// Local connections that become streams on the best of several sessions.
     @Suite struct StreamOpenerTests {
         @Test func aConnectionBecomesAStreamOfTheBetterSession() async throws {
             try await OpenerBed.with { site in
@@ -34,7 +34,7 @@ extension Transport {
             }
         }
 
-        /// The program has said all it has to say before the server is even asked.
+        /// The program has finished sending before the OPEN is even sent.
         @Test func whatWasSaidBeforeTheStreamIsOpenArrivesOnce() async throws {
             try await OpenerBed.with { site in
                 let backends = try site.backends()
@@ -66,7 +66,7 @@ extension Transport {
                     try await site.bytesHaveArrived()
                 }
                 try await site.settled()
-                // OPEN and RESET(cancelled) come in one batch there.
+                // That server receives OPEN and RESET(cancelled) in one batch.
                 #expect(site.beds.map(\.asked) == [0, 1])
                 #expect(backends[1].texts.entries == ["hello"])
                 #expect(site.refusals.count == 0)
@@ -74,7 +74,7 @@ extension Transport {
             }
         }
 
-        /// Both have been asked, and both open the stream: one of them in vain.
+        /// The open was hedged and both servers open the stream, so one is discarded.
         @Test func ofTwoThatOpenTheStreamOneIsTold() async throws {
             try await OpenerBed.with { site in
                 let backends = try site.backends()
@@ -114,7 +114,7 @@ extension Transport {
             }
         }
 
-        // MARK: Programs that end
+        // MARK: Programs that close
 
         @Test(arguments: [1, 2]) func aProgramThatResetsWithdrawsItsOpening(servers: Int) async throws {
             try await OpenerBed.with(servers: servers) { site in
@@ -135,7 +135,7 @@ extension Transport {
             }
         }
 
-        /// For the kernel, a program that closes without having anything unread has sent FIN, and may still be there.
+        /// A program that closes with no unread data sends FIN, which is indistinguishable from a half-close.
         @Test(arguments: [1, 2]) func aProgramThatGoesAwayIsServedInVain(servers: Int) async throws {
             try await OpenerBed.with(servers: servers) { site in
                 let backends = try site.backends()
@@ -188,7 +188,7 @@ extension Transport {
             }
         }
 
-        /// A program that sends and finishes is read to its end although nobody takes its bytes yet: they count.
+        /// A program that sends and closes is read to EOF although nothing consumes its bytes yet, so they must be accounted for.
         @Test func bytesOfAHeldConnectionAreCharged() async throws {
             try await OpenerBed.with(servers: 1, starts: false) { site in
                 let program = try await site.connect()
@@ -204,7 +204,7 @@ extension Transport {
             }
         }
 
-        /// It finished before another process took its connection over, and there was no stream yet that could be told.
+        /// The program half-closed before the handoff, when there was no stream yet to carry the FIN.
         @Test(arguments: [true, false]) func anEarlyEndOutlivesAHandoff(isEarly: Bool) async throws {
             try await OpenerBed.with(servers: 1, starts: false) { site in
                 let backends = try site.backends()

@@ -19,7 +19,7 @@ import TunnelTransport
         #expect(allocator.record(actualReadBytes: 1_000) && next() == 4_096)
     }
 
-    /// Each further read is a turn of the event loop, a frame and a TLS record.
+    /// Each extra read costs an event loop tick, a frame and a TLS record.
     @Test(arguments: [4_089, 6_000, 8_000, 17_000, 20_000]) func messagesOfOneSizeAreSoonReadInOnePiece(size: Int) {
         var allocator = StreamReadAllocator(pool: BufferPool(), sizing: ReadSizing())
         let reads = (0..<6).map { _ in

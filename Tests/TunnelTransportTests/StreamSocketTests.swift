@@ -7,7 +7,7 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// A session that notes what a socket tells it. Loop-bound.
+/// A fake session that records a socket's callbacks. Loop-bound.
 private final class NotingOwner: StreamSocketOwner {
     enum Note: Sendable, Equatable {
         case read([UInt8])
@@ -30,14 +30,14 @@ private final class NotingOwner: StreamSocketOwner {
 }
 
 extension Transport {
-    /// One socket of a stream between the kernel and a session, at the edges.
+    /// Edge cases of a stream's socket, between the kernel and a session.
     @Suite struct StreamSocketTests {
-        /// A connection whose one end is a `StreamSocket` and whose other end is the test's.
+        /// A connection with a `StreamSocket` at one end and the test at the other.
         private final class Pair: @unchecked Sendable {
             let loop: any EventLoop
             let notes = Log<NotingOwner.Note>()
             let far: RawSocket
-            /// Used on the loop alone.
+            /// Used only on the loop.
             let socket: StreamSocket
             private let owner: NotingOwner
             private let listener: StreamListener
@@ -96,7 +96,7 @@ extension Transport {
 
         private let pattern = Pattern(seed: 11)
 
-        /// Hands the first `count` bytes of the pattern to the socket in pieces of `piece`, a flush behind every sixteen or so.
+        /// Delivers the first `count` bytes of the pattern to the socket in chunks of `piece`, flushing about every sixteen.
         private func deliver(
             _ count: Int, piece: Int, to pair: Pair, piecesPerFlush: Int = 16, thenFinish: Bool
         ) async throws {
@@ -129,15 +129,15 @@ extension Transport {
             }
         }
 
-        /// A host that loses its power says nothing; only the kernel can find that out, and the program behind the tunnel never will.
+        /// A host that loses power sends nothing. Only TCP keepalive can detect that; the program behind the tunnel cannot.
         @Test func anIdleConnectionIsLookedAfterByTheKernel() async throws {
             try await self.withPair { pair in
-                // To its end: the kernel gives it a page at a time.
+                // Read to EOF: the kernel returns one page at a time.
                 let bytes = try #require(FileHandle(forReadingAtPath: "/proc/net/tcp")).readDataToEndOfFile()
                 let table = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map { line in
                     line.split(separator: " ").map(String.init)
                 }
-                // Columns of proc_net_tcp(5): the other end, 01 for a connection that stands, and the timer: 02 is keepalive.
+                // Columns of proc_net_tcp(5): the remote address, the state (01 is established) and the timer (02 is keepalive).
                 let far = String(format: ":%04X", pair.far.port)
                 let own = table.filter { $0.count > 5 && $0[2].hasSuffix(far) && $0[3] == "01" }
                 #expect(!own.isEmpty && own.allSatisfy { $0[5].hasPrefix("02:") }, "\(own)")
@@ -159,7 +159,7 @@ extension Transport {
             }
         }
 
-        /// Up to 32 pieces go to the kernel past the channel, the others through it.
+        /// Up to 32 chunks are written directly, bypassing the channel; the rest go through it.
         @Test(arguments: [400, 5_000, 60_000], [1, 16, 50])
         func aSlowReaderGetsEveryByteAndThenTheEnd(piece: Int, piecesPerFlush: Int) async throws {
             let (pattern, count) = (self.pattern, 12 << 20)
@@ -176,7 +176,7 @@ extension Transport {
             }
         }
 
-        /// NIO closes a channel altogether when its output is closed after its input: not before everything is written.
+        /// NIO closes the whole channel when its output is closed after its input. That must wait until everything is written.
         @Test func theSameWhenItsInputHasEndedBefore() async throws {
             let (pattern, count) = (self.pattern, 12 << 20)
             try await self.withPair(receiveBuffer: 8_192) { pair in
@@ -220,10 +220,10 @@ extension Transport {
             }
         }
 
-        /// Small pieces behind a backlog are joined: they must not each pin the buffer that they came in.
+        /// Small chunks behind a backlog are coalesced, so that they do not each pin the buffer that they arrived in.
         @Test func whatABacklogPinsIsBounded() async throws {
             try await self.withPair(receiveBuffer: 8_192) { pair in
-                // Fill what the kernel takes.
+                // Fill the kernel's buffers.
                 try await self.deliver(8 << 20, piece: 60_000, to: pair, thenFinish: false)
                 let before = try await pair.loop.run { pair.socket.pendingWrites }
                 try await pair.run { socket in
@@ -238,12 +238,12 @@ extension Transport {
                     }
                 }
                 let after = try await pair.loop.run { pair.socket.pendingWrites }
-                // 50 000 bytes, joined into pieces of 16 KiB.
+                // 50 000 bytes, coalesced into chunks of 16 KiB.
                 #expect(after - before <= 4)
             }
         }
 
-        /// The first piece that the kernel does not take may be a line of a log in a buffer of half a megabyte.
+        /// The first chunk that the kernel does not accept may be one log line in a buffer of half a megabyte.
         @Test func theFirstPieceThatIsStuckPinsLittle() async throws {
             try await self.withPair(receiveBuffer: 8_192) { pair in
                 try await pair.run { socket in
@@ -260,7 +260,7 @@ extension Transport {
             }
         }
 
-        /// What is handed over with a connection is exactly what the kernel has not taken: `count` bytes that were flushed, and a few that
+        /// A handoff carries exactly the bytes that the kernel has not accepted: `count` bytes that were flushed, and a few that
         /// were not.
         @Test(arguments: [1_000, 8 << 20], [1, 16]) func anotherProcessGetsWhatTheKernelLacks(
             count: Int, piecesPerFlush: Int
@@ -274,7 +274,7 @@ extension Transport {
                     return pair.socket.freeze()
                 }
                 let socket = try #require(frozen)
-                // Whoever has the connection now ends it.
+                // The connection's new owner closes it.
                 shutdown(socket.descriptor, CInt(SHUT_WR))
                 close(socket.descriptor)
                 let received = try await onThread { [pattern] in pair.far.receive(pattern) }
@@ -287,7 +287,7 @@ extension Transport {
             }
         }
 
-        /// The program has sent all it had, and its session is over.
+        /// The program has finished sending, and its session has ended.
         @Test func whatHasArrivedOutlivesTheSession() async throws {
             try await self.withPair(receiveBuffer: 8_192) { pair in
                 let budget = MemoryBudget(limit: 1 << 30)
@@ -308,7 +308,7 @@ extension Transport {
             try await self.withPair(isAttached: false) { pair in
                 try await onThread { try pair.far.send("early") }
                 pair.far.finish()
-                // NIO reads a socket that is closing to its end, asked or not.
+                // NIO reads a closing socket to EOF even without a read request.
                 try await eventually("it has read") { try await pair.loop.run { pair.socket.bytesRead == 5 } }
                 #expect(pair.notes.entries.isEmpty)
                 try await pair.attach()
@@ -328,7 +328,7 @@ extension Transport {
         @Test func nothingIsReadUnlessAsked() async throws {
             try await self.withPair { pair in
                 try await onThread { try pair.far.send("one") }
-                // The socket is not polled for reading at all: a few turns of the loop later nothing has come.
+                // The socket is not polled for reading at all, so nothing has arrived a few loop ticks later.
                 for _ in 0..<20 { try await pair.loop.run {} }
                 #expect(pair.notes.entries.isEmpty)
                 try await pair.run { $0.readMore() }
@@ -340,9 +340,9 @@ extension Transport {
         }
     }
 
-    /// Ends of streams while there is no link.
+    /// Streams that close while there is no link.
     @Suite struct LinklessEndTests {
-        /// A local connection that ended in order, with bytes still to be sent, loses none of them when the link is away.
+        /// A gracefully closed local connection loses none of its unsent bytes while the link is down.
         @Test func aCleanCloseWhileTheLinkIsAwayLosesNothing() async throws {
             let (up, down) = (Pattern(seed: 21), Pattern(seed: 22))
             try await TunnelBed.with { bed in
@@ -361,7 +361,7 @@ extension Transport {
                     _ = socket.receive(down)
                     return socket
                 }
-                // The server's direction is over. Now the link goes, and then the client's direction ends, with bytes in it.
+                // The server's direction is closed. Now the link fails, then the client's direction closes with data pending.
                 bed.proxy.setDown(true)
                 bed.proxy.cutNow(.reset)
                 try await eventually("the link is gone") { try await client.snapshot()?.isAttached == false }

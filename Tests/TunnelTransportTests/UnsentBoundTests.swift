@@ -5,7 +5,7 @@ import TunnelSession
 @testable import TunnelTransport
 
 @Suite struct UnsentBoundTests {
-    /// Writes `rate` bytes a second in steps of a millisecond for a second; returns the bounds that were asked for.
+    /// Writes `rate` bytes per second for one second, in steps of a millisecond; returns the requested bounds.
     private func run(_ bound: inout UnsentBound, rate: Int, isFull: Bool) -> [Int] {
         (0..<1_000).compactMap { step in
             bound.wrote(rate / 1_000, isFull: isFull, now: Instant(nanoseconds: Int64(step) * 1_000_000))
@@ -27,7 +27,7 @@ import TunnelSession
         #expect(fast.bytes == UnsentBound.range.upperBound && fast.isFast)
     }
 
-    /// Half a megabyte that passes within a millisecond, four times a second: a fast link with little to do.
+    /// Half a megabyte within a millisecond, four times a second: a fast but mostly idle link.
     @Test func aLinkWithPausesIsNoSlowOne() {
         var bound = UnsentBound()
         for burst in 0..<20 as Range<Int64> {
@@ -38,7 +38,7 @@ import TunnelSession
         #expect(bound.isFast && bound.bytes == UnsentBound.range.upperBound)
     }
 
-    /// A retransmission held a fast link up; there is little to do on it before and after.
+    /// A retransmission stalls a fast link that is mostly idle before and after.
     @Test func aStallIsForgotten() {
         var bound = UnsentBound()
         _ = bound.wrote(1, isFull: false, now: Instant(nanoseconds: 0))
@@ -52,7 +52,7 @@ import TunnelSession
         #expect(bound.isFast)
     }
 
-    /// A slow link on which there is little to do is still a slow one when there is much.
+    /// A slow link that is mostly idle is still slow under load.
     @Test func aSlowLinkIsRemembered() {
         var bound = UnsentBound()
         _ = self.run(&bound, rate: 32_000, isFull: true)
@@ -63,7 +63,7 @@ import TunnelSession
         #expect(!bound.isFast && bound.time(for: 32_000) > .milliseconds(500))
     }
 
-    /// 40 Mbit/s, in use half of the time: what passes while it is not full does not make it faster.
+    /// 40 Mbit/s, busy half of the time: bytes sent while it is not full must not make it look faster.
     @Test func aLinkThatIsFullNowAndThenIsNotOverrated() {
         var bound = UnsentBound()
         var now: Int64 = 0
@@ -81,7 +81,7 @@ import TunnelSession
         #expect(bound.bytes < 40_000)
     }
 
-    /// The same stall, and much to do afterwards: the kernel sends at once what it is given.
+    /// The same stall, followed by heavy load: the kernel sends each write immediately.
     @Test func aLinkThatRunsDryIsFasterThanItSeemed() {
         var bound = UnsentBound()
         _ = self.run(&bound, rate: 1_000, isFull: true)
@@ -117,14 +117,14 @@ import TunnelSession
         #expect(bound.isFast && bound.bytes == UnsentBound.range.upperBound)
     }
 
-    /// After a pause TCP begins with a small window again.
+    /// After an idle period TCP restarts with a small congestion window.
     @Test func slowStartMakesNoLinkSlower() {
         var bound = UnsentBound()
         _ = self.run(&bound, rate: 12_500_000, isFull: true)
         #expect(bound.ranDry(on: self.path(segments: 40, roundTrip: .milliseconds(20))) == nil)
     }
 
-    /// A link takes several writes before it is full again.
+    /// A link accepts several writes before it is full again.
     @Test func allThatFillsALinkCounts() {
         var bound = UnsentBound()
         for step in 0..<1_000 as Range<Int64> {
@@ -135,7 +135,7 @@ import TunnelSession
         #expect((55_000...70_000).contains(bound.bytes))
     }
 
-    /// After a stall, what passes without filling the link shows that it can carry that much.
+    /// After a stall, bytes that pass without filling the link show that it can carry that much.
     @Test func whatPassesUnhinderedCountsToo() {
         var bound = UnsentBound()
         _ = self.run(&bound, rate: 1_000, isFull: true)
@@ -146,7 +146,7 @@ import TunnelSession
         #expect(bound.isFast && bound.bytes == UnsentBound.range.upperBound)
     }
 
-    /// Doubling ends at the upper bound, wherever it began.
+    /// Doubling stops at the upper bound, whatever the initial value.
     @Test(arguments: [3_000_000, 7_000_000, 12_500_000, 22_000_000])
     func fiveTurnsAreEnoughFromAnywhere(rate: Int) {
         var bound = UnsentBound()

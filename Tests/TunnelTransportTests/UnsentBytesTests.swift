@@ -4,7 +4,7 @@ import Testing
 @testable import TunnelTransport
 
 @Suite struct UnsentBytesTests {
-    /// A long transfer to a program that is slower than the link always has something unsent.
+    /// A long transfer to a program that is slower than the link always has unsent data.
     @Test func aBacklogThatNeverEmptiesKeepsNothingThatIsSent() {
         var unsent = UnsentBytes()
         for number in 0..<100_000 {

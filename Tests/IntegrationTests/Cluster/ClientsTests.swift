@@ -6,9 +6,9 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// What clients hear of the cluster, and what the cluster does with what is left of a client.
+    /// How clients discover the cluster's servers, and how the cluster cleans up after a client.
     @Suite struct ClientsTests {
-        /// One address in the file, three servers to go to; and one that came later, which no file of a client names.
+        /// One configured address leads to three servers, and to one that joins later and is in no client's configuration.
         @Test func clientsFollowTheMembers() async throws {
             let setup = GroupSetup(servers: 4, isCluster: true, initialVoters: 3, listed: [1])
             try await ServerGroup.with(setup, waits: false) { group in
@@ -21,7 +21,7 @@ extension Integration.Cluster {
                 try await group.start([group.servers[3]])
                 try await group.agreement(voters: voters)
                 try await Self.whenHeard(of: group.servers, group)
-                // The only one in the file is killed, and one that was learned is stopped for good.
+                // Kill the only configured server, and stop a discovered one for good.
                 try await group.servers[0].kill()
                 let rest = Array(group.servers.dropFirst())
                 try await group.agreement(of: rest)
@@ -34,13 +34,13 @@ extension Integration.Cluster {
                 #expect(try await stopped.program.exit(within: .seconds(40)) == .exit(0))
                 try await group.whenLinked(to: [group.servers[2], group.servers[3]], within: .seconds(40))
                 #expect(try await [3, 4].contains(group.whoAnswers().number))
-                // The client that begins anew knows where to go, although its file names a dead one.
+                // The restarted client finds a server although the configured one is dead.
                 try await group.restartClient()
                 try await group.whenLinked(to: [group.servers[2], group.servers[3]], within: .seconds(40))
             }
         }
 
-        /// The client was killed and came back at another server, while the old server has heard nothing of its end.
+        /// The client is killed and reconnects to another server before the old server notices that it is gone.
         @Test(arguments: [true, false])
         func aStaleSessionIsEvicted(isLinked: Bool) async throws {
             let setup = GroupSetup(
@@ -51,7 +51,7 @@ extension Integration.Cluster {
                 try await group.whenLinked(to: [old])
                 let stale = try await Self.holders(at: old)
                 #expect(stale.servers == [old.name])
-                // Silence: the FIN of the killed process does not arrive.
+                // Pause the proxy so that the killed process's FIN does not arrive.
                 if isLinked { try await old.proxy?.pause() }
                 var changed = setup
                 changed.listed = [2]
@@ -79,11 +79,11 @@ extension Integration.Cluster {
             return (rows[0]["servers"].items.compactMap(\.text), rows[0]["instance"].text)
         }
 
-        /// Waits until the client has written down where these servers are.
+        /// Waits until the client has persisted the addresses of these servers.
         private static func whenHeard(of servers: [GroupServer], _ group: ServerGroup) async throws {
             try await eventually("the client to have heard of \(servers.map(\.name))", within: .seconds(20)) {
                 let file = group.folder.read("state-client/servers.json")
-                // The first one stands in its configuration.
+                // The first one is in its configuration.
                 return servers.dropFirst().allSatisfy { file.contains("\"\($0.address)\"") }
             }
         }

@@ -7,7 +7,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// A disk that takes no more: the server says so and promises nothing, and everything else goes on.
+    /// A full disk: the server reports it and acknowledges no Raft writes, and everything else keeps working.
     @Suite struct DiskTests {
         @Test(.needsMounting) func aDiskThatIsFullFromTheStart() async throws {
             try await Self.withSmallDisk(servers: 1) { group, disk in
@@ -42,19 +42,19 @@ extension Integration.Cluster {
                 try await group.whenMapped([group.mapped, port])
                 let streams = try await CountedStream.open(4, port: group.forward)
                 try disk.fill()
-                // Another term has to be written by everybody.
+                // A new term forces every server to write to its disk.
                 let heir = first.leader === others[0] ? others[1] : others[0]
                 _ = try await first.leader.admin.ctl("cluster", "transfer", heir.name)
                 try await eventually("the server to say so", within: .seconds(30)) {
                     try server.program.log.contains("cluster state cannot be written")
                 }
-                // The next process could not start, and all connections would be lost.
+                // The new process could not start, and all connections would be lost.
                 let refused = try await server.admin.ctl("upgrade")
                 #expect(refused.end == .exit(78) && refused.errors.contains("No space left on device"), "\(refused)")
-                // What needs a majority goes on without it.
+                // Operations that need a quorum proceed without it.
                 let second = try await group.agreement(of: others, voters: group.servers, least: first.term + 1)
                 #expect(others.contains { $0 === second.leader })
-                // So does all traffic, by this server too.
+                // So does all traffic, including through this server.
                 try await group.whenMapped([group.mapped, port])
                 #expect(try await streams.finish() == [.whole, .whole, .whole, .whole])
                 try await Task.sleep(for: .seconds(2))
@@ -73,7 +73,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// Runs `body` with a cluster that is not started yet and whose last server keeps its state on a small disk.
+        /// Runs `body` with a cluster, not yet started, whose last server keeps its state on a small disk.
         private static func withSmallDisk(servers: Int, _ body: (ServerGroup, SmallDisk) async throws -> Void) async throws {
             let setup = GroupSetup(servers: servers, hasExposure: true, hasPicked: true, isCluster: true, links: min(2, servers))
             try await ServerGroup.with(setup, waits: false) { group in
@@ -82,7 +82,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// The server does not start; the last line says which file, what is wrong and what to do.
+        /// Expects startup to fail, with a last line that names the file, the problem and the fix.
         private static func expectEnd(
             _ server: GroupServer, _ group: ServerGroup, _ file: String, _ reason: String, _ hint: String
         ) async throws {

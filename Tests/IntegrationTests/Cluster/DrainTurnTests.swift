@@ -25,7 +25,7 @@ extension Integration.Cluster {
                     }
                     let result = try await drain.task.value
                     #expect(result.end == .exit(0) && result.output == "drained: no streams are left\n", "\(result)")
-                    // Its turn lasts until it serves again: the others are still waiting, which connections do not notice.
+                    // It keeps its turn until it serves again. The others wait, with no effect on connections.
                     for _ in 0..<5 {
                         try await Task.sleep(for: .milliseconds(100))
                         for other in group.others(than: now) {
@@ -40,7 +40,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// Who gives up waiting, or calls the drain off meanwhile, gets none later.
+        /// A server that stops waiting, or whose drain is cancelled meanwhile, does not get a turn later.
         @Test(arguments: [true, false]) func aDrainThatIsNotWaitedForDoesNotCome(isCalledOff: Bool) async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
                 let others = group.others(than: try await group.agreement(voters: group.servers).leader)
@@ -85,7 +85,7 @@ extension Integration.Cluster {
 }
 
 extension Sequence where Element: Sendable {
-    /// One after the other.
+    /// Evaluates the elements sequentially.
     func asyncFilter(_ isIncluded: (Element) async throws -> Bool) async rethrows -> [Element] {
         var found: [Element] = []
         for element in self where try await isIncluded(element) { found.append(element) }

@@ -122,7 +122,7 @@ extension Integration.Cluster {
                     (group.servers[0].admin, "drain"),
                 ]
                 for (admin, command) in steps {
-                    // Not read yet, so that some of it waits inside the process.
+                    // Left unread, so that some of it is buffered in the process.
                     let bytes = [UInt8](repeating: 7, count: 300_000)
                     for connection in connections { try await connection.write(bytes) }
                     let result = try await command == "drain" ? admin.ctl(command, "--wait") : admin.ctl(command)

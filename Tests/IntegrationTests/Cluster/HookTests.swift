@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// `on_leader` and `on_follower`: once for each change, with the term, and nothing of the server's own surroundings.
+    /// `on_leader` and `on_follower` run once per role change, with the term and without the server's own environment.
     @Suite struct HookTests {
         @Test func hooksRunOnceForEachChange() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true), waits: false) { group in
@@ -22,11 +22,11 @@ extension Integration.Cluster {
                 let second = try await group.agreement(voters: group.servers, least: first.term + 1)
                 #expect(second.leader === heir)
                 try await Self.expect(heir, group, ["lost follower 0", "won leader \(second.term)"])
-                // It steps down for the first candidate, who may need a second term on a slow disk.
+                // It steps down for the first candidate, which may need a second term on a slow disk.
                 let handedOver = ["lost follower 0", "won leader \(first.term)", "lost follower \(first.term + 1)"]
                 try await Self.expect(first.leader, group, handedOver)
 
-                // A killed server runs nothing; the next one does, and the killed one when it is back.
+                // A killed server runs no hook. Its successor does, and so does the killed server after a restart.
                 try await heir.kill()
                 let third = try await group.agreement(of: group.others(than: heir), least: second.term + 1)
                 let earlier = third.leader === first.leader ? handedOver : ["lost follower 0"]
@@ -39,7 +39,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// A hook that cannot be run, and one that fails, are said and change nothing.
+        /// A hook that cannot be executed or that fails is logged and has no other effect.
         @Test func aHookThatFailsIsSaid() async throws {
             let hooks = "on_leader: [\"/nowhere/at/all\", x]\non_follower: [\"/bin/false\"]"
             try await ServerGroup.with(GroupSetup(servers: 1, isCluster: true, cluster: hooks, links: 1)) { group in
@@ -54,7 +54,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// A program that writes down what it is told, and which variables it has.
+        /// Writes a hook that records its input and its environment variables.
         private static func writeHooks(_ group: ServerGroup) throws {
             let script = """
                 #!/bin/sh
@@ -70,7 +70,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// Waits for so many runs, and then for one more that must not come.
+        /// Waits for the expected runs, then checks that no further one follows.
         private static func expect(_ server: GroupServer, _ group: ServerGroup, _ expected: [String]) async throws {
             let variables = "GOTUNNEL_ROLE,GOTUNNEL_SERVER,GOTUNNEL_TERM,PATH,"
             let wanted = expected.map { "\($0) \(variables)" }

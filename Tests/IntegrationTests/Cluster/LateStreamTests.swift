@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// A server that was drained has the only way to a client, so the others still pass streams to it.
+    /// A drained server has the only path to a client, so the others still relay streams to it.
     @Suite struct LateStreamTests {
         @Test func streamsThatComeAfterADrainHaveTimeToFinish() async throws {
             let setup = GroupSetup(

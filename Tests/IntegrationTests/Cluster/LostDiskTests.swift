@@ -7,7 +7,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// A voter whose state directory is gone has forgotten its promises, so its vote counts no more until it is given anew.
+    /// A voter that lost its state directory has lost its Raft state, so it may not vote until it is made a voter again.
     @Suite struct LostDiskTests {
         @Test func aVoterWithoutItsDiskHasNoVote() async throws {
             let setup = GroupSetup(hasExposure: true, hasPicked: true, isCluster: true)
@@ -16,21 +16,21 @@ extension Integration.Cluster {
                 let port = try await group.pickedPort()
                 let lost = group.others(than: first.leader)[0]
                 try await Self.loseDisk(lost, group)
-                // Its name is still among the voters; that voter is not this server.
+                // Its name is still in the voter list, but that entry does not refer to this server.
                 let second = try await group.agreement(voters: group.servers)
                 #expect(second.id == first.id)
                 #expect(try await lost.admin.status()["role"].text == "learner")
-                // It serves like the others, and listens on what was given out before it forgot.
+                // It serves like the others, and listens on the ports that were allocated before it lost its state.
                 try await group.whenMapped([group.mapped, port])
                 let (next, rest) = try await Self.expectNoVote(of: lost, group)
 
-                // With both of the others back, nothing was lost meanwhile.
+                // With both other servers back, nothing has been lost.
                 try await group.start([rest])
                 let third = try await group.agreement(voters: group.servers, least: next.term)
                 try await Integration.Cluster.VoterTests.change(lost, "add", lost.name, says: "\(lost.name) is a voter")
                 try await Self.whenVoter(lost, group)
                 try await group.agreement(voters: group.servers)
-                // Now it counts: with it, the majority goes on without another server.
+                // Its vote counts now: the cluster keeps its quorum when another server fails.
                 try await third.leader.kill()
                 let last = try await group.agreement(of: group.others(than: third.leader), least: third.term + 1)
                 #expect(last.id == first.id)
@@ -39,7 +39,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// Two machines of three burned down: the last one founds the cluster anew, as docs/clustering.md says.
+        /// Two of three machines are lost for good: the survivor bootstraps the cluster again, as docs/clustering.md describes.
         @Test func theSurvivorsBootstrapAgain() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true, isCluster: true)) { group in
                 let first = try await group.agreement(voters: group.servers)
@@ -54,7 +54,7 @@ extension Integration.Cluster {
                 #expect(second.id != first.id)
                 try await group.whenMapped([group.mapped], at: [last])
 
-                // A new machine in the place of a lost one.
+                // A new machine replaces a lost one.
                 try FileManager.default.removeItem(atPath: group.folder[lost[0].state])
                 try await group.start([lost[0]])
                 try await group.agreement(of: [last, lost[0]], voters: [last])
@@ -64,8 +64,8 @@ extension Integration.Cluster {
             }
         }
 
-        /// Stops the leader's other voter: one voter and the one without its vote are no majority. Returns what was agreed and
-        /// the server that is down.
+        /// Stops the other voter beside the leader: one voter plus the server that lost its vote are no quorum. Returns the
+        /// previous agreement and the stopped server.
         private static func expectNoVote(
             of lost: GroupServer, _ group: ServerGroup
         ) async throws -> (ClusterAgreement, down: GroupServer) {
@@ -76,7 +76,7 @@ extension Integration.Cluster {
                 for server in [agreement.leader, lost] where try await server.admin.status()["leader"] != .null { return false }
                 return true
             }
-            // As long as an election takes three times over, nobody is elected.
+            // No leader is elected within three times the duration of an election.
             for _ in 0..<30 {
                 try await Task.sleep(for: .milliseconds(100))
                 for server in [agreement.leader, lost] {

@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// A mapped port is one port of the whole cluster, whoever is linked to the client and whoever was killed.
+    /// A mapped port is the same across the cluster, whichever server the client is linked to and whichever is killed.
     @Suite struct MappedPortTests {
         @Test func portsStayWhatTheyAre() async throws {
             let setup = GroupSetup(client: "links: 1", hasExposure: true, hasPicked: true, isCluster: true, links: 1)
@@ -23,7 +23,7 @@ extension Integration.Cluster {
                 try await linked.kill()
                 let survivors = group.others(than: linked)
                 try await group.whenMapped([group.mapped, port], at: survivors)
-                // Nobody listens in the name of the dead one.
+                // Nothing listens on the dead server's address.
                 await #expect(throws: (any Error).self) { try await NamedBackend.ask(host: linked.bind, port: port) }
                 try await group.agreement(of: survivors, voters: group.servers, least: first.term)
                 try await group.start([linked])
@@ -46,7 +46,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// A port that was given out is known from the disk, before any peer and any client is there.
+        /// An allocated port is restored from disk before any peer or client connects.
         @Test func aServerAloneListensOnWhatItKnows() async throws {
             let setup = GroupSetup(client: "links: 1", hasExposure: true, hasPicked: true, isCluster: true, links: 1)
             try await ServerGroup.with(setup) { group in
@@ -56,7 +56,7 @@ extension Integration.Cluster {
                 let only = group.servers[0]
                 try await group.start([only])
                 try await eventually("a listener on the port that was given out") { Ports.isListening(port) }
-                // Whoever connects is held until the client is back.
+                // Incoming connections are held until the client is back.
                 let early = try await TestConnection.connect(port: port)
                 try group.startClient()
                 #expect(try await early.use { try await $0.readText(1, within: .seconds(20)) } == "0")
@@ -65,7 +65,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// Several exposures ask at the same time: none gets the port of another, and the last is told that nothing is left.
+        /// Concurrent requests from several exposures: each gets its own port, and the last is told that none is left.
         @Test func noPortIsGivenTwice() async throws {
             let target = try await TestServer.echo()
             let exposures = (1...4).map { Topology.Exposure(name: "picked-\($0)", target: "127.0.0.1:\(target.port)") }
@@ -81,7 +81,7 @@ extension Integration.Cluster {
                     let ports = Set(rows.compactMap { $0["port"].int })
                     #expect(ports.count == 4 && ports.isSubset(of: group.pickable + [group.mapped]), "\(rows)")
                 }
-                // There are four to give, and the fixed one is nobody else's. The fifth exposure is told that nothing is left.
+                // Four ports are available; the fixed port is not one of them. The fifth exposure is told that none is left.
                 let before = try await group.exposure("picked", at: group.servers[0])["port"].int
                 setup.exposures = exposures
                 try group.writeClient(setup)
@@ -108,7 +108,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// Both ports lead to the client everywhere, and the picked one is still the same.
+        /// Expects that both ports reach the client at every server, and that the allocated port has not changed.
         private static func expectPorts(_ port: Int, _ group: ServerGroup, _ cause: String) async throws {
             try await group.whenReady(within: .seconds(40))
             try await group.agreement()

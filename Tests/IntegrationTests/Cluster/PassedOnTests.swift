@@ -6,10 +6,10 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// The client's only server has no services of its own: it passes streams on.
+    /// The client's only server has no services of its own, so it relays streams to its peers.
     @Suite struct PassedOnTests {
-        /// Takes the services out of a server's file, and has it read that.
-        /// - Returns: what the file was before.
+        /// Removes the services from a server's configuration and reloads it.
+        /// - Returns: the previous configuration.
         @discardableResult
         private static func withdrawServices(of server: GroupServer, in group: ServerGroup) async throws -> String {
             let file = "server-\(server.number).yaml"
@@ -42,12 +42,12 @@ extension Integration.Cluster {
             }
         }
 
-        /// The first that is asked has just stopped, and nobody knows it yet.
+        /// The first server that is tried has just stopped, and this has not been detected yet.
         @Test func aSilentServerIsNotWaitedFor() async throws {
             try await ServerGroup.with(RelayTests.setup) { group in
                 try await group.agreement()
                 try await Self.withdrawServices(of: group.servers[1], in: group)
-                // Only when both of the others have answered does the client's server know that there are two.
+                // The client's server knows that there are two only after both have answered.
                 let first = try await Self.withdrawServices(of: group.servers[0], in: group)
                 try await eventually("server-3 to answer") { try await group.whoAnswers() === group.servers[2] }
                 try await Self.reload(group.servers[0], with: first, in: group)

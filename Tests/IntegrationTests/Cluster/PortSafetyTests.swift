@@ -3,7 +3,7 @@ import TestKit
 import Testing
 
 extension Integration.Cluster {
-    /// A mapped port does not come to lead to somebody else, and takes no port that a controller needs.
+    /// A mapped port is never reassigned to another client, and never takes a port that a controller needs.
     @Suite struct PortSafetyTests {
         @Test func aFixedPortWaitsForItsClient() async throws {
             try await ServerGroup.with(GroupSetup(client: "links: 1", hasExposure: true, isCluster: true, links: 1), waits: false)
@@ -20,7 +20,7 @@ extension Integration.Cluster {
                 await (try group.client).stop()
                 try await first.kill()
 
-                // One server knows it from its disk alone, the others from that server alone.
+                // One server knows it only from its disk, the others only from that server.
                 try await group.start(group.servers)
                 try await eventually("the reservation at \(late.name)", within: .seconds(30)) {
                     group.folder.read("\(late.state)/port-reservations.json").contains("\(port)")
@@ -51,7 +51,7 @@ extension Integration.Cluster {
                 let port = group.mapped
                 try await group.whenMapped([port])
                 #expect(try group.servers[0].program.log.contains("no range of mapped ports is set"))
-                // The other server grants the port: it has no such service.
+                // The other server grants the port because it has no such service.
                 let server = group.others(than: try await group.active())[0]
                 try Self.edit(server, group, "  services:\n", "  services:\n    db: {targets: [\"127.0.0.9:\(port)\"]}\n")
                 #expect(try await server.admin.ctl("reload").end == .exit(0))
@@ -67,7 +67,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// - Parameter joins: the others have a cluster already.
+        /// - Parameter joins: whether the others have already formed a cluster.
         @Test(arguments: [false, true]) func aServerThatRanAloneGetsPeers(joins: Bool) async throws {
             let setup = GroupSetup(client: "links: 1", hasPicked: true, isCluster: true, initialVoters: joins ? 2 : nil, links: 1)
             try await ServerGroup.with(setup, waits: false) { group in
@@ -123,7 +123,7 @@ extension Integration.Cluster {
             try group.folder.write(name, text.replacingOccurrences(of: old, with: new))
         }
 
-        /// Runs a second client that wants the first one's port, for the backend of the server that it dials.
+        /// Runs a second client that requests the first one's port, to expose the backend of the server that it dials.
         private static func withRival(
             at server: GroupServer, _ group: ServerGroup, _ body: (AdminAccess) async throws -> Void
         ) async throws {

@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// What is said at the start of one server and of two, and that it is true.
+    /// The startup messages of clusters of one and two servers, and the behavior that they describe.
     @Suite struct QuorumTests {
         @Test func oneServerGivesOutPorts() async throws {
             let setup = GroupSetup(servers: 1, hasExposure: true, hasPicked: true, isCluster: true, links: 1)
@@ -29,7 +29,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// Without a `cluster` section a server is its own leader and says nothing about it.
+        /// Without a `cluster` section a server is its own leader and does not log that.
         @Test func aSingleServerGivesOutPorts() async throws {
             let setup = GroupSetup(servers: 1, hasExposure: true, hasPicked: true, links: 1)
             try await ServerGroup.with(setup) { group in
@@ -48,7 +48,7 @@ extension Integration.Cluster {
                 try await server.kill()
                 try await group.start([server])
                 #expect(try await group.pickedPort() == port)
-                // Its name is that of the host unless told otherwise, and hosts are renamed.
+                // Its name defaults to the host name, which can change.
                 try await server.kill()
                 let file = group.folder.read("server-1.yaml")
                 try group.folder.write("server-1.yaml", file.replacingOccurrences(of: "name: server-1", with: "name: renamed"))
@@ -66,7 +66,8 @@ extension Integration.Cluster {
                     let starts = try server.program.logLines.filter { $0.contains("cluster of two") }
                     #expect(starts.count == 1 && starts[0].contains("WARNING"), "\(starts)")
                     for part in [
-                        "there is no majority while either server is down", "new mapped ports while one is down", "known mapped ports",
+                        "there is no majority while either server is down", "new mapped ports while one is down",
+                        "known mapped ports",
                     ] {
                         #expect(starts.allSatisfy { $0.contains(part) }, "\(starts)")
                     }
@@ -101,7 +102,7 @@ extension Integration.Cluster {
             try await group.whenMapped([group.mapped, port], at: [survivor])
         }
 
-        /// A new exposure waits, and says for what; an operator is told as well.
+        /// A new exposure waits and reports why; an operator is told as well.
         private static func expectNothingNew(at survivor: GroupServer, _ group: ServerGroup) async throws {
             var setup = group.setup
             setup.exposures = [.init(name: "late", target: "127.0.0.1:\(group.exposed.port)")]

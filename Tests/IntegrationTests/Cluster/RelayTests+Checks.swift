@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration.Cluster.RelayTests {
-    /// Only server-2 stands in the client's file, and it has enough with one link.
+    /// The client is configured with server-2 only, and needs only one link.
     static var setup: GroupSetup { GroupSetup(client: "links: 1", isCluster: true, listed: [2], links: 1) }
 
     static func exposure(_ name: String, _ target: Int, _ port: Int) -> Topology.Exposure {
@@ -22,8 +22,8 @@ extension Integration.Cluster.RelayTests {
 
     private static let greeting = "it is me"
 
-    /// A connection at server-1 and the one that comes out beside the client, known by what it says: the client looks after its
-    /// targets by connecting to them, too.
+    /// A connection to server-1 and its counterpart at the client's target. The latter is identified by its payload, because the
+    /// client's health checks connect to the target too.
     static func join(_ port: Int, _ target: TestListener) async throws -> (near: TestConnection, far: TestConnection) {
         let near = try await TestConnection.connect(port: port)
         do {
@@ -39,7 +39,7 @@ extension Integration.Cluster.RelayTests {
         }
     }
 
-    /// The same with sockets that block.
+    /// The same with blocking sockets.
     private static func join(_ port: Int, _ listener: PlainSocket) throws -> (near: PlainSocket, far: PlainSocket) {
         let near = try PlainSocket.connect(port: port)
         try near.write(Array(Self.greeting.utf8))
@@ -60,7 +60,7 @@ extension Integration.Cluster.RelayTests {
         far.close()
     }
 
-    /// Either end says that it is done and is answered afterwards.
+    /// Each end half-closes and still receives a reply.
     static func expectHalfCloses(_ port: Int, _ target: TestListener) async throws {
         for isNearFirst in [true, false] {
             let (near, far) = try await Self.join(port, target)
@@ -78,7 +78,7 @@ extension Integration.Cluster.RelayTests {
         }
     }
 
-    /// A connection that one end cuts is never an orderly end for the other, with or without bytes on their way.
+    /// A reset at one end never reaches the other as EOF, with or without data in flight.
     static func expectResets(_ port: Int, _ target: TestListener) async throws {
         for isNearFirst in [true, false] {
             for size in [0, 1, 100_000] {

@@ -7,7 +7,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// The client is linked to server-2 alone; whoever connects at server-1 or server-3 is relayed.
+    /// The client is linked to server-2 only, so connections to server-1 or server-3 are relayed.
     @Suite struct RelayTests {
         @Test func bytesAndEndingsPassThrough() async throws {
             let bulk = try await onThread { try PlainSocket.listen() }
@@ -24,7 +24,7 @@ extension Integration.Cluster {
                 #expect(
                     try await group.servers[0].admin.status()["clients"].int == 0,
                     "expected no link with \(group.servers[0].name)")
-                // Nothing of all that is left over.
+                // Nothing has leaked.
                 for server in group.servers {
                     try await eventually("no stream at \(server.name)") { try await server.admin.status()["streams"].int == 0 }
                 }
@@ -32,7 +32,7 @@ extension Integration.Cluster {
             await target.stop()
         }
 
-        /// The relayed streams are cut with a reset at both ends, and nothing else is.
+        /// The relayed streams are reset at both ends; nothing else is affected.
         @Test func aKilledServerResetsWhatItRelayed() async throws {
             let target = try await TestListener.start()
             let port = try Ports.free()
@@ -46,7 +46,7 @@ extension Integration.Cluster {
                 try await group.servers[1].kill()
                 #expect(try await near.ending(within: .seconds(20)) == .reset)
                 #expect(try await far.ending(within: .seconds(20)) == .reset)
-                // The client goes to another server, and the port leads to it again.
+                // The client fails over to another server, and the port reaches it again.
                 let (again, targetAgain) = try await eventually("the port to lead to the client", within: .seconds(30)) {
                     try await Self.join(port, target)
                 }
@@ -58,7 +58,7 @@ extension Integration.Cluster {
             await target.stop()
         }
 
-        /// As far as its server can tell, it is not here: whoever connects elsewhere is held, as at a server that knows.
+        /// While the client's server sees it as absent, connections to other servers are held, as they are at that server.
         @Test func aClientThatIsSilentForAMomentIsWaitedFor() async throws {
             let target = try await TestListener.start()
             let port = try Ports.free()
@@ -80,7 +80,7 @@ extension Integration.Cluster {
             await target.stop()
         }
 
-        /// The relay itself is killed: only what went through it is cut.
+        /// The relaying server is killed: only the streams through it are lost.
         @Test func aKilledRelayIsNotMissedByOthers() async throws {
             let target = try await TestListener.start()
             let port = try Ports.free()
@@ -92,9 +92,9 @@ extension Integration.Cluster {
                 let kept = try await CountedStream.open(port: group.forward)
                 let (near, far) = try await Self.join(port, target)
                 try await group.servers[0].kill()
-                // The kernel ends the sockets of a killed process in its own way, and so nothing is said of the near end.
+                // The kernel decides how a killed process's sockets are closed, so nothing is asserted about the near end.
                 _ = try await near.ending(within: .seconds(20))
-                // Before the data session has given up waiting for its server, 5 s: that one is known to be dead.
+                // Sooner than the data session's 5 s timeout, because its server is known to be dead.
                 #expect(try await far.ending(within: .seconds(4)) == .reset)
                 try await kept.goesOn()
                 try await group.whenMapped([group.mapped], at: group.others(than: group.servers[0]))
@@ -103,7 +103,7 @@ extension Integration.Cluster {
             await target.stop()
         }
 
-        /// What a server passes on for others is as dear to it as what its own clients have.
+        /// A draining server waits for relayed streams as it does for those of its own clients.
         @Test func aServerThatStopsWaitsForWhatItRelays() async throws {
             let target = try await TestListener.start()
             let port = try Ports.free()
@@ -126,7 +126,7 @@ extension Integration.Cluster {
             await target.stop()
         }
 
-        /// A relay takes two files, which the last ones of the process are not for.
+        /// A relay needs two file descriptors, and must not take them from the process's reserve.
         @Test func relaysLeaveTheLastFilesAlone() async throws {
             let target = try await TestListener.start()
             let port = try Ports.free()
@@ -134,13 +134,13 @@ extension Integration.Cluster {
             setup.exposures = [Self.exposure("raw", target.port, port)]
             try await ServerGroup.with(setup) { group in
                 try await Self.whenRelayed(group, ports: [port])
-                // It is asked for many streams by another server, over one link.
+                // Another server requests many streams from it over one link.
                 let server = try group.servers[1].program
                 try await server.allowDescriptors(more: 40)
                 var streams: [TestConnection] = []
-                // What there are no files for is reset, perhaps before it is known to stand.
+                // Connections without a file descriptor are reset, possibly before the connect completes.
                 for _ in 0..<40 { if let stream = try? await TestConnection.connect(port: port) { streams.append(stream) } }
-                // libdispatch looks at its threads every second.
+                // libdispatch inspects its threads every second.
                 try await Task.sleep(for: .milliseconds(2_500))
                 #expect(server.isRunning)
                 for stream in streams { try await stream.close() }
@@ -148,7 +148,7 @@ extension Integration.Cluster {
             await target.stop()
         }
 
-        /// Beside the server of the client there is no backend; beside others there is.
+        /// The client's server has no backend, but other servers do.
         @Test func aServiceIsReachedThroughAPeer() async throws {
             try await ServerGroup.with(Self.setup) { group in
                 try await group.agreement()

@@ -7,9 +7,9 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// A state file that must not be used: the start is refused with one line, and the file stays as it is.
+    /// An unusable state file: startup fails with one line, and the file is left untouched.
     @Suite struct StateFileTests {
-        /// What became of the file, and what the line says.
+        /// The damage to the file, and the expected message.
         struct Case: Sendable, CustomTestStringConvertible {
             let testDescription: String
             let says: String
@@ -55,7 +55,7 @@ extension Integration.Cluster {
                 try await Self.expectRefusal(server, group, path, "holds a secret but its mode is 0644", "mode")
                 #expect(try Self.bytes(path) == sound && TemporaryFolder.mode(of: path) == 0o644)
                 #expect(chmod(path, 0o600) == 0)
-                // The right one is as good as before.
+                // The intact file still works.
                 try await group.start([server])
                 try await group.agreement(voters: [server])
             }
@@ -74,7 +74,7 @@ extension Integration.Cluster {
                     one, group, path, "belongs to the state directory of another server (server-2)", "foreign")
                 #expect(try Self.bytes(path) == other)
                 try Self.write(own, to: path)
-                // The directory is its own, the name is another.
+                // Its own directory, but a different name.
                 let file = group.folder.read("server-1.yaml")
                 try group.folder.write("server-1.yaml", file.replacingOccurrences(of: "name: server-1", with: "name: renamed"))
                 try await Self.expectRefusal(
@@ -91,7 +91,7 @@ extension Integration.Cluster {
 extension Integration.Cluster.StateFileTests {
     static func bytes(_ path: String) throws -> [UInt8] { Array(try Data(contentsOf: URL(filePath: path))) }
 
-    /// In place, so that owner and mode stay.
+    /// Writes in place to preserve owner and mode.
     private static func write(_ bytes: [UInt8], to path: String) throws {
         let handle = try FileHandle(forWritingTo: URL(filePath: path))
         try handle.truncate(atOffset: 0)
@@ -99,7 +99,7 @@ extension Integration.Cluster.StateFileTests {
         try handle.close()
     }
 
-    /// Exit code 78 and one line: which file, what is wrong, what to do.
+    /// Expects exit code 78 and one line that names the file, the problem and the fix.
     private static func expectRefusal(
         _ server: GroupServer, _ group: ServerGroup, _ path: String, _ says: String, _ damage: String
     ) async throws {

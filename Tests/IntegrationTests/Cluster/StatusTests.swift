@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// Several servers as one: whichever is asked, whichever is killed.
+    /// The servers act as one cluster, whichever is queried and whichever is killed.
     @Suite enum Cluster {}
 }
 
@@ -29,7 +29,7 @@ extension Integration.Cluster {
                     try await Self.expectExposures(of: server, linked, [group.mapped, port])
                     try await Self.expectText(of: server, agreement, group)
                 }
-                // The client's links, seen by it, are those that the servers show.
+                // The client and the servers report the same links.
                 let instances = try await group.servers.asyncMap { try await $0.admin.json("clients")[0]["instance"].text }
                 #expect(Set(instances).count == 1 && instances[0] != nil, "\(instances)")
             }
@@ -55,7 +55,7 @@ extension Integration.Cluster {
                     #expect(group.servers.contains { $0.name == peer["name"].text && $0.address == peer["addr"].text })
                 }
             }
-            // What takes a probe, or what a peer says of itself.
+            // These values arrive later: they need a probe, or a report from the peer.
             try await eventually("\(server.name) to know the round trips and the versions") {
                 try await server.admin.json("peers").items.allSatisfy {
                     ($0["rtt_seconds"].number ?? 0) > 0 && $0["version"].text?.hasPrefix("gotunnel/") == true
@@ -98,7 +98,7 @@ extension Integration.Cluster {
 }
 
 extension Sequence where Element: Sendable {
-    /// One after the other.
+    /// Evaluates the elements sequentially.
     func asyncMap<Value>(_ body: (Element) async throws -> Value) async rethrows -> [Value] {
         var values: [Value] = []
         for element in self { values.append(try await body(element)) }

@@ -6,12 +6,12 @@ import Testing
 import Glibc
 #endif
 
-/// A server that tries to be a peer and must not.
+/// A server that tries to join as a peer and must be rejected.
 struct Stranger: Sendable {
     let server: GroupServer
     let group: ServerGroup
 
-    /// Starts it anew, with one peer to dial. What the group's file says goes, but for what is given here.
+    /// Restarts it with one peer to dial. The arguments override the group's configuration.
     func comes(
         to peer: GroupServer, name: String? = nil, secret: String = GroupServer.secret, token: String? = nil,
         emptiesState: Bool = true
@@ -21,7 +21,7 @@ struct Stranger: Sendable {
         try await self.start(peers: [peer, self.server], name: name, emptiesState: emptiesState)
     }
 
-    /// Starts it as a cluster of one and waits until it is founded.
+    /// Starts it as a cluster of one and waits until it has bootstrapped.
     func bootstrapsAlone() async throws {
         try self.group.folder.write(self.server.secretFile, GroupServer.secret)
         try await self.start(peers: [self.server], name: nil, emptiesState: true)
@@ -41,15 +41,15 @@ struct Stranger: Sendable {
         try await self.group.start([self.server])
     }
 
-    /// Both ends say why, and it belongs to nothing.
+    /// Expects that both ends log the reason, and that it has joined no cluster.
     ///
     /// - Parameters:
-    ///   - cause: what its own log has as the cause.
-    ///   - reason: part of the line at the other end.
-    ///   - isKnown: whether it is refused after it has proved itself.
+    ///   - cause: the cause in its own log.
+    ///   - reason: part of the log line at the other end.
+    ///   - isKnown: whether it is refused after it has authenticated.
     func expectRefusal(_ cause: String, _ peer: GroupServer, _ reason: String, isKnown: Bool = false) async throws {
         let (server, own) = (self.server, try self.server.program)
-        // The log goes on over its lives: a line of an earlier one has another cause or another address.
+        // The log spans restarts: a line from an earlier run has a different cause or address.
         let line = try await eventually("\(server.name) to say that it was refused", within: .seconds(20)) {
             own.logLines.last {
                 $0.contains("cannot reach peer") && $0.contains("address=\(peer.address) cause=\(cause) ")

@@ -6,8 +6,8 @@ import TunnelTransport
 import TunnelWire
 
 extension Integration.Cluster {
-    /// Who must not become a peer. The fourth server is none of the voters; each time it dials another one of them, because
-    /// of failures of one kind from one address one line a minute is written.
+    /// Servers that must not become peers. The fourth server is not a voter. It dials a different voter each time, because
+    /// failures of one kind from one address are logged only once a minute.
     @Suite struct StrangerPeerTests {
         @Test func nobodyJoinsWhoDoesNotBelong() async throws {
             try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3), waits: false) { group in
@@ -26,7 +26,7 @@ extension Integration.Cluster {
                 try await stranger.comes(to: voters[2], name: "server-3")
                 try await stranger.expectRefusal(
                     "forbidden", voters[2], "two servers are called server-3: give each a unique name")
-                // A cluster of its own, which it founded alone.
+                // It bootstraps a cluster of its own.
                 try await stranger.bootstrapsAlone()
                 let own = try await stranger.server.admin.status()["cluster"].text ?? ""
                 #expect(own.utf8.count == 32 && own != agreement.id)
@@ -42,7 +42,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// The name of another server than the one that is dialled: the cluster stays as it is.
+        /// It has the name of a server other than the one that it dials: the cluster is unchanged.
         @Test func nobodyTakesTheNameOfALivingServer() async throws {
             try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3), waits: false) { group in
                 let voters = Array(group.servers.prefix(3))
@@ -52,7 +52,7 @@ extension Integration.Cluster {
                 try await stranger.comes(to: voters[2], name: "server-1")
                 try await stranger.expectRefusal(
                     "forbidden", voters[2], "two servers are called server-1: give each a unique name", isKnown: true)
-                // Dialled again and again, it changes nothing.
+                // Repeated dials change nothing.
                 try await Task.sleep(for: .seconds(2))
                 for server in voters {
                     let changes = try server.program.logLines.count { $0.contains("peer changed") || $0.contains("peer is dead") }
@@ -95,7 +95,7 @@ extension Integration.Cluster {
 
         private static let failures = "gotunnel_handshake_failures_total{reason=\"authentication\"}"
 
-        /// The secret of the cluster must be nobody's token; the start says so.
+        /// The cluster secret must not double as a token; startup reports that.
         @Test func aTokenAsSecretIsRefusedAtStart() async throws {
             try await ServerGroup.with(GroupSetup(servers: 1, isCluster: true), waits: false) { group in
                 let server = group.servers[0]
@@ -112,6 +112,6 @@ extension Integration.Cluster {
 }
 
 extension String {
-    /// Without the line feed at its end.
+    /// Drops the trailing line feed.
     func trimmingSuffix() -> String { self.hasSuffix("\n") ? String(self.dropLast()) : self }
 }

@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// What makes no sense, or would leave no majority, is refused with the reason, and nothing is changed.
+    /// A change that is invalid or would lose the quorum is refused with a reason and has no effect.
     @Suite struct VoterRefusalTests {
         private typealias Voting = VoterTests
 
@@ -33,7 +33,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// One of three is down. Without another one there would be no majority to undo it with.
+        /// One of three is down. Removing another would leave no quorum to undo the change.
         @Test func aVoterThatIsNeededIsNotRemoved() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
                 let first = try await group.agreement(voters: group.servers)
@@ -49,7 +49,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// With the vote of a server that is down, a majority would need it.
+        /// If a server that is down became a voter, the quorum would depend on it.
         @Test func aServerThatIsDownGetsNoVote() async throws {
             try await ServerGroup.with(GroupSetup(servers: 3, isCluster: true, initialVoters: 2)) { group in
                 let voters = Array(group.servers.prefix(2))
@@ -64,7 +64,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// A slip of the pen must not look as if a vote had been taken away.
+        /// A typo must not look like the successful removal of a voter.
         @Test func aNameThatNobodyHasIsNotRemoved() async throws {
             try await ServerGroup.with(GroupSetup(servers: 1, isCluster: true, links: 1)) { group in
                 let agreement = try await group.agreement(voters: group.servers)

@@ -7,13 +7,13 @@ import Glibc
 #endif
 
 extension Integration.Cluster {
-    /// `gotunnelctl cluster`: each change is seen at every server, and what makes no sense is refused with the reason.
+    /// `gotunnelctl cluster`: every server sees each change, and invalid changes are refused with a reason.
     @Suite struct VoterTests {
         @Test func votersComeAndGo() async throws {
             try await ServerGroup.with(GroupSetup(servers: 4, isCluster: true, initialVoters: 3, listed: [1, 2, 3])) { group in
                 let voters = Array(group.servers.prefix(3))
                 let (second, fourth) = (group.servers[1], group.servers[3])
-                // It belongs to the cluster and has no vote.
+                // It is a member but not a voter.
                 let first = try await group.agreement(voters: voters)
                 #expect(try await fourth.admin.status()["role"].text == "learner")
                 try await Self.change(fourth, "add", "server-4", says: "server-4 is a voter")
@@ -25,7 +25,7 @@ extension Integration.Cluster {
                 #expect(second4.id == first.id)
                 #expect(try await group.servers[0].admin.status()["role"].text == "learner")
                 try await Self.change(second, "remove", "server-1", says: "server-1 is no longer a voter")
-                // The new one counts: with it, two of the three are a majority.
+                // The new voter counts: with it, two of the three are a quorum.
                 try await Self.transfer(to: fourth, others, group)
                 try await second.kill()
                 try await group.agreement(of: group.others(than: second), voters: others)
@@ -41,10 +41,11 @@ extension Integration.Cluster {
                 for target in group.servers + [group.servers[0]] { try await Self.transfer(to: target, group.servers, group) }
                 let before = try await group.agreement()
                 let asked = group.others(than: before.leader)[0]
-                try await Self.change(asked, "transfer", nil, says: "another voter was asked to take over as leader; see gotunnelctl leader")
+                try await Self.change(
+                    asked, "transfer", nil, says: "another voter was asked to take over as leader; see gotunnelctl leader")
                 let after = try await group.agreement(voters: group.servers, least: before.term + 1)
                 #expect(after.leader !== before.leader)
-                // A server that stops hands the lead over before.
+                // A server transfers leadership before it stops.
                 try after.leader.signal(SIGTERM)
                 #expect(try await after.leader.program.exit(within: .seconds(30)) == .exit(0))
                 let rest = group.others(than: after.leader)
@@ -57,7 +58,7 @@ extension Integration.Cluster {
             }
         }
 
-        /// One of three is not there yet; an operator founds the cluster without it.
+        /// One of three is not up yet; an operator bootstraps the cluster without it.
         @Test func aClusterIsFoundedByHand() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true), waits: false) { group in
                 let present = Array(group.servers.prefix(2))
@@ -106,7 +107,7 @@ extension Integration.Cluster.VoterTests {
             within: .seconds(40))
     }
 
-    /// Hands the lead to a voter and waits until every server says so.
+    /// Transfers leadership to a voter and waits until every server reports it.
     static func transfer(to target: GroupServer, _ voters: [GroupServer], _ group: ServerGroup) async throws {
         let before = try await group.agreement()
         try await Self.change(

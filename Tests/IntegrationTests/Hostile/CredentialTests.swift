@@ -10,7 +10,7 @@ import Glibc
 #endif
 
 extension Integration.HostileTests {
-    /// A wrong secret and an unknown id get the same answer; each is counted, all are one line in the log.
+    /// A wrong secret and an unknown id get the same answer. Each is counted, but they share one log line.
     @Test("wrong and unknown tokens", .timeLimit(.minutes(2)))
     func wrongTokens() async throws {
         try await HostileSite.attack { site in
@@ -29,7 +29,7 @@ extension Integration.HostileTests {
         }
     }
 
-    @Test("a token under a name that it is not for", .timeLimit(.minutes(1)))
+    @Test("a token used with a name that it is not bound to", .timeLimit(.minutes(1)))
     func otherName() async throws {
         try await HostileSite.attack { site in
             for name in [TunnelPair.clientName, "controller-1", "someone"] {
@@ -52,7 +52,7 @@ extension Integration.HostileTests {
             try site.pair.server.signal(SIGHUP)
             let close = try await session.link.waitForClose()
             #expect(close?.code == .forbidden)
-            // What was begun before the removal is judged by what is in force now.
+            // A handshake that began before the removal is checked against the current tokens.
             try await late.link.send(late.proof)
             #expect(try await late.link.waitForClose()?.code == .authenticationFailed)
             let answer = await Self.answer(HandmadeClient(name: "intruder-1", token: site.intruder), site.port)
@@ -67,7 +67,7 @@ extension Integration.HostileTests {
         }
     }
 
-    @Test("a weak token refuses the start and says how to make a good one", .timeLimit(.minutes(1)))
+    @Test("a weak token fails startup, with a hint on generating a strong one", .timeLimit(.minutes(1)))
     func weakToken() async throws {
         try await TemporaryFolder.with { folder in
             for (section, program) in [("server", try Programs.server), ("client", try Programs.client)] {
@@ -89,7 +89,7 @@ extension Integration.HostileTests {
         }
     }
 
-    /// What a client that tries to connect is told.
+    /// The answer to a client's connection attempt.
     static func answer(_ client: HandmadeClient, _ port: Int) async -> String {
         do {
             let session = try await client.connect(port: port)

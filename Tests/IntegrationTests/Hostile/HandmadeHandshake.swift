@@ -4,17 +4,17 @@ import TestKit
 import TunnelTransport
 import TunnelWire
 
-/// What a client made by hand claims to be.
+/// The identity that a scripted client claims.
 struct HandmadeClient: Sendable {
     var name: String
     var token: Token
     var installation = WireID.fresh()
     var instance = WireID.fresh()
-    /// As the HELLO names it; by default the token's own id.
+    /// The id in the HELLO; by default the token's own.
     var tokenID: String?
     var software = "handmade"
     var resume: ResumeRequest?
-    /// What a resume is proved with.
+    /// The secret that authenticates a resume.
     var secret: SessionSecret?
 
     init(name: String, token: Token) {
@@ -30,14 +30,14 @@ struct HandmadeClient: Sendable {
             tokenID: self.tokenID ?? self.token.id, software: self.software, resume: self.resume)
     }
 
-    /// A link with a session on it, or the CLOSE as an error.
+    /// Returns a link with a session on it, or throws the CLOSE.
     func connect(port: Int, source: String? = nil) async throws -> HandmadeSession {
         let clientHello = HandmadeLink.ClientHello(hostName: Placement.hostName(client: self.name), source: source)
         let link = try await HandmadeLink.dial(port: port, clientHello: clientHello)
         return try await self.join(link)
     }
 
-    /// A link on which nothing but the PROOF is missing.
+    /// A link whose handshake lacks only the PROOF.
     func almostConnect(port: Int) async throws -> (link: HandmadeLink, proof: Proof) {
         let link = try await HandmadeLink.dial(
             port: port, clientHello: HandmadeLink.ClientHello(hostName: Placement.hostName(client: self.name)))
@@ -49,7 +49,7 @@ struct HandmadeClient: Sendable {
         return (link, Proof(link: transcript.proof(for: .dialer, key: key).bytes, session: []))
     }
 
-    /// The dialer's half of the handshake on a link that stands.
+    /// The dialer's half of the handshake on an established link.
     func join(_ link: HandmadeLink) async throws -> HandmadeSession {
         try await link.waitForTLS()
         let mine = self.hello
@@ -68,7 +68,7 @@ struct HandmadeClient: Sendable {
         return HandmadeSession(link: link, server: server, welcome: try Welcome(reading: &payload))
     }
 
-    /// Reads the server's HELLO and makes of both what the proofs are about.
+    /// Reads the server's HELLO and builds the transcript that the proofs cover.
     func transcript(_ link: HandmadeLink, _ mine: Hello) async throws -> (server: Hello, HandshakeTranscript) {
         var payload = try await link.next(.hello)
         let bytes = Array(payload.readableBytesView)
@@ -80,7 +80,7 @@ struct HandmadeClient: Sendable {
     }
 }
 
-/// A session that a server believes to have with an honest client.
+/// A session that the server takes for that of a well-behaved client.
 struct HandmadeSession: Sendable {
     let link: HandmadeLink
     let server: Hello

@@ -8,9 +8,9 @@ import TestKit
 import TunnelTransport
 import TunnelWire
 
-/// One end of a link spoken by hand, so that it can say what no honest program would.
+/// One end of a link, scripted by the test so that it can violate the protocol.
 ///
-/// TLS and the frame decoder are real; every frame is sent because the test says so.
+/// TLS and the frame decoder are real; frames are sent only when the test asks.
 final class HandmadeLink: Sendable {
     let channel: any Channel
     private let inbox: LinkInbox
@@ -20,7 +20,7 @@ final class HandmadeLink: Sendable {
         self.inbox = inbox
     }
 
-    /// What a dialer shows of itself in the TLS ClientHello.
+    /// What a dialer offers in the TLS ClientHello.
     struct ClientHello: Sendable {
         var hostName: String? = "p0.gotunnel"
         var protocols = ["gotunnel/1"]
@@ -53,9 +53,9 @@ final class HandmadeLink: Sendable {
         return HandmadeLink(channel: channel, inbox: inbox)
     }
 
-    // MARK: What came
+    // MARK: Receiving
 
-    /// SHA-256 of the leaf that the server showed; nil before the TLS handshake is done.
+    /// SHA-256 of the server's leaf certificate; nil until the TLS handshake completes.
     var certificate: CertificateFingerprint? { self.inbox.read { $0.certificate } }
     var dataBytes: Int { self.inbox.read { $0.dataBytes } }
     var isOver: Bool { self.inbox.read { $0.isOver } }
@@ -68,7 +68,7 @@ final class HandmadeLink: Sendable {
         }
     }
 
-    /// The next frame that is not DATA; nil when the link is over.
+    /// The next frame that is not DATA; nil once the link is closed.
     func nextFrame(within limit: Duration = .seconds(10)) async throws -> (header: FrameHeader, payload: ByteBuffer)? {
         try await eventually("a frame or the end of the link", within: limit, every: .milliseconds(2)) {
             if let frame = self.inbox.take() { return .some(.some(frame)) }
@@ -102,13 +102,13 @@ final class HandmadeLink: Sendable {
         return try Close(reading: &payload)
     }
 
-    // MARK: What is sent
+    // MARK: Sending
 
     func send(_ bytes: ByteBuffer) async throws { try await self.channel.writeAndFlush(bytes) }
 
     func send(_ frame: some WirePayload, stream: StreamID = 0) async throws { try await self.send(frame.frame(stream: stream)) }
 
-    /// A frame that may break every rule: `length` need not be the payload's.
+    /// Sends an arbitrary frame: `length` need not match the payload.
     func send(raw type: FrameType, stream: StreamID = 0, length: Int? = nil, payload: [UInt8] = []) async throws {
         try await self.send(Self.raw(type, stream: stream, length: length, payload: payload))
     }
@@ -120,7 +120,7 @@ final class HandmadeLink: Sendable {
         return buffer
     }
 
-    /// While off, nothing is taken from the socket.
+    /// While off, the socket is not read.
     func setReading(_ isOn: Bool) async throws { try await self.channel.setOption(.autoRead, value: isOn).get() }
 
     func close() async { try? await self.channel.close() }
@@ -132,7 +132,7 @@ struct LinkClosed: Error, CustomStringConvertible {
     var description: String { self.close.map { "closed: \($0.code) \($0.reason)" } ?? "the link ended without a CLOSE" }
 }
 
-/// What has arrived on a link spoken by hand.
+/// The frames received on a scripted link.
 final class LinkInbox: Sendable {
     struct Content {
         var isSecure = false
@@ -159,7 +159,7 @@ final class LinkInbox: Sendable {
     fileprivate func change(_ body: (inout Content) -> Void) { self.content.withLock { body(&$0) } }
 }
 
-/// Fills the inbox. DATA is counted, not kept; of other frames the first 10 000 are.
+/// Fills the inbox. DATA is only counted; the first 10 000 other frames are kept.
 final class InboxHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

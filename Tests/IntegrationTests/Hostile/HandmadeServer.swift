@@ -7,7 +7,7 @@ import Synchronization
 import TestKit
 import TunnelWire
 
-/// A server made by hand: every connection runs a script that may break any rule.
+/// A scripted server: every connection runs a script that may violate the protocol.
 final class HandmadeServer: Sendable {
     typealias Script = @Sendable (HandmadeServer, HandmadeLink, _ connection: Int) async throws -> Void
 
@@ -27,7 +27,7 @@ final class HandmadeServer: Sendable {
     /// Connections accepted so far.
     var count: Int { self.connections.load(ordering: .relaxed) }
 
-    /// Listens while `body` runs. `script` is run for each connection, the first being 0; what it throws closes the connection.
+    /// Listens while `body` runs. `script` runs for each connection, numbered from 0; if it throws, the connection is closed.
     static func with<Result>(
         token: Token, in folder: TemporaryFolder, isolation: isolated (any Actor)? = #isolation, script: @escaping Script,
         _ body: (HandmadeServer, _ port: Int) async throws -> Result
@@ -65,7 +65,7 @@ final class HandmadeServer: Sendable {
             .bind(host: "127.0.0.1", port: 0).get()
     }
 
-    /// What a handshake goes through before the WELCOME.
+    /// The state of a handshake before the WELCOME.
     struct Greeted: Sendable {
         let client: Hello
         let transcript: HandshakeTranscript
@@ -91,7 +91,7 @@ final class HandmadeServer: Sendable {
         return Greeted(client: client, transcript: transcript, proof: try Proof(reading: &proof))
     }
 
-    /// A whole handshake as an honest server does it, for a new session.
+    /// A complete, valid handshake for a new session.
     @discardableResult
     func welcome(_ link: HandmadeLink) async throws -> Greeted {
         let greeted = try await self.greet(link)
@@ -106,7 +106,7 @@ final class HandmadeServer: Sendable {
 }
 
 extension TLSConfiguration {
-    /// As an honest acceptor has it.
+    /// The same as a real acceptor's.
     static func acceptor(_ certificate: ServerCertificate) throws -> TLSConfiguration {
         let chain = try NIOSSLCertificate.fromPEMBytes(Array(certificate.certificatePEM.utf8))
         let key = try NIOSSLPrivateKey(bytes: Array(certificate.keyPEM.utf8), format: .pem)

@@ -8,17 +8,17 @@ import Glibc
 #endif
 
 extension Integration {
-    /// What attackers try against real programs.
+    /// Attacks on the real programs.
     @Suite("Hostile", .serialized) struct HostileTests {}
 }
 
-/// A server that is attacked while an honest client has streams through it.
+/// A server under attack while a legitimate client has streams through it.
 struct HostileSite: Sendable {
     let pair: TunnelPair
     let kept: KeptStreams
-    /// The honest client's token, bound to its name.
+    /// The legitimate client's token, bound to its name.
     let honest: Token
-    /// Another valid token, bound to `intruder*`: what an authenticated attacker has.
+    /// Another valid token, bound to `intruder*`, for an authenticated attacker.
     let intruder: Token
     let keys: TemporaryFolder
     private let residentBefore: Int
@@ -27,12 +27,12 @@ struct HostileSite: Sendable {
 
     var port: Int { self.pair.linkPort }
 
-    /// Runs `body` against a server, then checks that nothing is harmed: the server lives, the honest client's streams have gone
-    /// on, a new client gets in, memory is bounded, and the log is neither long nor altered by what strangers sent.
+    /// Runs `body` against a server, then checks that no harm was done: the server is running, the legitimate client's streams
+    /// survived, a new client can connect, memory is bounded, and the attacker has neither flooded the log nor injected into it.
     ///
     /// - Parameters:
-    ///   - logLines: the most that the server's log may have grown to.
-    ///   - memory: the most that its resident memory may have grown by, in bytes.
+    ///   - logLines: the maximum length of the server's log.
+    ///   - memory: the maximum growth of its resident memory, in bytes.
     static func attack(
         server: String = "", serviceLines: [String: String] = [:], services: [String: Int] = [:], logLines: Int = 60,
         memory: Int = 64 << 20, _ body: (HostileSite) async throws -> Void
@@ -67,7 +67,7 @@ struct HostileSite: Sendable {
         return "tokens: [\(withIntruder ? "\(honest), \(intruder)" : honest)]"
     }
 
-    /// An attacker who is in: a session of its own, under a name its token permits.
+    /// An authenticated attacker's session, under a name that its token permits.
     func intrude(as name: String = "intruder-1") async throws -> HandmadeSession {
         try await HandmadeClient(name: name, token: self.intruder).connect(port: self.port)
     }
@@ -86,7 +86,7 @@ struct HostileSite: Sendable {
         for token in [self.honest, self.intruder] { #expect(!log.contains(String(token.reveal().suffix(64)))) }
     }
 
-    // MARK: What the server counted and said
+    // MARK: Server metrics and log
 
     /// The server's count of failed handshakes for one reason.
     func failures(_ reason: String) async throws -> Int {
@@ -97,7 +97,7 @@ struct HostileSite: Sendable {
         Int(try await self.pair.serverAdmin.metric("gotunnel_protocol_violations_total{kind=\"\(kind)\"}") ?? 0)
     }
 
-    /// Waits until failures for `reason` have come to at least `count`.
+    /// Waits until there are at least `count` failures for `reason`.
     func expectFailures(_ reason: String, atLeast count: Int, within limit: Duration = .seconds(20)) async throws {
         try await eventually("\(count) handshake failures for \(reason)", within: limit) {
             let now = try await self.failures(reason)
@@ -116,7 +116,7 @@ struct HostileSite: Sendable {
         try JSON(try await self.pair.serverAdmin.request("/v1/clients").body).items.compactMap { $0["name"].text }.sorted()
     }
 
-    /// Waits until the honest client alone has a session.
+    /// Waits until only the legitimate client has a session.
     func expectIntrudersGone(within limit: Duration = .seconds(20)) async throws {
         try await eventually("only the honest client is left", within: limit) {
             let names = try await self.clients()

@@ -8,7 +8,7 @@ extension Integration.HostileTests {
     /// A way for an authenticated client to break the protocol with a few frames.
     struct Violation: Sendable, CustomStringConvertible {
         let name: String
-        /// The kind that the server names and counts.
+        /// The kind that the server reports and counts.
         let kind: String
         let frames: @Sendable () -> [ByteBuffer]
         var description: String { self.name }
@@ -59,14 +59,14 @@ extension Integration.HostileTests {
         Violation("a WELCOME", .unexpected) { [raw(.welcome, 0, [UInt8](repeating: 0, count: 60))] },
     ]
 
-    /// Each violation ends the session of who commits it, with a CLOSE that says why, and nothing else.
-    @Test("violations of an authenticated client", .timeLimit(.minutes(3)))
+    /// Each violation ends only the offender's session, with a CLOSE that gives the reason.
+    @Test("protocol violations by an authenticated client", .timeLimit(.minutes(3)))
     func violations() async throws {
         try await HostileSite.attack(logLines: 80 + 3 * Self.violations.count) { site in
             for violation in Self.violations {
                 let before = try await site.violations(violation.kind)
                 let session = try await site.intrude()
-                // In one piece, so that nothing the server does in between can make a frame legal.
+                // One write, so that nothing the server does in between can make a frame legal.
                 let frames = violation.frames().reduce(into: ByteBuffer()) { $0.writeImmutableBuffer($1) }
                 try? await session.link.send(frames)
                 let close = try await session.link.waitForClose()
@@ -80,7 +80,7 @@ extension Integration.HostileTests {
         }
     }
 
-    /// Data beyond the credit, towards a target that does not read: what may be held is bounded, then the session ends.
+    /// Data beyond the credit, for a target that does not read: buffering is bounded, then the session ends.
     @Test("data beyond the credit", .timeLimit(.minutes(2)))
     func creditViolation() async throws {
         let listener = try PlainSocket.listen()
@@ -103,14 +103,14 @@ extension Integration.HostileTests {
         }
     }
 
-    /// A client that asks for streams without end and never reads the answers.
+    /// A client that keeps opening streams and never reads the replies.
     @Test("an OPEN flood without reading", .timeLimit(.minutes(2)))
     func openFlood() async throws {
         try await HostileSite.attack { site in
             let session = try await site.intrude()
             try await session.link.setReading(false)
             let link = session.link
-            // Its writes stall when the server stops taking them, so that nobody waits for them here.
+            // The writes stall once the server stops reading, so they are not awaited.
             for number in 0..<40_000 {
                 let open = Open(destination: .service("nothing-\(number)"), source: "flood \(number)")
                 link.channel.writeAndFlush(open.frame(stream: StreamID(number * 2 + 1)), promise: nil)
@@ -122,7 +122,7 @@ extension Integration.HostileTests {
         }
     }
 
-    /// More streams than a client may have are refused one by one; those it has stay.
+    /// Streams beyond the client's limit are refused individually; existing streams are unaffected.
     @Test("more streams than allowed", .timeLimit(.minutes(1)))
     func tooManyStreams() async throws {
         try await HostileSite.attack(server: "limits: {streams_per_client: 50}") { site in
@@ -142,7 +142,7 @@ extension Integration.HostileTests {
         }
     }
 
-    /// Control frames that need no answer, and PINGs, by the hundred thousand.
+    /// Hundreds of thousands of PINGs and of control frames that need no reply.
     @Test("a flood of control frames", .timeLimit(.minutes(2)))
     func controlFlood() async throws {
         try await HostileSite.attack { site in

@@ -6,10 +6,10 @@ import TunnelTransport
 import TunnelWire
 
 extension Integration.HostileTests {
-    /// What a server that holds the token can do to a client. After each the client is to dial again.
+    /// An attack on a client by a server that holds the token. The client must redial after each.
     struct Mischief: Sendable, CustomStringConvertible {
         let name: String
-        /// What the client's log has to say about it.
+        /// The expected text in the client's log.
         let said: String
         let act: @Sendable (HandmadeServer, HandmadeLink) async throws -> Void
         var description: String { self.name }
@@ -75,14 +75,14 @@ extension Integration.HostileTests {
         },
     ]
 
-    /// The client survives each, says why, and dials again; at the end an honest handshake still works.
+    /// The client survives each attack, logs the reason and redials; a valid handshake still works at the end.
     @Test("a malicious server", .timeLimit(.minutes(3)))
     func maliciousServer() async throws {
         try await self.attackClient(
-            // It does not resume what an impostor has broken, so that each meets a new session.
+            // Disable resuming, so that each attack meets a new session.
             more: "resume_window: [0s, 0s]",
             script: { server, link, connection in
-                // The first time it is honest, so that the client knows it has the right server and goes on trying.
+                // The first handshake is valid, so that the client knows that it has the correct server and keeps retrying.
                 if connection > 0, connection <= Self.mischiefs.count {
                     try await Self.mischiefs[connection - 1].act(server, link)
                 } else {
@@ -105,7 +105,7 @@ extension Integration.HostileTests {
             })
     }
 
-    /// Messages without end behind an honest handshake, and streams to places that the client does not offer.
+    /// An endless flood of messages after a valid handshake, and streams to destinations that the client does not offer.
     @Test("a server that floods", .timeLimit(.minutes(2)))
     func floodingServer() async throws {
         try await self.attackClient(
@@ -149,8 +149,8 @@ extension Integration.HostileTests {
             })
     }
 
-    /// Runs a real client against a handmade server.
-    /// - Parameter more: a further line of the client's configuration.
+    /// Runs a real client against a scripted server.
+    /// - Parameter more: an extra line of the client's configuration.
     private func attackClient(
         more: String = "", script: @escaping HandmadeServer.Script,
         check: @escaping (HandmadeServer, ChildProcess, AdminAccess) async throws -> Void
@@ -169,7 +169,7 @@ extension Integration.HostileTests {
 }
 
 extension AdminAccess {
-    /// The sum of all series whose name begins so.
+    /// The sum of all series whose name has this prefix.
     func metrics(_ prefix: String) async throws -> Int {
         let lines = try await self.request("/metrics").body.split(separator: "\n").filter { $0.hasPrefix(prefix) }
         return lines.reduce(0) { $0 + (Int($1.split(separator: " ").last ?? "") ?? 0) }

@@ -7,7 +7,7 @@ import TunnelTransport
 import TunnelWire
 
 extension Integration.HostileTests {
-    /// Whoever stands between client and server with a certificate of his own gets neither a session nor the token.
+    /// A man in the middle with its own certificate gets neither a session nor the token.
     @Test("a man in the middle", .timeLimit(.minutes(2)))
     func manInTheMiddle() async throws {
         try await HostileSite.attack { site in
@@ -26,8 +26,8 @@ extension Integration.HostileTests {
         }
     }
 
-    /// Who has the server's key reads along and still never sees the token; what he has recorded lets nobody in.
-    @Test("a recorded handshake holds no token and cannot be played again", .timeLimit(.minutes(2)))
+    /// An eavesdropper with the server's key never sees the token, and cannot authenticate by replaying the recording.
+    @Test("a recorded handshake contains no token and cannot be replayed", .timeLimit(.minutes(2)))
     func replayedProof() async throws {
         try await HostileSite.attack { site in
             let certificate = try ServerCertificate.loadOrCreate(

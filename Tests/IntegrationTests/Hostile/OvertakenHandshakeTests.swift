@@ -3,8 +3,8 @@ import Testing
 import TunnelWire
 
 extension Integration.HostileTests {
-    /// The network has held a PROOF up. Meanwhile the same client has got its session over another link, and keeps it.
-    @Test("a handshake that was overtaken", .timeLimit(.minutes(2)))
+    /// The network delays a PROOF. Meanwhile the same client gets its session over another link, and keeps it.
+    @Test("a delayed handshake that a newer one has superseded", .timeLimit(.minutes(2)))
     func overtakenHandshake() async throws {
         try await HostileSite.attack { site in
             let client = HandmadeClient(name: "intruder-1", token: site.intruder)

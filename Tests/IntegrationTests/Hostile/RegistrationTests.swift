@@ -6,8 +6,8 @@ import TunnelTransport
 import TunnelWire
 
 extension Integration.HostileTests {
-    /// Ports of others, ports of the system and ports outside the range are refused one by one, with reasons; the rest is served.
-    @Test("registrations that ask for too much", .timeLimit(.minutes(2)))
+    /// Other clients' ports, system ports and ports out of range are refused individually, with reasons; the rest are served.
+    @Test("registrations for forbidden ports", .timeLimit(.minutes(2)))
     func greedyRegistrations() async throws {
         let (low, high) = (try Ports.free(), try Ports.free())
         let rules = """
@@ -31,7 +31,7 @@ extension Integration.HostileTests {
             let refused = Set(answer.results.filter { $0.problem != nil }.map(\.name))
             #expect(refused == ["web-high", "web-foreign", "web-ssh", "kubelet"], "\(answer.results)")
             #expect(Ports.isListening(low))
-            // The honest client's exposure still leads to the honest client.
+            // The legitimate client's exposure still leads to that client.
             try await site.kept.check()
             let through = try await TestConnection.connect(port: Int(foreign))
             try await through.write("mine")
@@ -63,12 +63,12 @@ extension Integration.HostileTests {
         }
     }
 
-    /// A server that judged every exposure for every port would be busy for a minute, and nobody else would be served.
-    @Test("registrations without end", .timeLimit(.minutes(2)))
+    /// A server that checked every exposure against every port would be busy for a minute and starve all other clients.
+    @Test("a flood of registrations", .timeLimit(.minutes(2)))
     func incessantRegistrations() async throws {
         try await HostileSite.attack { site in
             let session = try await site.intrude()
-            // Nobody listens for a target that is down: this is about the table alone.
+            // No listener is opened for a target that is down, so this exercises only the table.
             let exposures = (0..<1_024).map {
                 ExposureDeclaration(name: "web-\($0)", mappedPort: UInt16(20_000 + $0), isHealthy: false)
             }
@@ -87,8 +87,8 @@ extension Integration.HostileTests {
         }
     }
 
-    /// The id of another client's session is of no use without its secret, and neither is the secret under another name.
-    @Test("resuming a session of somebody else", .timeLimit(.minutes(1)))
+    /// Another client's session id is useless without its secret, and so is the secret under another name.
+    @Test("resuming another client's session", .timeLimit(.minutes(1)))
     func stolenSession() async throws {
         try await HostileSite.attack { site in
             var owner = HandmadeClient(name: "intruder-1", token: site.intruder)
@@ -112,7 +112,7 @@ extension Integration.HostileTests {
             #expect(try await site.failures("resume") == before + 5)
             #expect(!session.link.isOver, "the owner's link is untouched")
 
-            // A count that cannot be is the owner's own violation.
+            // An impossible count is a protocol violation by the session's owner.
             owner.resume = ResumeRequest(server: session.server.instance, session: session.welcome.session, received: 1 << 50)
             owner.secret = secret
             let close = try await owner.connect(port: site.port).link.waitForClose()
@@ -122,8 +122,8 @@ extension Integration.HostileTests {
         }
     }
 
-    /// What strangers and clients call themselves and others cannot forge lines of the log or reach a terminal.
-    @Test("text that would like to be in the log", .timeLimit(.minutes(1)))
+    /// Names supplied by clients, authenticated or not, cannot forge log lines or inject terminal escapes.
+    @Test("log injection", .timeLimit(.minutes(1)))
     func logInjection() async throws {
         let evil = "x\" level=critical\n2026-01-01T00:00:00Z CRITICAL forged\u{1B}[31m\r\u{0}\u{7F}é"
         try await HostileSite.attack { site in

@@ -42,7 +42,7 @@ extension Integration.HostileTests {
         }
     }
 
-    /// Random bytes, plain and inside TLS, from a seed.
+    /// Seeded random bytes, in plaintext and inside TLS.
     @Test("random bytes over 500 connections", .timeLimit(.minutes(3)))
     func randomBytes() async throws {
         try await HostileSite.attack { site in
@@ -55,7 +55,7 @@ extension Integration.HostileTests {
                     var bytes = (0..<Int.random(in: 1...2_000, using: &random)).map { _ in
                         UInt8.random(in: 0...255, using: &random)
                     }
-                    // Every other one begins like a TLS record, to get further.
+                    // Every other one starts like a TLS record, to get further into the parser.
                     if number % 2 == 0 { bytes = [0x16, 0x03, 0x01, UInt8.random(in: 0...3, using: &random)] + bytes }
                     // The server may have closed already.
                     _ = try? socket.write(bytes)
@@ -78,7 +78,7 @@ extension Integration.HostileTests {
         }
     }
 
-    /// A HELLO that comes one byte a second is cut off by the deadline of the whole handshake.
+    /// A HELLO sent at one byte a second runs into the overall handshake timeout.
     @Test("a HELLO sent one byte a second", .timeLimit(.minutes(1)))
     func slowHello() async throws {
         try await HostileSite.attack { site in
@@ -99,7 +99,7 @@ extension Integration.HostileTests {
         }
     }
 
-    /// An address that holds thousands of handshakes open keeps nobody else out.
+    /// Thousands of half-open handshakes from one address do not lock out other clients.
     @Test("2 000 half-open handshakes from one address", .timeLimit(.minutes(2)))
     func halfOpenFlood() async throws {
         try await HostileSite.attack(logLines: 80) { site in
@@ -107,7 +107,7 @@ extension Integration.HostileTests {
             let sockets = try await onThread {
                 try (0..<2_000).map { _ in try PlainSocket.connect(port: port, from: "127.0.0.2") }
             }
-            // Some of them begin a TLS ClientHello and leave it at that.
+            // Some send the start of a TLS ClientHello and then stall.
             let clientHello: [UInt8] = [0x16, 0x03, 0x01, 0x01, 0x00, 0x01]
             for socket in sockets.prefix(500) { _ = try? socket.write(clientHello) }
             var times: [Double] = []
@@ -137,7 +137,7 @@ extension Integration.HostileTests {
 }
 
 extension HostileSite {
-    /// Failed handshakes for whatever reason.
+    /// Failed handshakes for all reasons.
     func allFailures() async throws -> Int {
         var sum = 0
         for reason in HandshakeFailure.allCases { sum += try await self.failures(reason.rawValue) }

@@ -6,10 +6,10 @@ import Synchronization
 import TestKit
 import TunnelTransport
 
-/// Stands between a client and a server, speaks TLS with each, and reads along.
+/// Terminates TLS between a client and a server and records the plaintext.
 ///
-/// With a certificate of its own it is a man in the middle; with the server's own certificate and key it is a tap, through which
-/// the handshake succeeds.
+/// With its own certificate it is a man in the middle; with the server's certificate and key it is a tap, through which the
+/// handshake succeeds.
 final class TappingRelay: Sendable {
     private let serverPort: Int
     private let hostName: String
@@ -17,7 +17,7 @@ final class TappingRelay: Sendable {
     private let inner: NIOSSLContext
     private let outer: NIOSSLContext
 
-    /// What went through, decrypted.
+    /// The relayed bytes, decrypted.
     struct Tapped: Sendable {
         var fromClient: [UInt8] = []
         var fromServer: [UInt8] = []
@@ -78,7 +78,7 @@ final class TappingRelay: Sendable {
             .bind(host: "127.0.0.1", port: 0).get()
     }
 
-    /// Keeps the first mebibyte of each direction: the handshake and what follows at once.
+    /// Keeps the first mebibyte of each direction: the handshake and what immediately follows.
     private func note(_ bytes: ByteBuffer, _ direction: WritableKeyPath<Tapped, [UInt8]> & Sendable) {
         self.tapped.withLock { tapped in
             let room = (1 << 20) - tapped[keyPath: direction].count
@@ -87,7 +87,7 @@ final class TappingRelay: Sendable {
     }
 }
 
-/// Passes everything on to another channel of the same event loop.
+/// Forwards everything to another channel on the same event loop.
 private final class ForwardHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
@@ -111,7 +111,6 @@ private final class ForwardHandler: ChannelInboundHandler {
 }
 
 extension [UInt8] {
-    /// Whether the text occurs anywhere.
     func holds(_ text: String) -> Bool {
         let wanted = Array(text.utf8)
         guard let first = wanted.first, self.count >= wanted.count else { return false }

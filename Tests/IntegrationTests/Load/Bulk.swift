@@ -8,14 +8,14 @@ struct BulkCount: Equatable, Sendable {
     var digest = ""
 }
 
-/// Sends and receives counted, hashed bytes on blocking sockets. Blocks: for `onThread`.
+/// Sends and receives counted, hashed bytes on blocking sockets. Call it through `onThread`.
 enum Bulk {
     static let chunk = 65_536
 
-    /// Sends `count` bytes made from `seed`, then FIN. Every chunk begins with its number, so that chunks which are lost, doubled
-    /// or exchanged change the digest.
+    /// Sends `count` bytes generated from `seed`, then FIN. Every chunk starts with its number, so that lost, duplicated or
+    /// reordered chunks change the digest.
     ///
-    /// - Parameter bytesPerSecond: holds the sender to this rate; nil: as fast as the socket takes them.
+    /// - Parameter bytesPerSecond: the rate limit; nil for none.
     static func send(_ socket: PlainSocket, count: Int, seed: UInt64, bytesPerSecond: Double? = nil) throws -> BulkCount {
         var block = TestBytes(seed: seed).first(Self.chunk)
         var hash = SHA256()

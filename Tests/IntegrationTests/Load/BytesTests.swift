@@ -3,15 +3,15 @@ import Synchronization
 import TestKit
 import Testing
 
-/// Whether the long forms of the load tests are wanted: `GOTUNNEL_LONG=1`.
+/// Whether to run the long variants of the load tests: `GOTUNNEL_LONG=1`.
 let isLongRun = ProcessInfo.processInfo.environment["GOTUNNEL_LONG"] == "1"
 
-/// Everything that is measured and not asserted goes out as such a line.
+/// Prints a measurement that is reported but not asserted.
 func figure(_ text: String) { print("figure: \(text)") }
 
 extension Integration.LoadTests {
-    /// Both directions of a forward and of an exposure at once, while the link breaks again and again.
-    @Test("every byte arrives although the link breaks again and again", .timeLimit(.minutes(10)))
+    /// Both directions of a forward and of an exposure at once, while the link breaks repeatedly.
+    @Test("every byte arrives although the link breaks repeatedly", .timeLimit(.minutes(10)))
     func bytesSurviveCuts() async throws {
         let (each, count) = isLongRun ? (512 << 20, 200) : (64 << 20, 100)
         let (front, back) = (try PlainSocket.listen(), try PlainSocket.listen())
@@ -63,7 +63,7 @@ extension Integration.LoadTests {
 }
 
 extension Integration {
-    /// What is counted under load: bytes, streams, memory, descriptors. Never speeds.
+    /// Checks bytes, streams, memory and file descriptors under load, but never speed.
     @Suite("Load", .serialized) struct LoadTests {}
 }
 
@@ -79,7 +79,7 @@ struct KeptStreams: Sendable {
         return kept
     }
 
-    /// Each still answers.
+    /// Checks that each still responds.
     func check() async throws {
         for (number, connection) in self.connections.enumerated() {
             let text = "stream \(number)\n"
@@ -88,7 +88,7 @@ struct KeptStreams: Sendable {
         }
     }
 
-    /// Ends each in an orderly way.
+    /// Closes each gracefully.
     func close() async {
         for connection in self.connections {
             try? await connection.finish()
@@ -99,12 +99,12 @@ struct KeptStreams: Sendable {
 }
 
 extension PlainSocket {
-    /// A stream: the connection to `port`, and the one that arrives at `listener` because of it. Health checks connect to the
-    /// listener too, so that a marker has to find the right one.
+    /// Both ends of a stream: the connection to `port`, and the resulting one at `listener`. Health checks connect to the
+    /// listener too, so a marker identifies the latter.
     ///
     /// - Parameters:
-    ///   - nearBuffer: what the kernel may hold of what is sent here, in bytes.
-    ///   - farBuffer: what it may hold of what arrives there.
+    ///   - nearBuffer: the kernel's send buffer at the near end, in bytes.
+    ///   - farBuffer: its receive buffer at the far end.
     static func pair(
         port: Int, listener: PlainSocket, nearBuffer: Int? = nil, farBuffer: Int? = nil
     ) async throws -> (near: PlainSocket, far: PlainSocket) {

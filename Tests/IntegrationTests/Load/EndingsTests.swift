@@ -3,13 +3,13 @@ import TestKit
 import Testing
 
 extension Integration.LoadTests {
-    /// FIN one way leaves the other way open, and the other way round; both through a forward and an exposure.
+    /// A FIN in either direction leaves the other open, through both a forward and an exposure.
     @Test("half-close both ways", .timeLimit(.minutes(2)))
     func halfClose() async throws {
         try await self.eachDirection { near, far in
             let request = TestBytes.sample(300_000, seed: 5)
             let answer = TestBytes.sample(400_000, seed: 6)
-            // Near ends first; far answers only after it has seen the end.
+            // The near end closes first; the far end replies only after EOF.
             async let got = onThread {
                 let got = try far.readAll()
                 try far.write(answer)
@@ -26,7 +26,7 @@ extension Integration.LoadTests {
             #expect(back.ending == .end)
         }
         try await self.eachDirection { near, far in
-            // Far ends first, without having read anything.
+            // The far end closes first, without having read anything.
             far.finishWriting()
             let ending = try await onThread { try near.readAll() }
             #expect(ending.bytes.isEmpty && ending.ending == .end)
@@ -41,7 +41,7 @@ extension Integration.LoadTests {
         }
     }
 
-    /// A connection that is reset is reset at the other end too, never ended in an orderly way.
+    /// A reset reaches the other end as a reset, never as EOF.
     @Test("a reset arrives as a reset", .timeLimit(.minutes(2)))
     func resets() async throws {
         try await self.eachDirection { near, far in
@@ -65,7 +65,7 @@ extension Integration.LoadTests {
             #expect(try await self.ending(of: far) == .reset)
         }
         try await self.eachDirection { near, far in
-            // After a FIN of its own, a reset still arrives as one.
+            // A reset after a FIN from the same end still arrives as a reset.
             near.finishWriting()
             let first = try await self.ending(of: far)
             far.reset()
@@ -74,8 +74,7 @@ extension Integration.LoadTests {
         }
     }
 
-    /// Sources whose readers do not read are closed all at once: what they had written is read by then or still comes, in bounded
-    /// memory.
+    /// Sources with stalled readers all close at once: what they wrote has been read or still arrives, in bounded memory.
     @Test("1 000 stalled sources close at once", .timeLimit(.minutes(5)))
     func stalledSources() async throws {
         let listener = try PlainSocket.listen()
@@ -100,7 +99,7 @@ extension Integration.LoadTests {
                 try await Task.sleep(for: .milliseconds(50))
             }
             try await kept.check()
-            // Every other reader reads in the end, the rest give up.
+            // Every other reader eventually reads; the rest give up.
             var arrived: [Int] = []
             for (number, stream) in streams.enumerated() {
                 if number % 2 == 0 { arrived.append(try await onThread { try Bulk.receive(stream.far).bytes }) }
@@ -123,7 +122,7 @@ extension Integration.LoadTests {
         await echo.stop()
     }
 
-    /// Reads to the end and says how it came.
+    /// Reads to the end and returns how the connection was closed.
     private func ending(of socket: PlainSocket) async throws -> PlainSocket.Arrival {
         try await onThread { try socket.readAll() }.ending
     }
@@ -155,7 +154,7 @@ extension TestBytes {
 }
 
 extension PlainSocket {
-    /// Fills each of the sockets until none has taken anything for half a second; returns how many bytes each took.
+    /// Writes until no socket has accepted anything for half a second; returns the bytes written to each.
     static func writeAllUntilFull(_ sockets: [PlainSocket]) throws -> [Int] {
         var taken = [Int](repeating: 0, count: sockets.count)
         var idle = 0
@@ -174,7 +173,7 @@ extension PlainSocket {
 }
 
 extension MemoryWatch.Peak {
-    /// The bound for sockets that are read to their end whatever the budget says: `surplus` bytes beyond the budget.
+    /// The bound for sockets that are read to EOF regardless of the budget: `surplus` bytes beyond the budget.
     func expectBounded(surplus: Int) {
         #expect(self.charged <= self.budget + surplus, "\(self)")
         #expect(self.serverResident <= 2 * (self.budget + surplus), "\(self)")

@@ -3,21 +3,21 @@ import TestKit
 import Testing
 
 extension Integration.LoadTests {
-    /// Where not one file was left, libdispatch ended the process with all its connections.
+    /// If no file descriptor is left, libdispatch aborts the process with all its connections.
     @Test func connectionsWaitWhileFilesAreShort() async throws {
         let echo = try await TestServer.echo()
         try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
             let client = try pair.client
-            // Eight beside those that are not for connections.
+            // Eight more than the reserve, which is not for connections.
             try await client.allowDescriptors(more: 40)
             let streams = try await Self.greeting(60, through: pair)
             #expect(try await streams[0].readText(1) == "a")
-            // libdispatch looks at its threads every second.
+            // libdispatch inspects its threads every second.
             try await Task.sleep(for: .milliseconds(2_500))
             #expect(client.isRunning)
             #expect(try await pair.clientAdmin.status()["streams"].int ?? 0 < 20)
             try await streams[0].close()
-            // Each is served when others have gone.
+            // Each is served once others have closed.
             for stream in streams.dropFirst() {
                 #expect(try await stream.readText(1) == "a")
                 try await stream.close()
@@ -26,7 +26,7 @@ extension Integration.LoadTests {
         await echo.stop()
     }
 
-    /// Each connection that ended let four in, until no file was left.
+    /// If each closed connection let four new ones in, the file descriptors would run out.
     @Test func theReserveLastsWhileConnectionsEndOneByOne() async throws {
         let echo = try await TestServer.echo()
         try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -36,7 +36,7 @@ extension Integration.LoadTests {
             for (index, stream) in streams.enumerated() {
                 #expect(try await stream.readText(1) == "a")
                 try await stream.close()
-                // Longer than a listener's pause, so that it finds one free file each time.
+                // Longer than a listener's accept pause, so that it finds one free file descriptor each time.
                 if index < 12 { try await Task.sleep(for: .milliseconds(150)) }
                 try #require(limit - client.openDescriptors > 20)
             }
@@ -49,7 +49,7 @@ extension Integration.LoadTests {
     func aConnectionThatGetsOneOfTheVeryLastFilesIsReset(isLink: Bool) async throws {
         let echo = try await TestServer.echo()
         try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
-            // They also fill the gaps among the numbers of files.
+            // They also fill the gaps in the file descriptor numbers.
             let old = try await Self.greeting(16, through: pair)
             for stream in old { #expect(try await stream.readText(1) == "a") }
             let (program, port) = try isLink ? (pair.server, pair.linkPort) : (pair.client, pair.forward("one"))
@@ -61,7 +61,7 @@ extension Integration.LoadTests {
                 #expect(try await stream.readText(1) == "a")
                 try await stream.close()
             }
-            // Only a connection that is accepted is ended by the other side.
+            // The other side closes a connection only if it has accepted it.
             let next = try await TestConnection.connect(port: port)
             try await next.finish()
             _ = try await next.ending()

@@ -4,8 +4,8 @@ import TestKit
 import Testing
 
 extension Integration.LoadTests {
-    /// A reader that never reads holds up nobody else, and costs no more than its window.
-    @Test("a stalled stream does not hold up the others", .timeLimit(.minutes(5)))
+    /// A reader that never reads blocks no other stream, and costs no more than its window.
+    @Test("a stalled stream does not block the others", .timeLimit(.minutes(5)))
     func stalledReaderIsIsolated() async throws {
         let volume = isLongRun ? 1_024 << 20 : 192 << 20
         let (bulk, stalled) = (try PlainSocket.listen(), try PlainSocket.listen())
@@ -28,7 +28,7 @@ extension Integration.LoadTests {
             let pings = PingPong(port: try pair.forward("echo"))
             let quiet = try await pings.run(rounds: 2_000)
             async let paced = self.bulk(pair, bulk, count: volume / 2, bytesPerSecond: alone / 2)
-            // The control: the same at the same time, straight to the backend. What it suffers is the machine's doing.
+            // The control: the same traffic at the same time, bypassing the tunnel. Its delays are due to the machine.
             async let straight = PingPong(port: echo.port).run(rounds: isLongRun ? 5_000 : 1_000)
             let busy = try await pings.run(rounds: isLongRun ? 5_000 : 1_000)
             let control = try await straight
@@ -41,7 +41,7 @@ extension Integration.LoadTests {
                     + "beside a stalled stream \(Self.rate(beside)) (\(pushed >> 10) KiB stuck); "
                     + "ping-pong without load \(quiet), beside bulk held to \(Self.rate(half)) \(busy), "
                     + "straight to the backend at the same time \(control); \(peak)")
-            // The stuck stream is alive, not forgotten: what it holds arrives once somebody reads.
+            // The stalled stream is still alive: its buffered data arrives once it is read.
             stuck.near.finishWriting()
             let arrived = try await onThread { try Bulk.receive(stuck.far).bytes }
             #expect(arrived == pushed)
@@ -67,7 +67,7 @@ extension Integration.LoadTests {
     private static func rate(_ bytesPerSecond: Double) -> String { "\(Int(bytesPerSecond) >> 20) MiB/s" }
 }
 
-/// One byte there and back, again and again.
+/// Repeated one-byte round trips.
 struct PingPong: Sendable {
     struct Result: Sendable, CustomStringConvertible {
         var rounds: Int
@@ -103,7 +103,7 @@ struct PingPong: Sendable {
     }
 }
 
-/// An echo server of blocking threads, as quick as a test can answer.
+/// An echo server on blocking threads, for the lowest latency that a test can offer.
 enum EchoThread {
     /// Serves until the listener is interrupted.
     static func run(_ listener: PlainSocket) async throws {
@@ -123,7 +123,7 @@ enum EchoThread {
 }
 
 extension PlainSocket {
-    /// Writes zeros until the socket has taken nothing for 300 ms; returns how many it took.
+    /// Writes zeros until the socket has accepted nothing for 300 ms; returns the bytes written.
     func writeUntilFull(limit: Int) throws -> Int {
         var taken = 0
         var idle = 0
@@ -136,7 +136,7 @@ extension PlainSocket {
         return taken
     }
 
-    /// Writes zeros as long as the socket takes them at once, `limit` at most; returns how many it took.
+    /// Writes up to `limit` zeros without blocking; returns the bytes written.
     func writeWithoutWaiting(limit: Int) throws -> Int {
         let flags = Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT)
         var taken = 0

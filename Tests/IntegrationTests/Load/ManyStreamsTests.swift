@@ -32,7 +32,7 @@ extension Integration.LoadTests {
                 channels.append(channel)
                 streams.append(done.futureResult)
             }
-            // A local connection stands before its stream has been opened at the server.
+            // A local connection is established before its stream is opened at the server.
             let open = try await eventually("\(count) streams at the server") { () -> Int? in
                 let open = try await pair.serverAdmin.status()["streams"].int
                 if open != count { throw TestError("the server has \(open ?? 0) streams") }
@@ -55,7 +55,7 @@ extension Integration.LoadTests {
     }
 }
 
-/// Sends a counted pattern when told to go and checks that it comes back.
+/// Sends a counted pattern on `Go` and checks the echo.
 final class PatternHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -93,7 +93,7 @@ final class PatternHandler: ChannelDuplexHandler {
         context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(bytes: piece)), promise: nil)
     }
 
-    /// A piece is checked when it is whole; then the next is sent.
+    /// Checks each chunk once it is complete, then sends the next.
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = self.unwrapInboundIn(data)
         self.pending.writeBuffer(&bytes)
@@ -120,8 +120,8 @@ final class PatternHandler: ChannelDuplexHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // Where the output was closed before, NIO does not report the end of the input but closes the channel. A reset is an
-        // error, and was reported as one.
+        // If the output is already closed, NIO closes the channel instead of reporting EOF. A reset would have been reported as
+        // an error.
         if self.left == 0, self.returned == self.count { return self.done.succeed(self.returned) }
         self.done.fail(TestError("an orderly end after \(self.count) bytes, not after \(self.returned)"))
     }

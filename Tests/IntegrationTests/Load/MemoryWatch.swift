@@ -2,7 +2,7 @@ import Synchronization
 import TestKit
 import Testing
 
-/// Samples what both daemons say of their memory while a load runs.
+/// Samples the memory usage that both daemons report under load.
 final class MemoryWatch: Sendable {
     struct Peak: Sendable, CustomStringConvertible {
         var samples = 0
@@ -18,7 +18,7 @@ final class MemoryWatch: Sendable {
                 + "\(self.clientResident >> 20) MiB client"
         }
 
-        /// What was charged stays within the budget, what is kept for replay within `replay_buffer` and what one turn may add.
+        /// Charged memory stays within the budget, and replay data within `replay_buffer` plus what one event loop tick may add.
         func expectWithinBudget(replayBuffer: Int = 16 << 20) {
             #expect(self.samples > 0)
             #expect(self.charged <= self.budget)
@@ -45,7 +45,6 @@ final class MemoryWatch: Sendable {
         return peak
     }
 
-    /// Takes one sample.
     func sample(_ peak: inout Peak) async throws {
         for admin in [self.pair.serverAdmin, self.pair.clientAdmin] {
             let process = try await admin.status()["process"]

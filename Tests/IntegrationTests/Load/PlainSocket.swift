@@ -2,7 +2,7 @@ import Glibc
 
 /// A blocking TCP socket under full control of the test: half-close, RST, unread data, small buffers.
 ///
-/// Not to be used from a task, where blocking would hold up others: use `onThread`.
+/// Use it through `onThread`: blocking in a task would stall other tasks.
 final class PlainSocket: Sendable {
     enum Arrival: Equatable, Sendable {
         case bytes(Int)
@@ -17,11 +17,11 @@ final class PlainSocket: Sendable {
     private init(descriptor: Int32) {
         self.descriptor = descriptor
         self.setOption(Int32(IPPROTO_TCP), TCP_NODELAY, 1)
-        // A test that hangs says nothing; one that fails says where.
+        // Unlike a hang, a timeout shows where the test failed.
         self.setTimeouts(seconds: 120)
     }
 
-    // MARK: Making one
+    // MARK: Creation
 
     /// Connects to `port` of 127.0.0.1. `source`: the loopback address to connect from, if it matters.
     static func connect(port: Int, from source: String? = nil, sendBuffer: Int? = nil) throws -> PlainSocket {
@@ -70,7 +70,7 @@ final class PlainSocket: Sendable {
         return result == 0 ? Int(UInt16(bigEndian: address.sin_port)) : 0
     }
 
-    // MARK: Bytes
+    // MARK: Reading and writing
 
     func read(into buffer: UnsafeMutableRawBufferPointer) throws -> Arrival {
         while true {
@@ -83,7 +83,7 @@ final class PlainSocket: Sendable {
         }
     }
 
-    /// Everything up to the end of the input, and how it ended.
+    /// Everything up to the end of the input, and how the connection was closed.
     func readAll(limit: Int = 64 << 20) throws -> (bytes: [UInt8], ending: Arrival) {
         var all: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 65_536)
@@ -124,9 +124,9 @@ final class PlainSocket: Sendable {
 
     func write(_ bytes: [UInt8]) throws { try bytes.withUnsafeBytes { try self.write($0) } }
 
-    // MARK: Endings
+    // MARK: Closing
 
-    /// FIN; reading goes on.
+    /// Sends FIN; the socket stays readable.
     func finishWriting() { _ = shutdown(self.descriptor, Int32(SHUT_WR)) }
 
     /// Makes every blocked call on the socket return.
@@ -169,7 +169,7 @@ final class PlainSocket: Sendable {
     }
 }
 
-/// What a socket call came to.
+/// A failed socket call.
 struct SocketFailure: Error, CustomStringConvertible {
     let description: String
     let code: Int32

@@ -3,8 +3,8 @@ import TestKit
 import Testing
 
 extension Integration.LoadTests {
-    /// After very many short connections the daemons hold what they held after the first few hundred.
-    @Test("short connections leave nothing behind", .timeLimit(.minutes(15)))
+    /// After many short connections the daemons use no more resources than after the first few hundred.
+    @Test("short connections leak nothing", .timeLimit(.minutes(15)))
     func shortConnections() async throws {
         let count = isLongRun ? 100_000 : 10_000
         let echo = try PlainSocket.listen()
@@ -37,11 +37,11 @@ extension Integration.LoadTests {
         echo.close()
     }
 
-    /// What a process may hold more than after a thousand connections: pools and tables that have reached their size, the
-    /// allocator's arenas. A leak of a hundred bytes a connection would be 10 MB in the long run.
+    /// Allowed growth after the first thousand connections, for pools and tables that reach their final size and for allocator
+    /// arenas. A leak of 100 bytes per connection would be 10 MB in the long run.
     private static let residentSlack = 8 << 20
 
-    /// Makes connections, four at a time: a few bytes there, the same bytes back, FIN both ways.
+    /// Makes connections, four at a time: a short echo, then FIN both ways.
     private func connect(times: Int, ports: [Int]) async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             for worker in 0..<4 {
@@ -75,7 +75,7 @@ extension Integration.LoadTests {
         var description: String { "\(self.descriptors) fds, \(self.resident) B" }
     }
 
-    /// What both hold once no stream is left.
+    /// The resource usage of both daemons once no stream is left.
     private func settled(_ pair: TunnelPair) async throws -> (server: Holding, client: Holding) {
         for admin in [pair.serverAdmin, pair.clientAdmin] {
             try await eventually("no streams", within: .seconds(20)) { try await admin.status()["streams"].int == 0 ? true : nil }

@@ -79,7 +79,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// Links that stand outlive their certificates: only the log and the metrics can tell in time.
+        /// Established links outlive their certificates, so only the log and the metrics can warn in time.
         @Test func bothEndsSayThatTheirCertificatesEndSoon() async throws {
             let echo = try await TestServer.echo()
             try await Self.withAuthority(days: 20) { folder, ctl in
@@ -172,7 +172,7 @@ extension Integration {
             await echo.stop()
         }
 
-        // MARK: What the tests share
+        // MARK: Helpers
 
         private static func withAuthority(
             days: Int = 825, _ body: (TemporaryFolder, String) async throws -> Void
@@ -198,7 +198,7 @@ extension Integration {
             ])
         }
 
-        /// A pair, not started, whose server trusts `pki` and whose client shows a certificate of `directory`.
+        /// A pair, not started, whose server trusts `pki` and whose client presents a certificate from `directory`.
         private static func withPair(
             _ folder: TemporaryFolder, echo: Int, client: String, role: String = "client", directory: String = "pki",
             trust: String? = nil, _ body: (TunnelPair) async throws -> Void
@@ -219,6 +219,6 @@ extension Integration {
 }
 
 extension ChildProcess {
-    /// How often it has warned that a certificate ends.
+    /// The number of certificate expiry warnings.
     fileprivate var warnings: Int { self.logLines.count { $0.contains("certificate expires soon") } }
 }

@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// What the programs say about themselves, and to wrong usage.
+    /// The programs' informational output and usage errors.
     @Suite struct CommandLineTests {
         private static let commands: [[String]] = [
             ["gotunnel-server"], ["gotunnel-client"], ["gotunnelctl"], ["gotunnelctl", "status"], ["gotunnelctl", "peers"],
@@ -25,7 +25,7 @@ extension Integration {
             #expect(long == [], "expected no line of more than 80 columns in the help of \(command)")
         }
 
-        /// A line of ours that is too long is broken once more by the terminal's width, and a word stands alone.
+        /// The terminal wraps an overlong line a second time, which leaves a word on a line of its own.
         @Test(arguments: commands + chaosCommands)
         func helpBreaksLinesOnlyWhereTheyAreFull(_ command: [String]) async throws {
             let text = try await Command.output(of: [Programs.ours(command[0])] + command.dropFirst() + ["--help"])
@@ -70,7 +70,7 @@ extension Integration {
             }
         }
 
-        /// What it says about the configuration can be pasted there.
+        /// Its configuration examples can be pasted into a configuration.
         @Test func aNewTokenIsNamedAsAConfigurationReadsIt() async throws {
             try await TemporaryFolder.with { folder in
                 let path = folder["\u{201E}töken\" x"]

@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// `gotunnelctl config check` says "valid" only for what would start.
+    /// `gotunnelctl config check` reports "valid" only for a configuration that would start.
     @Suite struct ConfigCheckTests {
         @Test(arguments: [
             ("token: short", "this token is weak"), ("token: gt1_0a1b2c3d_\(sampleToken.dropLast())", "copy it again in full"),

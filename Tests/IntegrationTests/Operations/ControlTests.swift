@@ -60,7 +60,7 @@ extension Integration {
             #expect(exposure["target"].text == "127.0.0.1:\(target)" && exposure["port"].int == mapped)
         }
 
-        /// Both once ended the process, with all its connections: `--check` reads neither tokens nor state.
+        /// `--check` reads neither tokens nor state, so either fault could end the process with all its connections.
         @Test(arguments: ["a weak token", "another name"])
         func anUpgradeThatCouldNotStartChangesNothing(fault: String) async throws {
             let echo = try await TestServer.echo()
@@ -82,7 +82,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// The servers know its sessions by its name.
+        /// The servers identify its sessions by its name.
         @Test func aClientIsNotUpgradedUnderAnotherName() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -98,7 +98,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// A reload reports such a forward and goes on. Since it does not listen now either, it is no reason to refuse an upgrade.
+        /// A reload reports such a forward and continues. It is not listening now either, so it must not block an upgrade.
         @Test func anUpgradeOutlivesAForwardThatCannotListen() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -196,7 +196,7 @@ extension Integration {
     }
 }
 
-/// A strict reading of the Prometheus text exposition format, version 0.0.4.
+/// A strict parser for the Prometheus text exposition format, version 0.0.4.
 enum MetricsText {
     static func check(_ text: String) throws {
         var (types, series) = ([String: String](), Set<Substring>())

@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration {
-    /// Draining: on a signal, by `gotunnelctl`, called off again; and the end of both processes.
+    /// Draining by signal or `gotunnelctl`, cancelling a drain, and the shutdown of both daemons.
     @Suite struct DrainTests {
         @Test(arguments: [SIGTERM, SIGINT])
         func aSignalLetsAnOpenTransferFinish(signal: Int32) async throws {
@@ -24,7 +24,7 @@ extension Integration {
                 try await eventually("the client to have heard GOAWAY") {
                     try pair.client.log.contains("server is draining") ? true : nil
                 }
-                // A new connection is not served by a server that drains, and is not left hanging.
+                // A draining server neither serves a new connection nor leaves it hanging.
                 #expect(try await TestConnection.fate(port: try pair.forward("data"), within: .seconds(15)) == .reset)
                 #expect(try pair.server.isRunning, "expected the server to wait for the transfer")
                 #expect(try await client.status()["streams"].int == 1)
@@ -39,7 +39,7 @@ extension Integration {
             await source.stop()
         }
 
-        /// The drain was the old process's affair. Its clients had been told of it, and must hear that it is over.
+        /// The drain applied to the old process only. Its clients were notified of it, and must learn that it is over.
         @Test func anUpgradeEndsADrain() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -56,7 +56,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// They are no streams yet, and nothing that a drain waits for.
+        /// Held connections are not streams yet, so a drain does not wait for them.
         @Test func connectionsThatAreHeldAreReset() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(exposures: ["web": echo.port])) { pair in
@@ -69,7 +69,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// The port was kept for a client that was not back after the first upgrade.
+        /// After the first upgrade the port is only reserved, for a client that has not reconnected.
         @Test func aMappedPortOutlivesTwoUpgradesWithoutItsClient() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(exposures: ["web": echo.port])) { pair in
@@ -84,7 +84,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// It ended at once, with all its streams, and said that it served again.
+        /// If accepted, `undrain` would report that the server is serving again, yet end it at once with all its streams.
         @Test func anEndCannotBeCalledOff() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port], server: "drain_timeout: 20s")) { pair in
@@ -95,7 +95,7 @@ extension Integration {
                 try await eventually("a server that drains") { try await pair.serverAdmin.status()["draining"].bool == true }
                 let answer = try await pair.serverAdmin.ctl("undrain")
                 #expect(answer.end != .exit(0) && answer.errors.contains("the server is stopping"), "\(answer)")
-                // Both would have ended it at once, with all its streams.
+                // If accepted, either would end it at once, with all its streams.
                 let upgrade = try await pair.serverAdmin.ctl("upgrade")
                 #expect(upgrade.end != .exit(0) && upgrade.errors.contains("the process is stopping"), "\(upgrade)")
                 try await Task.sleep(for: .milliseconds(300))
@@ -118,13 +118,13 @@ extension Integration {
                 #expect(try await pair.server.exit(within: .seconds(15)) == .exit(0))
                 let line = "drain deadline reached; the remaining streams are reset event=drain-cut-short streams=1"
                 #expect(try pair.server.log.contains(line))
-                // The session ends after that, and tells a control plane that must still be there to be told.
+                // The session ends afterwards and notifies the control plane, which must still be running.
                 #expect(try !pair.server.log.contains("EventLoop"), "a part was told something after its end")
             }
             await echo.stop()
         }
 
-        /// Questions that came while its event loops ended were never answered, and some ends never came.
+        /// Requests that arrive while its event loops shut down must not hang, or keep the process from exiting.
         @Test(arguments: ["server", "client"])
         func aDaemonThatIsAskedAllTheTimeEndsNonetheless(which: String) async throws {
             try await TunnelPair.with { pair in
@@ -155,12 +155,12 @@ extension Integration {
                 #expect(status["draining"].bool == true && status["ready"].bool == false)
                 let mapped = try pair.exposure("web")
                 try await eventually("a closed mapped port") { Ports.isListening(mapped) ? nil : true }
-                // A reload applies every registration anew; that does not open the port again.
+                // A reload reapplies every registration, which must not reopen the port.
                 #expect(try await pair.serverAdmin.ctl("reload").end == .exit(0))
-                // Behind this answer the server's loops have done what the reload asked of them.
+                // After this reply the server's event loops have applied the reload.
                 #expect(try await pair.serverAdmin.ctl("exposures").end == .exit(0))
                 #expect(!Ports.isListening(mapped))
-                // The stream that stands goes on.
+                // The established stream continues.
                 try await stream.write("b")
                 #expect(try await stream.readText(1) == "b")
                 let undrained = try await pair.serverAdmin.ctl("undrain")
@@ -216,7 +216,7 @@ extension Integration {
                 try pair.server.signal(SIGKILL)
                 #expect(try await pair.server.exit() == .signal(SIGKILL))
                 #expect(try await streams[0].ending(within: .seconds(15)) == .reset)
-                // This one ended at the server itself: how, is the kernel's affair.
+                // This one terminated at the server itself, so the kernel decides how it is closed.
                 _ = try await streams[1].ending(within: .seconds(15))
                 try await pair.startServer()
                 try await pair.whenReady(within: .seconds(30))
@@ -239,7 +239,7 @@ extension Integration {
                 try pair.client.signal(SIGKILL)
                 #expect(try await pair.client.exit() == .signal(SIGKILL))
                 try pair.startClient()
-                // The new instance of the same installation evicts the old one, whose streams cannot go on.
+                // The new instance of the same installation evicts the old one, whose streams cannot continue.
                 #expect(try await stream.ending(within: .seconds(15)) == .reset)
                 try await pair.whenReady()
                 #expect(try await pair.serverAdmin.json("clients").items.count == 1)

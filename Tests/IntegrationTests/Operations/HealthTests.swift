@@ -7,7 +7,7 @@ import Glibc
 #endif
 
 extension Integration {
-    /// Health checks flip what they watch, both ways, and a stream that cannot be opened says why on both ends.
+    /// Health checks change a target's state in both directions, and both ends report why a stream cannot be opened.
     @Suite struct HealthTests {
         @Test(arguments: ["tcp", "http", "https"])
         func aServiceGoesDownAndComesBack(kind: String) async throws {
@@ -50,7 +50,7 @@ extension Integration {
             }
         }
 
-        /// A target that begins to answer and never ends held up the checks of all services.
+        /// A target that never finishes its response must not block the health checks of other services.
         @Test func anAnswerWithoutEndHoldsUpNobody() async throws {
             let endless = try await TestListener.start()
             let answering = Task {
@@ -104,7 +104,7 @@ extension Integration {
             }
         }
 
-        // MARK: Targets that cannot be reached
+        // MARK: Unreachable targets
 
         private static let checksLate = "health: {type: tcp, interval: 1h, unhealthy_after: 100}"
 
@@ -146,9 +146,9 @@ extension Integration {
             }
         }
 
-        // MARK: What the tests share
+        // MARK: Helpers
 
-        /// Waits until the server, and the client too, say so; returns the reason of the target.
+        /// Waits until both server and client report this state; returns the target's reason.
         @discardableResult
         private static func expectService(healthy: Bool, _ pair: TunnelPair, onlyServer: Bool = false) async throws -> String {
             let (server, client) = (pair.serverAdmin, pair.clientAdmin)
@@ -163,7 +163,7 @@ extension Integration {
             return reason
         }
 
-        /// A connection is reset within the dial bound, and log and metrics of both ends say why.
+        /// A connection is reset within the dial timeout, and the logs and metrics of both ends give the reason.
         private static func expectRefusal(
             _ pair: TunnelPair, code: String, reason: String? = nil, port: Int? = nil
         ) async throws {
@@ -182,7 +182,7 @@ extension Integration {
     }
 }
 
-/// What a health check asks: a TCP listener, or nginx with `/readyz` over HTTP or HTTPS.
+/// The target of a health check: a TCP listener, or nginx with `/readyz` over HTTP or HTTPS.
 enum HealthBackend {
     case tcp(TestServer)
     case nginx(ChildProcess)

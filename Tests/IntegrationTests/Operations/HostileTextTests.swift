@@ -5,7 +5,7 @@ import Testing
 import TunnelWire
 
 extension Integration {
-    /// What a HELLO says reaches the log; nothing in it may break out of its line.
+    /// The fields of a HELLO are logged, and must not break out of their log line.
     @Suite struct HostileTextTests {
         private static let evil: [String] = [
             "worker\n2026-01-01T00:00:00Z CRITICAL server forged the log",
@@ -33,7 +33,7 @@ extension Integration {
                 let before = try pair.server.logLines.count
                 let link = try await RawLink.connect(port: pair.linkPort)
                 let hello = Self.hello(name: "worker-1", tokenID: "00000000")
-                // The encoder cleans what it writes, so the bytes are put in place afterwards.
+                // The encoder sanitizes its input, so the bytes are patched in afterwards.
                 let frame = Self.replacing("00000000", with: "a\nb\u{1b}[1m\r", in: hello.frame())
                 try await link.send(frame)
                 guard case .frame(let header, _) = try await link.frame(), header.type == .hello else {
@@ -45,7 +45,7 @@ extension Integration {
             }
         }
 
-        /// With the right token, what the client calls its software ends up in status and tables.
+        /// With a valid token, the client's software name appears in the status and in tables.
         @Test func theSoftwareOfAnAuthenticatedClientIsCleaned() async throws {
             try await TunnelPair.with(waits: false) { pair in
                 try await pair.startServer()
@@ -65,7 +65,7 @@ extension Integration {
             }
         }
 
-        // MARK: What the tests share
+        // MARK: Helpers
 
         private static func hello(name: String, tokenID: String) -> Hello {
             var rng = SystemRandomNumberGenerator()

@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// The link breaks under a stream, in every way that a network knows, and the stream goes on.
+    /// A stream survives every kind of network failure on its link.
     @Suite struct LinkBreakTests {
         private static let setup = TunnelSetup(client: "heartbeat_interval: 150ms\nheartbeat_timeout: 600ms", hasProxy: true)
 
@@ -24,7 +24,7 @@ extension Integration {
                 }
                 #expect(try await proxy.counts.breaks == 2)
                 let admin = pair.serverAdmin
-                // More where this machine stood still for longer than a link may be silent.
+                // There are more if this machine stalled for longer than the heartbeat timeout.
                 #expect(try await admin.metric("gotunnel_session_resumes_total") ?? 0 >= 2)
                 #expect(try await admin.status()["sessions"]["resumes"].int ?? 0 >= 2)
                 #expect(try pair.client.log.contains("session resumed") && pair.server.log.contains("client resumed its session"))
@@ -79,7 +79,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// With one server, a session waits for its server for the whole window; then its streams are reset.
+        /// With a single server, a session waits for the whole resume window; then its streams are reset.
         @Test func aLinkThatStaysAwayEndsTheSession() async throws {
             let echo = try await TestServer.echo()
             var setup = Self.setup

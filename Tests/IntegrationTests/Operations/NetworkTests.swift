@@ -3,9 +3,9 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// What the programs make of the kernel's TCP and of the resolver.
+    /// How the programs use the kernel's TCP stack and the resolver.
     @Suite struct NetworkTests {
-        /// Every kernel offers reno to every user, and none has it as its default.
+        /// Every kernel allows reno for every user, and none has it as its default.
         @Test(arguments: ["reno", "auto", "unheard_of"])
         func linksUseTheCongestionControlThatIsChosen(setting: String) async throws {
             let line = "congestion_control: \(setting)"
@@ -32,7 +32,7 @@ extension Integration {
             }
         }
 
-        /// A fixed buffer allows only so many bytes in each round trip. 0.0.0.0 stands for an address that is not loopback.
+        /// A fixed buffer limits the bytes per round trip. 0.0.0.0 stands in for a non-loopback address.
         @Test func theKernelSizesReceiveBuffersBeyondLoopback() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port]), waits: false) { pair in
@@ -56,7 +56,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// The name changes and the old address stops working. With a restart the server is a new process as well.
+        /// The name resolves to a new address and the old one stops working. With a restart the server is also a new process.
         @Test(.needsMounting, arguments: [false, true])
         func aSessionFollowsItsServersName(isRestarted: Bool) async throws {
             let echo = try await TestServer.echo()
@@ -85,7 +85,7 @@ extension Integration {
                         try await pair.startServer()
                     }
                     try pair.folder.write("hosts", "127.0.0.2 tunnel.test\n")
-                    // Sooner than the lookup that is made once a minute in any case.
+                    // Sooner than the periodic lookup, which runs once a minute.
                     try await eventually("a link at the new address", within: .seconds(45)) {
                         try await admin.status()["links"].items.contains {
                             $0["state"].text == "active" && $0["addr"].text?.contains("127.0.0.2") == true

@@ -1,16 +1,16 @@
 import TestKit
 import Testing
 
-/// A configuration of the original gotunnel's Kubernetes guide, word for word; of its shell texts what the shell makes of them.
+/// A configuration from the original gotunnel's Kubernetes guide, verbatim except that shell snippets are expanded.
 struct OriginalConfiguration: Sendable, CustomTestStringConvertible {
     let testDescription: String
     let text: String
-    /// What `--check` says after the file's name.
+    /// What `--check` prints after the file name.
     let notices: [String]
 }
 
 extension Integration {
-    /// Every configuration of the guide is accepted, and each difference from the original is said in one line.
+    /// Every configuration in the guide is accepted, and each difference from the original is reported in one line.
     @Suite struct OriginalConfigurationTests {
         private static let weak =
             "this token is weak, and will be rejected at startup: generate one with openssl rand -hex 32 or gotunnelctl "
@@ -122,7 +122,7 @@ extension Integration {
             try await TemporaryFolder.with { folder in
                 let path = try folder.write("config.yaml", original.text + "\n")
                 let result = try await Command.result(of: [program, "--config", path, "--check"])
-                // The placeholder tokens of the original's documentation would not start.
+                // The placeholder tokens in the original's documentation would fail startup.
                 let isWeak = original.notices.contains { $0.contains("this token is weak") }
                 #expect(result.end == .exit(isWeak ? 78 : 0), "\(result)")
                 let lines = result.output.split(separator: "\n").map(String.init)
@@ -131,7 +131,7 @@ extension Integration {
             }
         }
 
-        /// The guide's last fragment shows one key alone; it never was a whole configuration.
+        /// The guide's last fragment shows a single key; it was never a complete configuration.
         @Test func theFragmentLacksWhatItLacks() async throws {
             try await TemporaryFolder.with { folder in
                 let text =
@@ -148,7 +148,7 @@ extension Integration {
             }
         }
 
-        /// The original asked for no better, so it is said and not refused.
+        /// The original allowed this, so it is reported but not refused.
         @Test func aFileWithASecretThatOthersMayReadIsSaid() async throws {
             try await TemporaryFolder.with { folder in
                 let path = try folder.write("config.yaml", "server:\n  token: \(sampleToken)\n", mode: 0o644)
@@ -181,7 +181,8 @@ extension Integration {
             }
         }
 
-        /// The old pair, with a strong token, does what it did: the worker's first port appears on the server as 10022.
+        /// With a strong token, the original configurations work as before: the worker's first port appears on the server as
+        /// 10022.
         @Test func anOldPairWorks() async throws {
             try await TemporaryFolder.with { folder in
                 let echo = try await TestServer.echo()

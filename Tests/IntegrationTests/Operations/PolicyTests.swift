@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// `server.clients` says who may do what; ports have one owner.
+    /// `server.clients` defines each client's permissions; a port has one owner.
     @Suite struct PolicyTests {
         @Test func aServiceThatIsNotAllowedIsRefused() async throws {
             let echo = try await TestServer.echo()
@@ -47,7 +47,7 @@ extension Integration {
                     return row["healthy"].bool == false ? row["reason"].text : nil
                 }
                 #expect(reason.contains("worker-1") || reason.contains("port"), "\(reason)")
-                // The client says which server it was, the server does not.
+                // The client adds the server's name; the server does not.
                 #expect(reason.hasPrefix("\(TunnelPair.serverName): "))
                 let told = String(reason.dropFirst(TunnelPair.serverName.count + 2))
                 let part = told.prefix { $0 != "\"" }.prefix(40)
@@ -61,7 +61,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// The port stays the exposure's, but nobody listens on it, and its streams end.
+        /// The exposure keeps its port, but the listener is closed and its streams end.
         @Test func aPickedPortIsClosedWithItsPermission() async throws {
             let echo = try await TestServer.echo()
             let port = try Ports.free()

@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration {
-    /// SIGHUP and `gotunnelctl reload`: what is right takes effect, what is wrong changes nothing.
+    /// SIGHUP and `gotunnelctl reload`: a valid configuration takes effect, an invalid one changes nothing.
     @Suite struct ReloadTests {
         @Test func servicesComeChangeAndGo() async throws {
             let (first, second) = (try await TestServer.echo(), try await TestServer.sink())
@@ -36,7 +36,7 @@ extension Integration {
             await second.stop()
         }
 
-        /// A stream whose connection to the target was still being made when the service was removed.
+        /// The service is removed while a stream is still connecting to its target.
         @Test func aServiceThatIsRemovedDuringADialServesNobody() async throws {
             let target = try SilentTarget(port: try Ports.free())
             let setup = TunnelSetup(
@@ -142,7 +142,7 @@ extension Integration {
             }
         }
 
-        /// This bound is a promise of the design.
+        /// The design guarantees this bound.
         @Test func removingATokenEndsItsSessionWithinASecond() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -157,7 +157,7 @@ extension Integration {
                 try pair.server.signal(SIGHUP)
                 #expect(try await stream.ending(within: .seconds(10)) == .reset)
                 let took = ContinuousClock.now - begin
-                // A busy machine adds its own.
+                // Allow for delay on a busy machine.
                 #expect(took < .seconds(3), "expected the session to end within 1 s of the signal, took \(took)")
                 let admin = pair.serverAdmin
                 try await eventually("no client") { try await admin.status()["clients"].int == 0 ? true : nil }
@@ -169,7 +169,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// Somebody may hold the old secret: its sessions end, although the new one has the same id.
+        /// The old secret may have leaked, so its sessions end although the new one has the same id.
         @Test func anotherSecretUnderTheSameIDEndsTheSession() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -187,7 +187,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// An authority waits for a restart, and so do the tokens that it replaces: nobody is shut out until then.
+        /// A new CA needs a restart, so the tokens that it replaces stay valid until then and no client is locked out.
         @Test func anAuthorityInThePlaceOfTokensWaitsWithThem() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -237,7 +237,7 @@ extension Integration {
             }
         }
 
-        /// It would be found out at the next start, when nobody expects it.
+        /// Otherwise the error would surface unexpectedly at the next start.
         @Test func aCertificateThatNoStartWouldTakeIsRefused() async throws {
             try await TunnelPair.with { pair in
                 let file = try pair.folder.write("garbage", "no certificate", mode: 0o600)
@@ -259,7 +259,7 @@ extension Integration {
 }
 
 extension String {
-    /// As a log line holds it inside quotes.
+    /// As it appears inside quotes in a log line.
     fileprivate var quoted: String { self.split(separator: "\"").joined(separator: "\\\"") }
 
     fileprivate func replacingName(_ old: String, _ new: String) -> String {

@@ -7,7 +7,7 @@ import Glibc
 #endif
 
 extension Integration {
-    /// What keeps a daemon from starting: an exit code that a supervisor understands, and one clear line.
+    /// Startup failures: an exit code that a supervisor understands, and one clear line.
     @Suite struct StartTests {
         @Test(arguments: [(0o644, "server"), (0o640, "server"), (0o604, "client")])
         func aTokenFileThatOthersMayReadIsRefused(mode: Int, role: String) async throws {
@@ -63,7 +63,7 @@ extension Integration {
                     69, "server", path,
                     "server.addr: cannot listen on \(busy): Address already in use; free the port or choose another")
             }
-            // RFC 5737: nobody has it.
+            // Reserved by RFC 5737, so no host has it.
             let foreign = "203.0.113.9:17000"
             let hint = "correct the address, or start after its network interface is up"
             let says = "cannot listen on \(foreign): this machine has no such address; \(hint)"
@@ -78,7 +78,7 @@ extension Integration {
             }
             try await Self.withConfiguration("server", admin: ", addr: \"\(busy)\"") { folder, path, _ in
                 try folder.write("token", sampleToken)
-                // Another process there may go away, and so 75: try again.
+                // The process that holds it may exit, hence 75: try again.
                 try await Self.expectEnd(
                     75, "server", path,
                     "admin: cannot listen at \(busy): Address already in use; another process is using it: stop that process, or choose another address"
@@ -128,9 +128,9 @@ extension Integration {
             }
         }
 
-        // MARK: What the tests share
+        // MARK: Helpers
 
-        /// A small configuration whose token file, `token` in the folder, the body makes. `body` gets the path of the
+        /// A small configuration whose token file, `token` in the folder, `body` must create. `body` gets the path of the
         /// configuration and the line of its token_file.
         private static func withConfiguration(
             _ role: String, address: String? = nil, state: String? = nil, socket: String? = nil, admin: String = "",
@@ -168,7 +168,7 @@ extension Integration {
             #expect(judge(last), "unexpected last line: \(last)")
         }
 
-        /// Mounts a small file system in memory for the time of `body`.
+        /// Mounts a small in-memory file system for the duration of `body`.
         private static func withMount(_ options: String, _ body: (TemporaryFolder, String) async throws -> Void) async throws {
             try await TemporaryFolder.with { folder in
                 try folder.makeFolder("disk")

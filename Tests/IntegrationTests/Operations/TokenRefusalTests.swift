@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// A client whose token the server does not take.
+    /// A client whose token the server rejects.
     @Suite struct TokenRefusalTests {
         @Test func aClientThatWasNeverAcceptedExits77() async throws {
             try await TunnelPair.with(waits: false) { pair in
@@ -34,7 +34,7 @@ extension Integration {
             try await TunnelPair.with { pair in
                 let token = pair.folder.read("token")
                 try pair.folder.write("token", otherToken)
-                // The server forgets the token; the client still holds it.
+                // The server drops the token; the client still has it.
                 #expect(try await pair.serverAdmin.ctl("reload").end == .exit(0))
                 let admin = pair.clientAdmin
                 try await eventually("a refused client") {

@@ -8,7 +8,7 @@ import Glibc
 extension Integration {
     /// Upgrades with a configuration that has changed since the start.
     @Suite struct UpgradeTests {
-        /// The next process could not start there, which a running one never notices.
+        /// The new process could not start there, which the running one would never notice.
         @Test(arguments: ["server", "client"])
         func aStateDirectoryThatCannotBeMadeChangesNothing(who: String) async throws {
             let echo = try await TestServer.echo()
@@ -27,7 +27,7 @@ extension Integration {
             await echo.stop()
         }
 
-        /// What the server has made itself is what its next process has to start with.
+        /// The new process must be able to start with the state that the server itself created.
         @Test(arguments: ["a key that others may read", "no id"])
         func aStateThatTheNextProcessWouldRefuseChangesNothing(what: String) async throws {
             let echo = try await TestServer.echo()
@@ -79,7 +79,7 @@ extension Integration {
             }
         }
 
-        /// Connections are worth more than an admin API, even if nobody can reach the process any more.
+        /// Connections matter more than the admin API, even if the process can no longer be managed.
         @Test func anAdminSocketThatIsTakenIsSaid() async throws {
             let echo = try await TestServer.echo()
             try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
@@ -87,12 +87,12 @@ extension Integration {
                 let socket = "\"\(pair.folder["server.sock"])\""
                 let other = "\"\(try pair.folder.write("file", ""))\""
                 try pair.folder.write("server.yaml", pair.folder.read("server.yaml").replacing(socket, with: other))
-                // gotunnelctl would wait for the next program to answer, which it cannot.
+                // gotunnelctl would wait for a reply that the new process cannot give.
                 #expect(try await pair.serverAdmin.request("/v1/upgrade", method: "POST").status == 200)
                 try await eventually("the log to say it") {
                     try pair.server.log.contains("admin API cannot listen; fix the cause") ? true : nil
                 }
-                // Longer than it takes a service that has ended to take the others with it.
+                // Longer than a stopped service would need to take the others down with it.
                 for _ in 0..<10 {
                     try await stream.write("a")
                     #expect(try await stream.readText(1) == "a")
@@ -102,11 +102,11 @@ extension Integration {
             await echo.stop()
         }
 
-        /// A busy machine takes a while. With another link, a client gives up one that merely broke sooner than that.
+        /// An upgrade is slow on a busy machine. A client with another link would give up a merely broken one sooner than that.
         @Test func aSlowUpgradeLosesNothingWhereTheClientHasAnotherLink() async throws {
             let setup = GroupSetup(servers: 2, client: "resume_window: [200ms, 30s]")
             try await ServerGroup.with(setup, waits: false) { group in
-                // The next program is looked for where this one says that it is.
+                // The new executable is looked up through this process's argv[0].
                 let next = group.folder["next"]
                 for server in group.servers {
                     try group.deployment.start(server.name, wrapper: ["/bin/bash", "-c", "exec -a \"$0\" \"$@\"", next])
@@ -128,7 +128,7 @@ extension Integration {
             }
         }
 
-        /// The order is for whoever runs when the upgrade is over.
+        /// The stop applies to whichever process is running after the upgrade.
         @Test(arguments: [0, 50, 200, 400]) func aStopInTheMiddleEndsTheNextProgram(delay: Int) async throws {
             try await TunnelPair.with(waits: false) { pair in
                 try await pair.startServer()
@@ -142,7 +142,7 @@ extension Integration {
             }
         }
 
-        /// A reload ends what is no longer allowed, and so does any other way to the new configuration.
+        /// A reload ends what is no longer allowed, and so must any other way of applying the new configuration.
         @Test(arguments: ["{\"worker-*\": {services: [two]}}", "{\"other-*\": {services: [one]}}"])
         func whatIsAllowedNoLongerEnds(policy: String) async throws {
             let echo = try await TestServer.echo()

@@ -1,7 +1,7 @@
 import TestKit
 import Testing
 
-/// One wrong line of a section, and what the program must say about it after the file's name.
+/// One invalid line of a section, and the message expected after the file name.
 struct WrongSetting: Sendable, CustomTestStringConvertible {
     let line: String
     let says: String
@@ -14,7 +14,7 @@ struct WrongSetting: Sendable, CustomTestStringConvertible {
 }
 
 extension Integration {
-    /// Wrong configurations: exit code 78, one exact line that says where and how to mend it, and nothing has been started.
+    /// Invalid configurations: exit code 78, one exact line with the location and the fix, and nothing is started.
     @Suite struct WrongConfigurationTests {
         private static let server: [WrongSetting] = [
             .init("drain_timout: 1s", "3: server.drain_timout: unknown key; did you mean drain_timeout?"),

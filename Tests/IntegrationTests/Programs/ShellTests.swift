@@ -30,7 +30,7 @@ extension Integration {
             #expect(said == "through the tunnel\n")
             let failed = try await Command.result(of: [ssh] + shell.options(port) + [host, "exit 7"])
             #expect(failed.end == .exit(7), "expected the exit code of the far end: \(failed)")
-            // Both directions in bulk: what goes in comes back with its checksum.
+            // Bulk data in both directions: the input comes back with its checksum.
             let input = try shell.folder.write("input", String(repeating: "0123456789abcde\n", count: 256 << 10))
             let wanted = try await Command.output(of: [Programs.installed("sha256sum"), input]).prefix(64)
             let echoed = try await Command.result(
@@ -64,7 +64,7 @@ extension Integration {
                 try await Command.output(of: [git, "-C", $0, "rev-parse", "HEAD"], environment: quiet)
             }
             #expect(heads[0] == heads[1])
-            // And back: a push.
+            // The other direction: a push.
             try Data("pushed\n".utf8).write(to: URL(filePath: "\(copy)/new"))
             try await Command.output(of: [git, "-C", copy, "add", "."], environment: quiet)
             try await Command.output(
@@ -91,7 +91,7 @@ struct SecureShell {
     let port: Int
     let folder: TemporaryFolder
 
-    /// What `ssh` needs to be let in, and to know the host.
+    /// The options that `ssh` needs to authenticate and to verify the host.
     func options(_ port: Int) -> [String] {
         let settings = [
             "IdentityFile=\(self.folder["user_key"])", "IdentitiesOnly=yes", "UserKnownHostsFile=\(self.folder["known_hosts"])",
@@ -110,7 +110,7 @@ struct SecureShell {
         }
         try folder.write("authorized_keys", folder.read("user_key.pub"))
         try folder.write("known_hosts", "worker \(folder.read("host_key.pub"))")
-        // sshd separates its privileges only as root, and insists on this directory then.
+        // sshd uses privilege separation only as root, and then requires this directory.
         if getuid() == 0, mkdir("/run/sshd", 0o755) != 0, errno != EEXIST { throw TestError("expected to make /run/sshd") }
         let port = try Ports.free()
         try folder.write(

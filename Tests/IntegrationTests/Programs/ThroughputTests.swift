@@ -12,7 +12,7 @@ extension Integration {
                 let arguments = ["--server", "--bind", "127.0.0.1", "--port", "\(port)", "--forceflush"]
                 try await ChildProcess.start([iperf] + arguments, name: "iperf3", in: folder).use { server in
                     try await eventually("iperf3 to listen") { Ports.isListening(port) ? true : nil }
-                    // iperf3 serves one test at a time, and a health check's connection would be one.
+                    // iperf3 serves one test at a time, and would take a health check's connection for one.
                     let health = "health: {type: tcp, interval: 1h, unhealthy_after: 100}"
                     try await TunnelPair.with(TunnelSetup(services: ["iperf": port], serviceLines: ["iperf": health])) { pair in
                         let report = try await Self.measure(iperf, try pair.forward("iperf"), direction)

@@ -24,7 +24,7 @@ extension Integration {
                             let format = "%{http_version} %{response_code}"
                             let small = try await Command.output(of: [curl] + trust + ["--write-out", format, "\(place)/"])
                             #expect(small == Nginx.greeting + (version == "--http2" ? "2 200" : "1.1 200"))
-                            // Several requests on one connection, at once where HTTP/2 allows it.
+                            // Several requests on one connection, concurrent with HTTP/2.
                             let many = Array(repeating: ["--output", folder["copy"], "\(place)/large"], count: 3).flatMap { $0 }
                             try await Command.output(of: [curl] + trust + ["--parallel"] + many, within: .seconds(90))
                             let copy = try Data(contentsOf: URL(filePath: folder["copy"]))
@@ -36,7 +36,7 @@ extension Integration {
             }
         }
 
-        /// The server says something, nothing for a long time, then its end: nobody may have cut the connection meanwhile.
+        /// The server sends some data, idles for a long time, then finishes: the connection must survive the idle period.
         @Test func anIdleStreamDeliversItsEnd() async throws {
             let isLong = ProcessInfo.processInfo.environment["GOTUNNEL_LONG"] == "1"
             let idle: Duration = isLong ? .seconds(120) : .seconds(20)

@@ -2,9 +2,9 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// One server that is reached by two addresses.
+    /// One server that is reachable at two addresses.
     @Suite struct AliasTests {
-        /// The way to the address in use goes dead, and the other one does not.
+        /// The path to the address in use fails, while the other keeps working.
         @Test func aStreamGoesOnByTheOtherAddress() async throws {
             let echo = try await TestServer.echo()
             let setup = TunnelSetup(services: ["one": echo.port], hasProxy: true)

@@ -6,13 +6,13 @@ import TestKit
 import Glibc
 #endif
 
-/// A connection to a `NamedBackend` that carries a counted pattern there and back all the time: a byte that is lost, doubled
-/// or moved is found, in either direction.
+/// A connection to a `NamedBackend` that continuously echoes a counted pattern, to detect lost, duplicated or reordered bytes in
+/// either direction.
 final class CountedStream: Sendable {
     enum Fate: Equatable, Sendable {
-        /// Everything that was sent came back, and then the end.
+        /// Everything that was sent came back, followed by EOF.
         case whole
-        /// It was reset; what had come back until then was right.
+        /// It was reset; the data until then was correct.
         case reset
     }
 
@@ -32,7 +32,7 @@ final class CountedStream: Sendable {
         self.receiver = Task { try await onThread { try traffic.receive(socket) } }
     }
 
-    /// Connects to a port of 127.0.0.1 and begins.
+    /// Connects to a port of 127.0.0.1 and starts sending.
     static func open(port: Int) async throws -> CountedStream {
         let (socket, greeting) = try await onThread {
             let socket = try PlainSocket.connect(port: port)
@@ -44,7 +44,6 @@ final class CountedStream: Sendable {
         return CountedStream(number: number, socket: socket)
     }
 
-    /// Several of them.
     static func open(_ count: Int, port: Int) async throws -> [CountedStream] {
         var streams: [CountedStream] = []
         for _ in 0..<count { streams.append(try await self.open(port: port)) }
@@ -62,18 +61,18 @@ final class CountedStream: Sendable {
         guard received >= wanted else { throw TestError("expected the stream to go on, but it was over after \(received) bytes") }
     }
 
-    /// Waits until the stream was cut; throws if it carried something wrong before that.
+    /// Waits until the stream is reset; throws if it carried corrupt data before that.
     func whenReset() async throws {
         let traffic = self.traffic
         try await eventually("the stream to be reset", within: .seconds(30)) { traffic.isOver.load(ordering: .relaxed) }
         _ = try await self.receiver.value
     }
 
-    /// Sends no more and waits for the end. Throws when a byte was lost, doubled or changed.
+    /// Stops sending and waits for the end. Throws if a byte was lost, duplicated or changed.
     func finish() async throws -> Fate {
         self.traffic.isEnding.store(true, ordering: .relaxed)
         let fate = try await self.receiver.value
-        // What it has sent counts only when it was not interrupted.
+        // The sender's count is valid only if it was not interrupted.
         let sent = fate == .whole ? try await self.sender.value : (try? await self.sender.value) ?? 0
         self.socket.close()
         let received = self.traffic.received.load(ordering: .relaxed)
@@ -83,7 +82,7 @@ final class CountedStream: Sendable {
 }
 
 extension Collection<CountedStream> {
-    /// The fates of all, each waited for.
+    /// Finishes each stream and returns the outcomes.
     func finish() async throws -> [CountedStream.Fate] {
         var fates: [CountedStream.Fate] = []
         for stream in self { fates.append(try await stream.finish()) }
@@ -100,19 +99,19 @@ private final class CountedTraffic: Sendable {
     let sent = Atomic<Int>(0)
     let received = Atomic<Int>(0)
     let isEnding = Atomic<Bool>(false)
-    /// The sender has ended with FIN, not because it was cut.
+    /// The sender ended with FIN, not because of a reset.
     let hasFinished = Atomic<Bool>(false)
-    /// Nothing more is received, for whatever reason.
+    /// The receiver has stopped, for any reason.
     let isOver = Atomic<Bool>(false)
 
-    /// The bytes that belong at an offset, a multiple of 8: numbers of words, spread over all their bits.
+    /// The expected bytes at an offset that is a multiple of 8: each word's index, mixed over all its bits.
     static func pattern(at offset: Int, count: Int) -> [UInt8] {
         (offset / 8..<(offset + count + 7) / 8).flatMap { word in
             withUnsafeBytes(of: (UInt64(word + 1) &* 0x9E37_79B9_7F4A_7C15).littleEndian) { Array($0) }
         }
     }
 
-    /// Some 200 kB a second until it is to end, or is cut; the count of bytes sent.
+    /// Sends about 200 kB a second until it is stopped or reset; returns the bytes sent.
     func send(_ socket: PlainSocket) throws -> Int {
         var count = 0
         while !self.isEnding.load(ordering: .relaxed) {
@@ -130,11 +129,11 @@ private final class CountedTraffic: Sendable {
         return count
     }
 
-    /// Compares what comes with what is due, until the end.
+    /// Compares the received bytes with the pattern until the stream ends.
     func receive(_ socket: PlainSocket) throws -> CountedStream.Fate {
         defer {
             self.isOver.store(true, ordering: .relaxed)
-            // After a fault the sender would go on for ever.
+            // Otherwise the sender would run forever after a fault.
             socket.interrupt()
         }
         var buffer = [UInt8](repeating: 0, count: 4 * Self.block)
@@ -151,7 +150,7 @@ private final class CountedTraffic: Sendable {
                 self.received.store(count, ordering: .relaxed)
             case .end:
                 if self.hasFinished.load(ordering: .sequentiallyConsistent) { return .whole }
-                // The kernel tells of a reset once, and the sender may have been the one.
+                // The kernel reports a reset only once, and the sender may have consumed it.
                 guard socket.isDead else {
                     throw TestError("expected no end before everything was sent, got one after \(count) bytes")
                 }

@@ -3,7 +3,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// The instrument of the tests beside this one: a counted stream finds what it is there to find.
+    /// Checks that `CountedStream`, on which the neighboring tests rely, detects corruption.
     @Suite struct CountedStreamTests {
         enum Fault: CaseIterable {
             case none, lostByte, doubledByte, changedByte, earlyEnd, reset
@@ -33,7 +33,7 @@ extension Integration {
     }
 }
 
-/// Says 7, echoes, and does something wrong once after the 3 000th byte.
+/// Sends 7, echoes, and injects one fault after byte 3 000.
 private final class FaultyEchoHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// A server is drained while others are there.
+    /// A server is drained while others are available.
     @Suite struct GroupDrainTests {
         @Test func newConnectionsGoElsewhereAndOldStreamsFinish() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true)) { group in
@@ -14,7 +14,7 @@ extension Integration {
                     #expect(try await active.admin.ctl("drain").end == .exit(0))
                     try await Self.whenDraining(active, group)
                     try await newcomers.more(20)
-                    // A server that drains is no link for new streams, so another one is made.
+                    // A draining server takes no new streams, so the client opens another link.
                     try await eventually("a link to \(third.name)", within: .seconds(20)) {
                         ["active", "standby"].contains(try await group.link(to: third)["state"].text)
                     }
@@ -64,7 +64,7 @@ extension Integration {
         }
 
         @Test func theDeadlineResetsTheRest() async throws {
-            // The deadline also resets new connections that were under way, so it must be well above what one takes.
+            // The deadline also resets new connections in flight, so it must be well above the duration of one.
             try await ServerGroup.with(GroupSetup(server: "drain_timeout: 5s")) { group in
                 let (active, standby) = (try await group.active(), try await group.standby())
                 let left = try await group.streams(3, at: active)

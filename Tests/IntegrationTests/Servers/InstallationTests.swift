@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// Whose name and ports they are, at every server that a client is linked to.
+    /// Ownership of a client's name and ports, at every server that it is linked to.
     @Suite struct InstallationTests {
         @Test func aRestartedClientHasItsNameAndPortsAtOnce() async throws {
             try await ServerGroup.with(GroupSetup(servers: 2, hasExposure: true)) { group in
@@ -21,7 +21,7 @@ extension Integration {
                     let clients = try await Self.clients(of: server)
                     #expect(clients.count == 1 && clients[0]["instance"].text != instances[0], "\(clients)")
                     #expect(clients[0]["linked"].bool == true)
-                    // The old instance's session was ended by the new one, not by its window.
+                    // The old instance's session was ended by the new instance, not by its resume window.
                     #expect(try server.program.log.contains("a newer instance of the client"))
                 }
                 #expect(try !group.client.log.contains("exposure refused by server"))

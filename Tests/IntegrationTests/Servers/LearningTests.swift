@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// Servers that the client's own file does not name: announced by others, remembered, found by a name.
+    /// Servers that are not in the client's configuration: advertised by others, persisted, or found through DNS.
     @Suite struct LearningTests {
         @Test func oneServerInTheFileIsEnough() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true, listed: [1])) { group in
@@ -14,7 +14,7 @@ extension Integration {
                     return group.servers.dropFirst().allSatisfy { file.contains("\"\($0.address)\"") }
                 }
                 #expect(try TemporaryFolder.mode(of: path) == 0o600)
-                // Without the only server that its file names, a client that begins anew finds the others.
+                // A restarted client finds the other servers although its only configured one is down.
                 try await first.kill()
                 try await group.restartClient()
                 try await group.whenLinked(to: Array(group.servers.dropFirst()))
@@ -46,7 +46,7 @@ extension Integration {
             }
         }
 
-        /// A name with two addresses is two servers; it is looked up again when one of them is lost.
+        /// A name with two addresses is two servers; it is resolved again when one of them is lost.
         @Test(.needsMounting) func aNameLeadsToSeveralServers() async throws {
             var setup = GroupSetup(hasOnePort: true)
             try await ServerGroup.with(setup, waits: false) { group in
@@ -61,7 +61,7 @@ extension Integration {
                 let link = try await group.link(to: group.servers[1])
                 #expect(link["addr"].text == "servers.test:\(group.servers[0].linkPort) (\(group.servers[1].address))")
                 #expect(try await group.servers[2].admin.status()["clients"].int == 0)
-                // The name leads elsewhere by now, which is found out when a server is needed.
+                // The name now resolves to other addresses, which the client discovers when it needs a server.
                 try group.folder.write("hosts", Self.hosts("127.0.0.2", "127.0.0.3"))
                 try await group.servers[0].kill()
                 try await group.whenLinked(to: Array(group.servers.suffix(2)), within: .seconds(40))

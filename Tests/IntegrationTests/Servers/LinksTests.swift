@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// Which servers a client holds links with, and what it says of them.
+    /// Which servers a client keeps links to, and what it reports about them.
     @Suite struct LinksTests {
         @Test func twoOfThreeServersAreLinked() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true)) { group in
@@ -25,13 +25,13 @@ extension Integration {
                 #expect(status["ready"].bool == true && status["links"].items.count == 2)
                 #expect(status["sessions"]["linked"].int == 2 && status["sessions"]["waiting"].int == 0)
                 #expect(status["forwards"][0]["healthy"].bool == true && status["exposures"][0]["healthy"].bool == true)
-                // Every stream goes to the same server while nothing speaks against it.
+                // All streams go to the same server unless there is a reason to switch.
                 if try await !group.hasHedged() { #expect(streams.allSatisfy { $0.number == active.number }) }
                 #expect(try await streams.finish() == [.whole, .whole])
             }
         }
 
-        /// Whatever its addresses are: the second session with a server is found out before it takes the first one's place.
+        /// A second session with the same server is detected, at any of its addresses, before it replaces the first.
         @Test func twoAddressesOfOneServerAreOneSession() async throws {
             var setup = GroupSetup(servers: 1, links: 1)
             try await ServerGroup.with(setup, waits: false) { group in
@@ -52,7 +52,7 @@ extension Integration {
                 #expect(!lines.contains { $0.contains("took over") || $0.contains("session ended") }, "\(lines)")
                 #expect(try server.program.logLines.count { $0.contains("client connected") } == 1)
                 #expect(try !server.program.log.contains("superseded"))
-                // Each further address is looked at once; then the client has no reason to ask again for a minute.
+                // Each additional address is tried once; the client then has no reason to retry for a minute.
                 let shaken = try await server.admin.metric("gotunnel_handshakes_total{result=\"failed\"}") ?? 0
                 #expect(shaken <= Double(others.count), "expected each other address to be dialled once, got \(shaken) dials")
                 #expect(try await stream.finish() == .whole)
@@ -70,14 +70,14 @@ extension Integration {
                 try await eventually("a line that says which server refused") {
                     client.logLines.contains { $0.contains("cannot reach server") && $0.contains(refusing.address) }
                 }
-                // The client dials again and again, and during each dial the status has no reason to give.
+                // The client keeps redialing, and the status shows no reason while a dial is in progress.
                 let link = try await eventually("the refusing server in the status, between two dials") {
                     try await group.clientAdmin.status()["links"].items.first {
                         $0["addr"].text == refusing.address && $0["reason"].text != "dialling"
                     }
                 }
                 #expect(link["state"].text == "down" && link["reason"].text?.contains("authentication failed") == true, "\(link)")
-                // The others serve, one of them going away included.
+                // The others keep serving, even when one of them fails.
                 try await group.active().kill()
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()
@@ -116,7 +116,7 @@ extension Integration {
                 try await group.whenLinked(to: group.servers)
                 #expect(try group.client.log.contains("client.server_addrs: changed, applied"))
                 #expect(try await stream.finish() == .whole)
-                // The new one does what the old one did.
+                // The new one takes over the old one's role.
                 try await group.servers[0].kill()
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()

@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// `gotunnelctl move`: an operator says where new streams go.
+    /// `gotunnelctl move`: an operator chooses where new streams go.
     @Suite struct MoveTests {
         @Test func toAServerThatIsLinkedAndToOneThatIsNot() async throws {
             try await ServerGroup.with { group in
@@ -19,7 +19,7 @@ extension Integration {
                 }
                 arrivals.afterMark.expectAllServed(least: 30)
                 #expect(arrivals.afterMark.numbers == [1, 2, 3])
-                // Streams stay where they are.
+                // Existing streams are not moved.
                 if try await !group.hasHedged() { #expect(old.allSatisfy { $0.number == active.number }) }
                 #expect(try await old.finish() == [.whole, .whole])
                 let log = try group.client.logLines
@@ -27,7 +27,7 @@ extension Integration {
             }
         }
 
-        /// The names of servers are remembered: after a restart the third one is found by its own address.
+        /// Server names are persisted: after a restart the third one is found at its own address.
         @Test func toAServerThatIsKnownByName() async throws {
             try await ServerGroup.with(GroupSetup(advertises: true)) { group in
                 try await group.move(to: group.third())
@@ -67,7 +67,7 @@ extension Integration {
                 if try await !group.hasHedged() { #expect(arrivals.afterMark.numbers == [active.number]) }
                 try await group.whenLinked(to: linked)
                 #expect(try await stream.finish() == .whole)
-                // A move that can be followed is followed, whatever is still sought.
+                // A move that is possible takes effect, even while the client is still looking for another server.
                 let standby = try await group.standby()
                 try await group.move(to: standby)
                 let answers = try await group.whoAnswers()
@@ -75,7 +75,7 @@ extension Integration {
             }
         }
 
-        /// A server of a cluster knows who has the client, and which servers there are.
+        /// A cluster member knows which servers exist and which of them have the client.
         @Test func inAClusterWrongPlacesAndNamesAreSaid() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
                 try await group.agreement()
@@ -85,7 +85,8 @@ extension Integration {
                     let clients = try JSON(try await third.admin.request("/v1/clients").body)
                     return clients[0]["servers"].items.compactMap(\.text) == names
                 }
-                let elsewhere = "worker-1 is linked to \(names.joined(separator: ", ")), not to this server: run the command there"
+                let elsewhere =
+                    "worker-1 is linked to \(names.joined(separator: ", ")), not to this server: run the command there"
                 let evicted = try await third.admin.ctl("evict", ServerGroup.clientName)
                 let moved = try await third.admin.ctl("move", ServerGroup.clientName, names[0])
                 for result in [evicted, moved] {

@@ -2,18 +2,18 @@ import Synchronization
 import TestKit
 import Testing
 
-/// Begins a connection every 20 ms. Each is told by the backend that it reaches which one that is, and has a byte returned.
+/// Opens a connection every 20 ms. Each reads the number of the backend that it reached, and has one byte echoed.
 final class Newcomers: Sendable {
-    /// What became of one of them.
+    /// The outcome of one connection.
     struct Arrival: Sendable {
-        /// In the order in which they began, from 0.
+        /// Its position in start order, from 0.
         let place: Int
         /// The backend's number; nil when the connection failed.
         let number: Int?
         let failure: String
     }
 
-    /// What became of all.
+    /// The outcomes of all connections.
     struct Arrivals: Sendable {
         let all: [Arrival]
         fileprivate let mark: Int
@@ -35,7 +35,7 @@ final class Newcomers: Sendable {
 
     private init(port: Int) { self.port = port }
 
-    /// Lets connections to a port of 127.0.0.1 begin while `body` runs; then waits for the last of them.
+    /// Opens connections to a port of 127.0.0.1 while `body` runs, then waits for the last of them.
     static func during(
         port: Int, isolation: isolated (any Actor)? = #isolation, _ body: (Newcomers) async throws -> Void
     ) async throws -> Arrivals {
@@ -56,7 +56,7 @@ final class Newcomers: Sendable {
     /// From now on none may fail.
     func mark() { self.state.withLock { $0.mark = $0.begun } }
 
-    /// Waits until so many more have begun.
+    /// Waits until `count` more have started.
     func more(_ count: Int) async throws {
         let before = self.state.withLock { $0.begun }
         try await eventually("\(count) more connections to begin", within: .seconds(60)) {
@@ -64,8 +64,8 @@ final class Newcomers: Sendable {
         }
     }
 
-    /// Does something while no connection is under way. One that a backend's kernel has taken, and its process has not, is reset
-    /// when the backend stops listening; nobody could help that.
+    /// Runs `body` while no connection is in flight. A connection in a backend's accept queue is unavoidably reset when the
+    /// backend stops listening.
     func between(_ body: () async -> Void) async throws {
         self.state.withLock { $0.isPaused = true }
         try await eventually("those under way to end") { self.state.withLock { $0.begun == $0.ended } }

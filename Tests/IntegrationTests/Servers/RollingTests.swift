@@ -6,17 +6,17 @@ import Glibc
 #endif
 
 extension Integration {
-    /// One server after the other goes away and comes back, as in an upgrade; and links that go silent.
+    /// Rolling restarts of the servers, as in an upgrade, and links that go silent.
     @Suite struct RollingTests {
-        /// By SIGTERM, which drains, and by SIGKILL; each server is another instance afterwards, at the same address.
+        /// By SIGTERM, which drains, and by SIGKILL. Each server comes back as a new instance at the same address.
         @Test(arguments: [SIGTERM, SIGKILL])
         func everyServerIsRestartedInTurn(signal: Int32) async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true)) { group in
-                // The active one first, then whatever has taken over.
+                // The active one first, then whichever has taken over.
                 for server in try await [group.active()] + group.servers {
                     let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                         try await newcomers.more(10)
-                        // A drain costs nobody anything; who was being served by a killed process may be cut.
+                        // A drain loses no connection; those served by a killed process may be reset.
                         if signal == SIGTERM { newcomers.mark() }
                         try server.signal(signal)
                         if signal == SIGKILL { newcomers.mark() }
@@ -33,7 +33,7 @@ extension Integration {
             }
         }
 
-        /// The process is another one before the client has dialled again: the old session is over, the new one takes its place.
+        /// The server restarts before the client has redialed: a new session replaces the old one.
         @Test func aServerThatIsBackAtOnce() async throws {
             try await ServerGroup.with(GroupSetup(servers: 1, hasExposure: true, links: 1)) { group in
                 let server = group.servers[0]
@@ -56,8 +56,8 @@ extension Integration {
             }
         }
 
-        /// Every byte of the active link vanishes from now on: new connections are asked for elsewhere, and the session goes
-        /// on over another link when the silence was noticed.
+        /// The active link is blackholed: new connections are hedged to another server, and the session resumes on another link
+        /// once the silence is detected.
         @Test func aLinkThatGoesSilent() async throws {
             try await ServerGroup.with(GroupSetup(servers: 2, hasProxies: true)) { group in
                 let (active, standby) = (try await group.active(), try await group.standby())

@@ -6,7 +6,7 @@ import Glibc
 #endif
 
 extension Integration {
-    /// Whatever happens to a server, new connections are served, and streams that do not need it go on to the byte.
+    /// Whatever happens to a server, new connections are served, and streams that do not depend on it lose no byte.
     @Suite struct ServerFailureTests {
         @Test func aKilledServerIsNotMissed() async throws {
             try await ServerGroup.with { group in
@@ -28,7 +28,7 @@ extension Integration {
                 arrivals.afterMark.expectAllServed(least: 70)
                 #expect(!arrivals.afterMark.numbers.contains(active.number))
                 #expect(try await lost.finish() == [.reset, .reset, .reset])
-                // Started again, it is a server like any other: needed once the second one is gone as well.
+                // After a restart it is a normal server again, and is needed once the second one is gone too.
                 try await group.start([active])
                 try await standby.kill()
                 try await group.whenLinked(to: [active, third].sorted { $0.number < $1.number }, within: .seconds(40))
@@ -55,7 +55,7 @@ extension Integration {
                 }
                 arrivals.afterMark.expectAllServed(least: 100)
                 #expect(try await kept.finish() == [.whole, .whole, .whole])
-                // Resumed or reset, but never with a byte that does not belong there: that throws.
+                // Resumed or reset, but never corrupted: that would throw.
                 _ = try await shaken.finish()
                 let accepted = try await group.clientAdmin.metric("gotunnel_hedged_opens_total{stage=\"accept\"}")
                 #expect((accepted ?? 0) >= 1, "expected what the stopped server did not accept to be asked for elsewhere")
@@ -87,7 +87,7 @@ extension Integration {
             }
         }
 
-        /// A worker whose whole network is away for a while: nobody could tell the servers that no other link is left.
+        /// A worker loses its whole network for a while, so it cannot tell the servers that it has no other link left.
         @Test func streamsOutliveAnOutageOfAllLinks() async throws {
             let setup = GroupSetup(servers: 2, client: "resume_window: [500ms, 20s]", hasProxies: true)
             try await ServerGroup.with(setup) { group in
@@ -103,13 +103,13 @@ extension Integration {
             }
         }
 
-        /// It cannot know that its client has other links, and waits longer than that.
+        /// The server cannot know that its client has other links, so it would wait longer than the client does.
         @Test func aServerIsToldOfASessionThatWasGivenUp() async throws {
             let client = "heartbeat_interval: 150ms\nheartbeat_timeout: 600ms\nresume_window: [500ms, 5m]"
             try await ServerGroup.with(GroupSetup(client: client)) { group in
                 let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
                 let streams = try await CountedStream.open(3, port: group.forward)
-                // On a busy machine one may have been asked for elsewhere as well, and have begun there.
+                // On a busy machine a stream may have been hedged, and opened at another server.
                 let lost = streams.filter { $0.number == active.number }
                 #expect(!lost.isEmpty)
                 try active.signal(SIGSTOP)
@@ -117,13 +117,13 @@ extension Integration {
                 try await group.whenLinked(to: [standby, third].sorted { $0.number < $1.number })
                 try active.signal(SIGCONT)
                 try await eventually("the server to end its side", within: .seconds(20)) {
-                    // By a dial of its own, or by the answer to one that was under way: then the reason is another.
+                    // Either by a new dial, or by the reply to one in flight, which gives a different reason.
                     try active.program.log.contains("client session ended")
                 }
             }
         }
 
-        /// Resets the links to these servers and waits until their sessions go on.
+        /// Resets the links to these servers and waits until their sessions have resumed.
         private static func reset(_ servers: [GroupServer], of group: ServerGroup) async throws {
             let client = group.clientAdmin
             let before = try await client.status()["sessions"]["resumes"].int ?? 0
@@ -142,7 +142,7 @@ extension Integration {
                     newcomers.mark()
                     let begin = ContinuousClock.now
                     for server in group.servers { _ = try await server.program.exit() }
-                    // Connections are held for 5 s, in which the servers have to be back, too.
+                    // Connections are held for 5 s, and the servers must be back within that time too.
                     try await Task.sleep(until: begin + .milliseconds(1_500), clock: .continuous)
                     try await group.start(group.servers)
                     try await newcomers.more(80)
@@ -174,7 +174,7 @@ extension Integration {
             }
         }
 
-        /// A server that answers late, again and again: what it does not accept in time is asked for elsewhere.
+        /// A server that repeatedly answers late: streams that it does not accept in time are hedged to another.
         @Test func aServerThatStallsIsHedged() async throws {
             try await ServerGroup.with(GroupSetup(servers: 2, hasProxies: true)) { group in
                 let kept = try await CountedStream.open(2, port: group.forward)

@@ -2,7 +2,7 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// The backend of one server is down: streams go where it is not.
+    /// One server's backend is down, so streams go to the others.
     @Suite struct ServiceHealthTests {
         @Test func aServerWhoseBackendIsDownIsAvoidedOnceItSaysSo() async throws {
             try await ServerGroup.with { group in
@@ -44,7 +44,7 @@ extension Integration {
             }
         }
 
-        /// Servers that are no cluster pass nothing on, so the client has to find the one that has the service.
+        /// Servers outside a cluster do not relay, so the client has to find the one that has the service.
         @Test func aClientWithOneLinkFindsTheServerWhoseBackendIsUp() async throws {
             try await ServerGroup.with(GroupSetup(client: "links: 1", links: 1)) { group in
                 for _ in 0..<2 {
@@ -58,7 +58,7 @@ extension Integration {
             }
         }
 
-        /// Before anybody has noticed, each stream that is refused goes to the other server at once.
+        /// Until the failure is detected, each refused stream is retried at the other server immediately.
         @Test func aRefusalMovesOnAtOnce() async throws {
             let setup = GroupSetup(servers: 2, service: "health: {type: tcp, interval: 1h}")
             try await ServerGroup.with(setup) { group in

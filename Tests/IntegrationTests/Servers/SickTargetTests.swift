@@ -4,7 +4,7 @@ import Synchronization
 import TestKit
 import Testing
 
-/// Answers health checks, on kept connections too, and echoes everything else.
+/// Answers health checks, also on keep-alive connections, and echoes everything else.
 private final class Apiserver: Sendable {
     struct State {
         var isReady = true

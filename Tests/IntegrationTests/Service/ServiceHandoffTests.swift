@@ -2,10 +2,10 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// From process to process, and what goes wrong between two of them: streams go on or are reset, and nothing else.
+    /// Handoff between processes, and faults during it: streams either continue or are reset.
     @Suite("Under systemd: handoff", .enabled(if: SystemdPair.isAvailable, "run by scripts/test-systemd"))
     struct ServiceHandoffTests {
-        @Test("streams outlive restarts and upgrades", arguments: ["restart", "upgrade"], ["server", "client"])
+        @Test("streams survive restarts and upgrades", arguments: ["restart", "upgrade"], ["server", "client"])
         func streamsGoOn(way: String, who: String) async throws {
             let unit = who == "server" ? Topology.Role.server : .client
             try await SystemdPair.with { pair in
@@ -18,7 +18,7 @@ extension Integration {
                 let after = try await pair.property("MainPID", of: unit)
                 #expect((before == after) == (way == "upgrade"))
                 #expect(try await pair.number("NFileDescriptorStore", of: unit) == 0)
-                // Each end can still finish in order.
+                // Each end can still close gracefully.
                 for stream in streams {
                     try await stream.finish()
                     #expect(try await stream.ending() == .finished)
@@ -28,7 +28,7 @@ extension Integration {
         }
 
         @Test(
-            "a restart, then an upgrade: what systemd had handed over is not taken for handed over again",
+            "an upgrade after a restart does not inherit systemd's file descriptors a second time",
             arguments: [false, true])
         func anUpgradeAfterARestart(isActivated: Bool) async throws {
             try await SystemdPair.with(starts: isActivated ? [] : [.server, .client]) { pair in
@@ -44,7 +44,7 @@ extension Integration {
         }
 
         @Test(
-            "faults between two processes reset streams, and the service comes up",
+            "faults during a handoff reset streams, and the service starts",
             arguments: ["crash-in-freeze", "crash-in-thaw", "damage-handoff", "lose-all-sockets"], ["restart", "upgrade"])
         func faults(fault: String, way: String) async throws {
             try await SystemdPair.with(dropIns: [.server: ["Environment=GOTUNNEL_FAULT=\(fault)"]]) { pair in
@@ -56,7 +56,7 @@ extension Integration {
             }
         }
 
-        @Test("the next process listens where the configuration says by then", arguments: ["restart", "upgrade"])
+        @Test("the new process listens on the currently configured addresses", arguments: ["restart", "upgrade"])
         func anotherAddress(way: String) async throws {
             let ports = [try Ports.free(), try Ports.free()]
             try await SystemdPair.with(starts: []) { pair in
@@ -73,7 +73,7 @@ extension Integration {
             }
         }
 
-        @Test("more listeners than usual leave room for fewer connections, not for none")
+        @Test("extra listeners reduce the number of connections handed over, but not to zero")
         func manyListeners() async throws {
             try await SystemdPair.with(dropIns: [.client: ["FileDescriptorStoreMax=100"]], starts: []) { pair in
                 let forwards = (1...80).map { Topology.Forward(listen: "127.0.1.\($0):\(pair.forwardPort)", service: "echo") }
@@ -83,14 +83,14 @@ extension Integration {
                 var streams: [TestConnection] = []
                 for _ in 0..<30 { streams.append(try await pair.open(port: pair.forwardPort)) }
                 try await self.replace(.client, "restart", pair)
-                // The oldest are kept: 100 places, less 82 listeners and the file.
+                // The oldest are kept: 100 slots, minus 82 listeners and the file.
                 for stream in streams.prefix(15) { try await pair.talk(on: stream) }
                 #expect(try await streams[29].ending() == .reset)
                 for stream in streams { try await stream.close() }
             }
         }
 
-        @Test("a program that reads no handoff takes over after a drain")
+        @Test("a program without handoff support takes over after a drain")
         func anOlderProgram() async throws {
             try await SystemdPair.with(dropIns: [.server: ["Environment=GOTUNNEL_FAULT=other-format"]]) { pair in
                 let stream = try await pair.open(port: pair.forwardPort)

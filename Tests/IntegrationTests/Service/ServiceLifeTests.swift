@@ -2,8 +2,8 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// Start, status, stop, reload, exit codes: what systemd is told and what it makes of it.
-    @Suite("Under systemd: life", .enabled(if: SystemdPair.isAvailable, "run by scripts/test-systemd"))
+    /// Start, status, stop, reload and exit codes: what is reported to systemd and how it reacts.
+    @Suite("Under systemd: lifecycle", .enabled(if: SystemdPair.isAvailable, "run by scripts/test-systemd"))
     struct ServiceLifeTests {
         @Test("started means listening, as the service's own user")
         func startedMeansListening() async throws {
@@ -16,7 +16,7 @@ extension Integration {
             }
         }
 
-        @Test("a port that is taken is tried again until it is free")
+        @Test("a port in use is retried until it is free")
         func aTakenPort() async throws {
             try await SystemdPair.with(starts: []) { pair in
                 let blocker = try await TestServer.echo(port: pair.linkPort)
@@ -28,7 +28,7 @@ extension Integration {
             }
         }
 
-        @Test("a wrong configuration is not tried again")
+        @Test("an invalid configuration causes no restart")
         func aWrongConfiguration() async throws {
             try await SystemdPair.with(starts: []) { pair in
                 try pair.configure(.server, extra: ["no_such_key: 1"])
@@ -41,7 +41,7 @@ extension Integration {
             }
         }
 
-        @Test("a client that every server refuses is tried again, with a pause, and is back when they take it")
+        @Test("a client that every server refuses is restarted after a delay, and recovers once they accept it")
         func aWrongToken() async throws {
             try await SystemdPair.with(starts: [.server]) { pair in
                 try writeFile("/etc/gotunnel/secrets/other", otherToken, mode: 0o600)
@@ -56,7 +56,7 @@ extension Integration {
             }
         }
 
-        @Test("what crashes is started again", arguments: ["kill", "exit"])
+        @Test("a crashed service is restarted", arguments: ["kill", "exit"])
         func crashes(how: String) async throws {
             try await SystemdPair.with { pair in
                 if how == "kill" {
@@ -69,7 +69,7 @@ extension Integration {
             }
         }
 
-        @Test("the status line follows")
+        @Test("the status line tracks the state")
         func statusLine() async throws {
             try await SystemdPair.with { pair in
                 try await pair.expect("StatusText", "single server, 1 client, 0 streams", of: .server)
@@ -81,7 +81,7 @@ extension Integration {
             }
         }
 
-        @Test("stop drains: a stream goes on until it ends by itself")
+        @Test("stop drains: a stream continues until it ends by itself")
         func stopDrains() async throws {
             try await SystemdPair.with { pair in
                 let stream = try await pair.open(port: pair.mappedPort)
@@ -97,7 +97,7 @@ extension Integration {
             }
         }
 
-        @Test("reload takes a good configuration and refuses a bad one")
+        @Test("reload applies a valid configuration and rejects an invalid one")
         func reload() async throws {
             try await SystemdPair.with { pair in
                 let stream = try await pair.open(port: pair.forwardPort)
@@ -132,12 +132,12 @@ extension Integration {
             }
         }
 
-        @Test("nothing can be written but the service's own directories")
+        @Test("only the service's own directories are writable")
         func nothingElseIsWritable() async throws {
             try await SystemdPair.with(starts: [.server]) { pair in
                 let pid = try await pair.property("MainPID", of: .server)
                 func canWrite(_ folder: String) async throws -> Bool {
-                    // Root of this machine, in the mounts of the service: what is read-only there is so for everybody.
+                    // As root in the service's mount namespace: what is read-only for root is read-only for every user.
                     let command = ["-t", pid, "-m", "--", "/usr/bin/touch", "\(folder)/written"]
                     return try await Command.result(of: ["/usr/bin/nsenter"] + command).end == .exit(0)
                 }

@@ -2,10 +2,10 @@ import TestKit
 import Testing
 
 extension Integration {
-    /// What hangs is killed and started again.
+    /// A hung process is killed and restarted.
     @Suite("Under systemd: watchdog", .enabled(if: SystemdPair.isAvailable, "run by scripts/test-systemd"))
     struct ServiceWatchdogTests {
-        /// Short, so that the test is; the units' own is longer.
+        /// Shorter than in the units, to keep the test fast.
         private static let interval = ["WatchdogSec=2s"]
 
         @Test(
@@ -17,8 +17,8 @@ extension Integration {
             }
         }
 
-        /// No stream needs the disk, and a process that waits for it in the kernel cannot even be killed.
-        @Test("a disk that does not answer costs nobody a stream")
+        /// No stream needs the disk, and a process in uninterruptible sleep cannot even be killed.
+        @Test("an unresponsive disk causes no stream loss")
         func theDiskHangs() async throws {
             try await SystemdPair.with(dropIns: [.server: Self.interval]) { pair in
                 let stream = try await pair.open(port: pair.forwardPort)
@@ -43,7 +43,7 @@ extension Integration {
             } else {
                 try await pair.inject(how, unit)
             }
-            // Its interval, what systemd takes to end it (with a core dump, perhaps), and the pause before the next start.
+            // The watchdog interval, plus the time to kill it (possibly with a core dump), plus the restart delay.
             try await pair.expect("NRestarts", "1", of: unit, within: .seconds(20))
             try await pair.expect("ActiveState", "active", of: unit)
             #expect(try await pair.property("MainPID", of: unit) != before)

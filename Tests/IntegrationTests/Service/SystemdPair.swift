@@ -78,7 +78,7 @@ struct SystemdPair: Sendable {
         try await Command.output(of: ["/usr/bin/systemctl"] + arguments)
     }
 
-    /// A property of a unit, as `systemctl show` has it.
+    /// A property of a unit, as `systemctl show` prints it.
     func property(_ name: String, of unit: Unit) async throws -> String {
         try await Command.output(of: ["/usr/bin/systemctl", "show", "--property=\(name)", "--value", unit.name])
             .trimmingCharacters(in: .whitespacesAndNewlines)

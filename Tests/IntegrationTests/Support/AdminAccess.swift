@@ -10,7 +10,7 @@ struct AdminAccess: Sendable {
         let body: String
     }
 
-    /// One request, `GET` unless told otherwise.
+    /// One request, `GET` by default.
     func request(_ path: String, method: String = "GET", body: String = "") async throws -> Answer {
         try await Self.exchange(try await TestConnection.connect(unix: self.socket), path, method, body)
     }

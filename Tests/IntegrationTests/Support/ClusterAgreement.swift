@@ -56,7 +56,6 @@ extension ServerGroup {
         return ClusterAgreement(leader: leader, term: term, voters: status["voters"].items.compactMap(\.text).sorted(), id: id)
     }
 
-    /// The others of the group.
     func others(than servers: GroupServer...) -> [GroupServer] {
         self.servers.filter { server in !servers.contains { $0 === server } }
     }
@@ -66,7 +65,7 @@ extension ServerGroup {
         try await server.admin.status()["peers"].items.first { $0["name"].text == other.name }?["state"].text
     }
 
-    /// An exposure of the client as a server shows it; null when it does not know of it.
+    /// An exposure of the client as a server reports it; null if the server does not know it.
     func exposure(_ name: String, at server: GroupServer) async throws -> JSON {
         try JSON(try await server.admin.request("/v1/exposures").body).items.first { $0["name"].text == name } ?? .null
     }

@@ -1,7 +1,7 @@
 import Foundation
 import TestKit
 
-/// A JSON value, looked into by keys.
+/// A JSON value with lookup by key.
 enum JSON: Decodable, Sendable, Equatable, CustomStringConvertible {
     case null
     case bool(Bool)

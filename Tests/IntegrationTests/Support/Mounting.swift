@@ -7,6 +7,6 @@ enum Mounting {
 }
 
 extension Trait where Self == ConditionTrait {
-    /// The test is left out, and counted as such, where nothing can be mounted.
+    /// Skips the test, and counts it as skipped, where mounting is not permitted.
     static var needsMounting: Self { .enabled(if: Mounting.isPermitted, "mounting is not permitted here") }
 }

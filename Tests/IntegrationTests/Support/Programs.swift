@@ -1,13 +1,13 @@
 import Foundation
 import TestKit
 
-/// The programs under test, as they are built; and the programs of this machine that tests use.
+/// The built programs under test, and the system programs that tests use.
 enum Programs {
     static var server: String { get throws { try ours("gotunnel-server") } }
     static var client: String { get throws { try ours("gotunnel-client") } }
     static var ctl: String { get throws { try ours("gotunnelctl") } }
 
-    /// From the directory `$GOTUNNEL_PROGRAMS`; else `./bin`; else from where the test program itself was built.
+    /// Looks in `$GOTUNNEL_PROGRAMS`, then in `./bin`, then in the test executable's build directory.
     static func ours(_ name: String) throws -> String {
         let places: [String]
         if let chosen = ProcessInfo.processInfo.environment["GOTUNNEL_PROGRAMS"] {
@@ -19,7 +19,7 @@ enum Programs {
         return try find(name, in: places, hint: "run make build, or set GOTUNNEL_PROGRAMS to the directory that holds it")
     }
 
-    /// A program of this machine. Daemons live in sbin, which an ordinary user's PATH may not name.
+    /// A system program. Daemons are in sbin, which may not be in an ordinary user's PATH.
     static func installed(_ name: String) throws -> String {
         let path = ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin"
         let places = path.split(separator: ":").map(String.init) + ["/usr/sbin", "/sbin"]

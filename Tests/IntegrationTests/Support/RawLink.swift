@@ -6,7 +6,7 @@ import Synchronization
 import TestKit
 import TunnelWire
 
-/// One TLS connection to a server's link port that says what a test wants, not what a client would.
+/// A TLS connection to a server's link port on which a test can send arbitrary frames.
 final class RawLink: Sendable {
     private let channel: any Channel
     private let collector: NIOLoopBound<FrameCollector>
@@ -52,7 +52,7 @@ final class RawLink: Sendable {
 
     func send(_ bytes: ByteBuffer) async throws { try await self.channel.writeAndFlush(bytes) }
 
-    /// The next frame as it came.
+    /// The next frame, as received.
     func frame(within limit: Duration = .seconds(10)) async throws -> DecodedFrame {
         let collector = self.collector
         let loop = self.channel.eventLoop
@@ -69,7 +69,7 @@ final class RawLink: Sendable {
 
     func close() async { try? await self.channel.close() }
 
-    /// The handshake of a client up to its proof: HELLO, the server's HELLO, PROOF. Returns what the server said.
+    /// A client's handshake up to its proof: HELLO, the server's HELLO, PROOF. Returns the server's reply.
     func introduce(_ hello: Hello, key: AuthenticationKey) async throws -> Hello {
         try await self.send(hello.frame())
         guard case .frame(let header, var payload) = try await self.frame(), header.type == .hello else {

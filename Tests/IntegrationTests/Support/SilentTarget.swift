@@ -24,7 +24,7 @@ final class SilentTarget: Sendable {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { bind(listener, $0, length) == 0 && listen(listener, 0) == 0 }
         }
         guard isListening else { throw TestError("expected to listen on \(port): \(String(cString: strerror(errno)))") }
-        // Linux lets backlog + 1 connections wait; the ones beyond stay in the middle of their handshake.
+        // Linux queues backlog + 1 connections; further ones stall in the TCP handshake.
         for _ in 0..<3 {
             let filler = try Self.makeSocket()
             descriptors.append(filler)

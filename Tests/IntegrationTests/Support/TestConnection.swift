@@ -9,11 +9,11 @@ import Glibc
 /// The event loops of all test doubles.
 let testLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
-/// How the other end of a connection ended it.
+/// How the peer closed a connection.
 enum Ending: Equatable, Sendable {
-    /// FIN: an orderly end.
+    /// FIN: a graceful close.
     case finished
-    /// RST: the connection was cut.
+    /// RST: the connection was aborted.
     case reset
 }
 
@@ -87,10 +87,10 @@ final class TestConnection: Sendable {
 
     func write(_ text: String) async throws { try await self.write(Array(text.utf8)) }
 
-    /// Ends the writing direction: FIN.
+    /// Half-closes the connection: FIN.
     func finish() async throws { try await self.channel.close(mode: .output) }
 
-    /// Cuts the connection: RST.
+    /// Aborts the connection: RST.
     func reset() async throws {
         let channel = self.channel
         try await channel.eventLoop.submit {
@@ -117,7 +117,7 @@ final class TestConnection: Sendable {
         String(decoding: try await self.read(count, within: limit), as: UTF8.self)
     }
 
-    /// All bytes up to the end, which must be an orderly one.
+    /// All bytes up to EOF; a reset is an error.
     func readToEnd(within limit: TimeAmount = .seconds(10)) async throws -> [UInt8] {
         let bytes = try await self.ask(.end, limit)
         let ending = try await self.ending(within: limit)
@@ -125,7 +125,7 @@ final class TestConnection: Sendable {
         return bytes
     }
 
-    /// Reads and drops what is left; says how the other end ended it.
+    /// Discards the remaining input and returns how the peer closed the connection.
     func ending(within limit: TimeAmount = .seconds(10)) async throws -> Ending {
         _ = try await self.ask(.end, limit)
         let handler = self.handler
@@ -214,7 +214,7 @@ private final class ReadingHandler: ChannelDuplexHandler {
         context.close(mode: mode, promise: promise)
     }
 
-    // A FIN that answers ours is not announced by NIO, it closes the channel; a reset was announced as an error before.
+    // NIO closes the channel instead of reporting a FIN that follows ours. A reset was already reported as an error.
     func channelInactive(context: ChannelHandlerContext) { self.end(self.hasFinished ? .finished : .reset) }
 
     private func end(_ ending: Ending) {
@@ -223,7 +223,7 @@ private final class ReadingHandler: ChannelDuplexHandler {
     }
 }
 
-/// A TCP server of 127.0.0.1 whose connections a test takes one by one.
+/// A TCP server on 127.0.0.1 whose connections a test accepts one by one.
 final class TestListener: Sendable {
     let port: Int
     private let listener: any Channel
@@ -252,7 +252,6 @@ final class TestListener: Sendable {
         return TestListener(port: port, listener: listener, stream)
     }
 
-    /// The next connection.
     func accept(within limit: Duration = .seconds(10)) async throws -> TestConnection {
         let incoming = self.incoming
         return try await withThrowingTaskGroup(of: TestConnection?.self) { group in

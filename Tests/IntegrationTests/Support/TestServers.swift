@@ -14,13 +14,13 @@ final class TestServer: Sendable {
         self.listener = listener
     }
 
-    /// Answers every byte with itself, and FIN with FIN.
+    /// Echoes every byte, and answers FIN with FIN.
     static func echo(port: Int? = nil) async throws -> TestServer { try await start(port: port) { EchoHandler() } }
 
-    /// Takes everything; at the FIN it answers `COUNT SHA256\n` and ends.
+    /// Reads to EOF, then replies `COUNT SHA256\n` and closes.
     static func sink(port: Int? = nil) async throws -> TestServer { try await start(port: port) { SinkHandler() } }
 
-    /// Sends `count` bytes of `TestBytes` and ends.
+    /// Sends `count` bytes of `TestBytes` and closes.
     static func source(count: Int, seed: UInt64 = 1, port: Int? = nil) async throws -> TestServer {
         try await start(port: port) { SourceHandler(TestBytes(seed: seed), count: count) }
     }
@@ -74,7 +74,7 @@ struct TestBytes: Sendable {
         return hash.finalize().hexText
     }
 
-    /// A multiple of 8, so that blocks taken one after the other are the same bytes as one taken at once.
+    /// A multiple of 8, so that consecutive blocks give the same bytes as one large block.
     static let block = 32_768
 }
 

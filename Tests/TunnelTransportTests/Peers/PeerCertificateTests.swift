@@ -6,7 +6,7 @@ import TunnelWire
 @testable import TunnelTransport
 
 extension Transport {
-    /// Peers that are known by certificates in place of a cluster secret.
+    /// Peers that authenticate with certificates instead of a cluster secret.
     @Suite struct PeerCertificateTests {
         private let directory: TemporaryDirectory
         private let pki: PKIDirectory
@@ -44,7 +44,7 @@ extension Transport {
                 let peer = try await ends[0].dialControl(port: ends[1].port, credential: .certificate, tls: tls).get()
                 #expect(peer.name == "server-b")
                 try await eventually("it is accepted") { ends[1].controlLogs.accepted.entries == ["server-a"] }
-                // A secret goes on working beside it.
+                // A secret still works alongside certificates.
                 _ = try await ends[0].dialControl(port: ends[1].port).get()
             }
         }
@@ -60,7 +60,7 @@ extension Transport {
             }
         }
 
-        /// TLS lets a server's certificate pass here; the handshake does not, for a client.
+        /// TLS accepts a server's certificate here, but the handshake rejects it for a client.
         @Test func aServersCertificateIsStillNoClients() async throws {
             try await PeerEnd.with(try self.options()) { ends in
                 var party = ends[0].party
@@ -77,7 +77,7 @@ extension Transport {
             try await PeerEnd.with(try self.options(accepting: false)) { ends in
                 let none = try await ends[0].bluntDial(port: ends[1].port, credential: .certificate, tls: try self.tls(nil))
                 #expect(none.heard == Close(.authenticationFailed, "authentication failed"))
-                // A server's certificate does not even pass TLS.
+                // A server's certificate is rejected by TLS already.
                 let tls = try self.tls(ends[0].certificate)
                 _ = try await ends[0].bluntDial(port: ends[1].port, credential: .certificate, tls: tls)
                 try await eventually("both failed") { ends[1].observer.kinds == [.authentication, .authentication] }

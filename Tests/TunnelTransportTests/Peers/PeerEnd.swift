@@ -8,13 +8,13 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// One server of a cluster in this process: it accepts peers, on a loop for control links and loops for data, and dials them.
+/// One in-process cluster server. It dials peers and accepts them, with one loop for control links and others for data.
 final class PeerEnd: Sendable {
     struct Options: Sendable {
         var name = "server-a"
         var cluster = "c1"
         var loops = 2
-        /// The cluster secrets it takes; nil: no cluster section.
+        /// The cluster secrets that it accepts; nil for no cluster section.
         var secrets: [String]? = [PeerEnd.secret]
         var acceptsCertificates = false
         var trust: CertificateTrust?
@@ -42,13 +42,13 @@ final class PeerEnd: Sendable {
     let metrics = TransportMetrics()
     let port: Int
     let certificate: ServerCertificate
-    /// What its data sessions are made with.
+    /// The memory budget of its data sessions.
     let budget = MemoryBudget(limit: 256 << 20)
     private let clients: [NIOLoopBound<TestHost>]
     private let channel: any Channel
     private let directory: TemporaryDirectory
 
-    /// Starts the ends, runs the test, and takes them down.
+    /// Starts the ends, runs the test, and shuts them down.
     static func with<Value: Sendable>(
         _ options: [Options], _ body: ([PeerEnd]) async throws -> Value
     ) async throws -> Value {
@@ -191,7 +191,7 @@ final class PeerEnd: Sendable {
         return try await promise.futureResult.get()
     }
 
-    /// Dials without asking whether the other end is wanted, so that it has to refuse.
+    /// Dials without checking whether the other end is acceptable, so that the other end has to refuse.
     func bluntDial(
         port: Int, purpose: LinkPurpose = .peerControl, credential: DialerCredential? = nil, tls: TLSContext? = nil,
         party: LocalParty? = nil
@@ -217,7 +217,7 @@ final class PeerEnd: Sendable {
         return error
     }
 
-    /// Sends by every control link there is; how many took it.
+    /// Sends on every control link; returns how many accepted the message.
     func sendControl(_ bytes: [UInt8]) async throws -> Int {
         try await self.control.eventLoop.run {
             self.control.value.links.filter { $0.send(ByteBuffer(bytes: bytes)) }.count

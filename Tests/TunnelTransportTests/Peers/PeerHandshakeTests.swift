@@ -49,7 +49,7 @@ extension Transport {
             }
         }
 
-        /// A wrong secret, an unknown one and a worker's token, whatever purpose it claims to be for, look the same.
+        /// A wrong secret, an unknown one and a worker's token, whatever purpose it claims, are indistinguishable.
         @Test func aWorkersTokenOpensNoPeersLink() async throws {
             try await PeerEnd.with(PeerEnd.pair()) { ends in
                 let wrong = String(PeerEnd.secret.dropLast(2)) + "ff"
@@ -57,7 +57,7 @@ extension Transport {
                     .clusterSecret(try Token(wrong)), .clusterSecret(try Token(PeerEnd.oldSecret)),
                     .clusterSecret(try Token(TunnelBed.tokenText)),
                     .token(AuthenticationKey(try Token(TunnelBed.tokenText), for: .clientToken)),
-                    // The right secret, used as if it were a client's.
+                    // The correct secret, used as a client token.
                     .token(AuthenticationKey(try Token(PeerEnd.secret), for: .clientToken)),
                 ]
                 for credential in credentials {
@@ -148,12 +148,12 @@ extension Transport {
             }
         }
 
-        // MARK: Places
+        // MARK: Placement
 
         @Test func aLinkInTheWrongPlaceIsMisplaced() async throws {
             try await PeerEnd.with(PeerEnd.pair()) { ends in
                 let (near, far) = (ends[0], ends[1])
-                // A client with the control plane's host name, and each kind of peer's link with the other's.
+                // A client with the control plane's host name, and each kind of peer link with the other kind's.
                 let client = try await far.raw(
                     TestHello(host: Placement.controlHostName, isControlLink: false, role: .client), from: near)
                 #expect(client?.code == .misplaced)
@@ -180,7 +180,7 @@ extension Transport {
     }
 }
 
-/// What a hostile or confused dialer says.
+/// The HELLO of a hostile or misconfigured dialer.
 struct TestHello {
     var host: String
     var isControlLink: Bool
@@ -188,7 +188,7 @@ struct TestHello {
 }
 
 extension PeerEnd {
-    /// Authenticates as `other` with a HELLO that does not fit; what this end says at last.
+    /// Authenticates as `other` with a mismatched HELLO; returns this end's final reply.
     func raw(_ testHello: TestHello, from other: PeerEnd) async throws -> Close? {
         let peer = try await RawPeer.connect(
             port: self.port, offer: RawPeer.Offer(serverName: testHello.host), group: other.controlGroup)

@@ -6,7 +6,7 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// What control links brought, for tests to look at.
+/// What the control links received, for tests to inspect.
 struct ControlLogs: Sendable {
     let messages = Log<[UInt8]>()
     let ends = Log<PeerLinkEnd>()
@@ -86,7 +86,7 @@ final class TestPeerHost: PeerHost {
     let index: Int
     let messages = Log<ByteBuffer>()
     let ends = Log<SessionEnd>()
-    /// What was asked for: `began`, `resumed`, or why it was refused.
+    /// The outcome of each request: `began`, `resumed`, or the reason for the refusal.
     let events = Log<String>()
     private(set) var sessions: [WireID: Entry] = [:]
     private let environment: TransportEnvironment

@@ -12,7 +12,7 @@ import TunnelWire
 extension Transport {
     /// Control links: how they end, and what they refuse.
     @Suite struct PeerLinkTests {
-        /// Two ends whose control link goes by way of a proxy that can break it.
+        /// Two ends whose control link goes through a proxy that can break it.
         private func linked(
             _ change: (inout PeerEnd.Options, inout PeerEnd.Options) -> Void = { _, _ in },
             _ body: (PeerEnd, PeerEnd, BreakableProxy) async throws -> Void
@@ -39,7 +39,7 @@ extension Transport {
             }
         }
 
-        /// A killed process, as its kernel shows it: an RST, or a FIN without a CLOSE.
+        /// A killed process, as seen by its peer: an RST, or a FIN without a CLOSE.
         @Test(arguments: [BreakableProxy.Cut.reset, .finish]) func aLinkThatBreaksSaysNothing(
             cut: BreakableProxy.Cut
         ) async throws {
@@ -59,7 +59,7 @@ extension Transport {
                 far.pace = near.pace
             }
             try await self.linked(quick) { near, far, proxy in
-                // It lives by its PINGs alone, for longer than it may be silent.
+                // PINGs alone keep it alive for longer than the heartbeat timeout.
                 let before = ContinuousClock.now
                 while ContinuousClock.now - before < .seconds(2) { try await Task.sleep(for: .milliseconds(20)) }
                 #expect(try await near.sendControl([1]) == 1)
@@ -85,7 +85,7 @@ extension Transport {
                 try await eventually("a message is dropped") {
                     try await near.control.eventLoop.run { near.control.value.links.first?.send(message) } == false
                 }
-                // Nothing moves any more: all that come are dropped, and the link is still one.
+                // The link is stalled: all further messages are dropped, but it stays up.
                 for _ in 0..<bound {
                     if try await near.control.eventLoop.run({ near.control.value.links.first?.send(message) }) == true {
                         taken += 1
@@ -126,7 +126,7 @@ extension Transport {
             }
         }
 
-        /// CLUSTER and GOSSIP are for servers among themselves.
+        /// CLUSTER and GOSSIP are valid only between servers.
         @Test(arguments: [
             ClusterFrame(ByteBuffer(bytes: [1])).frame(), Gossip.fragment(ByteBuffer(bytes: [1]), hasMore: false).frame(),
             Gossip.credit(1).frame(),
@@ -143,7 +143,7 @@ extension Transport {
                     }
                     return ends.map(\.code) == [.protocolViolation]
                 }
-                // The server says good-bye before it notes the end.
+                // The server sends its CLOSE before it records the end.
                 try await eventually("the server notes the violation") {
                     bed.serverEvents.entries.contains { event in
                         if case .ended(.violation(let error)) = event { error.kind == .unexpected } else { false }
@@ -152,7 +152,7 @@ extension Transport {
             }
         }
 
-        /// A server that talks to a client like to a peer.
+        /// A server that treats a client as a peer.
         @Test func aClientTakesNoGossip() async throws {
             try await TunnelBed.with { bed in
                 let client = try await bed.client()
@@ -171,7 +171,7 @@ extension Transport {
     }
 }
 
-/// The times of a control link, without sockets.
+/// The timing of a control link, without sockets.
 @Suite struct PeerLivenessTests {
     private func at(_ milliseconds: Int) -> Instant { Instant(nanoseconds: Int64(milliseconds) * 1_000_000) }
 
@@ -196,7 +196,7 @@ extension Transport {
         #expect(liveness.tick(now: self.at(8_000)) == .silent)
     }
 
-    /// Long before it is given up, messages go by another link.
+    /// Messages switch to another link long before this one times out.
     @Test func aPingWithoutAnAnswerMakesItLate() {
         var liveness = PeerLiveness(PeerPace(), now: self.at(0))
         for beat in 1...3 {
@@ -212,7 +212,7 @@ extension Transport {
         #expect(!liveness.isLate)
     }
 
-    /// A process that was stopped for ten seconds has not listened for ten seconds.
+    /// A process that was stopped for ten seconds could not receive anything during that time.
     @Test func timeThatNobodyWatchedIsNotSilence() {
         var liveness = PeerLiveness(PeerPace(), now: self.at(0))
         #expect(liveness.tick(now: self.at(500)) == .pingDue)
@@ -229,10 +229,10 @@ extension Transport {
         #expect(liveness.roundTrip == .milliseconds(8))
         liveness.answered(mark: self.at(100), now: self.at(116))
         #expect(liveness.roundTrip == .milliseconds(9))
-        // From the future, or from a link long gone.
+        // A mark from the future, or from a link that closed long ago.
         liveness.answered(mark: self.at(200), now: self.at(116))
         liveness.answered(mark: self.at(0), now: self.at(60_000))
-        // Any 64 bits that a peer may think of.
+        // A peer may send any 64-bit value.
         for bits in [Int64.min, Int64.min + 1, -1, Int64.max] {
             liveness.answered(mark: Instant(nanoseconds: bits), now: self.at(60_000))
         }

@@ -6,7 +6,7 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// The handshake of peers without sockets: a proof is for one role, and one purpose.
+/// The peer handshake without sockets: a proof is bound to one role and one purpose.
 @Suite struct PeerHandshakeMachineTests {
     private let certificate = CertificateFingerprint(ofDER: [1, 2, 3])
 
@@ -56,7 +56,7 @@ import TunnelWire
         }
     }
 
-    /// Everything but the role, or the kind of link, is alike: the proof of the one is none of the other.
+    /// Only the role or the kind of link differs, yet the proof for one is invalid for the other.
     @Test func aProofIsForOneRoleAndOneKindOfLink() throws {
         var (peer, asPeer) = (try self.dialer(.server), try self.acceptor())
         let proof = try self.proof(&peer, to: &asPeer)
@@ -115,7 +115,7 @@ import TunnelWire
         #expect(PeerCheck.objection(to: other.hello(method: .token, tokenID: "", nonce: [], resume: nil), of: own) == nil)
     }
 
-    /// A machine was copied with all its files: nobody would say why its server does not belong.
+    /// A machine was cloned with all its files. Nothing else would report why its server cannot join.
     @Test func aCopiedStateDirectoryIsNoDialToOneself() {
         let own = self.party(.server, name: "controller-1", seed: 1)
         let hello = own.hello(method: .token, tokenID: "", nonce: [], resume: nil)
@@ -130,7 +130,7 @@ import TunnelWire
 
 /// The gossip channel, without a session.
 @Suite struct GossipChannelTests {
-    /// Passes what `from` has to say on, until neither says anything; the messages that `to` completed.
+    /// Relays the output of `from` until both are idle; returns the messages that `to` completed.
     private func exchange(_ from: inout GossipChannel, _ to: inout GossipChannel) throws -> [ByteBuffer] {
         var messages: [ByteBuffer] = []
         var isBusy = true
@@ -227,7 +227,7 @@ import TunnelWire
         #expect(failed(&redial, .connectionRefused, 0, false) == .resume(after: .milliseconds(200)))
         #expect(failed(&redial, .connectionRefused, 150, false) == .resume(after: .milliseconds(50)))
         #expect(failed(&redial, .connectionRefused, 200, false) == .abandon)
-        // Another failure between them, or a restart that was announced.
+        // A different failure in between, or an announced restart.
         redial = PeerRedial()
         #expect(failed(&redial, .connectionRefused, 0, false) == .resume(after: .milliseconds(200)))
         guard case .resume = failed(&redial, .other, 200, false) else { return #expect(Bool(false), "it may pass") }
@@ -240,7 +240,7 @@ import TunnelWire
     }
 }
 
-/// The gate's reserve, and where peers belong.
+/// The gate's reserve, and the placement of peers.
 @Suite struct PeerGateTests {
     private func isAdmitted(_ outcome: PendingHandshakes.Outcome) -> Bool { if case .admitted = outcome { true } else { false } }
     private func ticket(_ outcome: PendingHandshakes.Outcome) -> UInt64? {

@@ -19,7 +19,7 @@ extension Transport {
                 var dialled: [DialledPeer] = []
                 for index in 0..<4 { dialled.append(try await DialledPeer(ends[0], loop: index, port: ends[1].port)) }
                 for peer in dialled { try await peer.isUp() }
-                // The loops 0 and 3 of the one end meet on the loop 0 of the other.
+                // Loops 0 and 3 of one end both map to loop 0 of the other.
                 var counts: [Int] = []
                 for host in ends[1].peers {
                     counts.append(try await host.eventLoop.run { host.value.sessions.count })
@@ -38,13 +38,14 @@ extension Transport {
                 let (messages, far) = try await host.eventLoop.run { (host.value.messages, UncheckedBox(host.value)) }
                 let burst = (0..<8).map { ByteBuffer(repeating: UInt8($0), count: 56 << 10) }
                 let whole = ByteBuffer(bytes: (0..<ClusterLimits.dataMessage).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) })
-                // What has no credit yet waits outside the session, and is bounded. In one turn: a moment later there may be room.
+                // Messages without credit wait in a bounded queue outside the session. Send within one loop tick: there may be
+                // room later.
                 let taken = try await peer.run { session in (burst + [whole, whole]).map { session.send($0) } }
                 #expect(taken == Array(repeating: true, count: 9) + [false])
                 try await eventually("all arrive") { messages.count == 9 }
                 #expect(messages.entries == burst + [whole])
                 #expect(try await peer.run { $0.gossipBytes } == 0)
-                // The other way, an empty one too.
+                // The other direction, including an empty message.
                 let answered = try await host.eventLoop.run {
                     far.value.sessions.values.map { $0.send(ByteBuffer()) && $0.send(whole) }
                 }
@@ -82,7 +83,7 @@ extension Transport {
                 let proxy = try await BreakableProxy.start(target: ends[1].port, group: ends[0].controlGroup)
                 let peer = try await DialledPeer(ends[0], loop: 0, port: proxy.port)
                 try await peer.isUp()
-                // The same name restarts elsewhere.
+                // The peer restarts under the same name at another address.
                 peer.move(to: ends[2].port)
                 proxy.cutNow(.reset)
                 try await eventually("a new session stands") {
@@ -112,7 +113,7 @@ extension Transport {
             }
         }
 
-        /// Refused twice: the process is gone. It may come back, and has a new session then.
+        /// Two refused connections mean that the process is gone. If it comes back, it gets a new session.
         @Test func aSessionWhosePeerListensNoMoreEnds() async throws {
             try await PeerEnd.with(PeerEnd.pair()) { ends in
                 let proxy = try await BreakableProxy.start(target: ends[1].port, group: ends[0].controlGroup)
@@ -137,7 +138,7 @@ extension Transport {
                 let proxy = try await BreakableProxy.start(target: ends[1].port, group: ends[0].controlGroup)
                 let peer = try await DialledPeer(ends[0], loop: 0, port: proxy.port, window: .milliseconds(300))
                 try await peer.isUp()
-                // It is told in a message of its own: cut off before that, it would wait for as long as it does unasked.
+                // The window is sent in a separate message. If the link broke before that, the other end would use its default.
                 let there = ends[1].peers[0]
                 try await eventually("the other end knows the window") {
                     try await there.eventLoop.run {
@@ -205,7 +206,7 @@ extension Transport {
             }
         }
 
-        /// It ended the whole process: the session was over while its gossip channel was still in use.
+        /// A session that ends while its gossip channel is in use must not crash the process.
         @Test func aPeerThatGivesTooMuchCreditEndsItsSessionOnly() async throws {
             try await PeerEnd.with(PeerEnd.pair()) { ends in
                 let peer = try await DialledPeer(ends[0], loop: 0, port: ends[1].port)
@@ -244,7 +245,7 @@ extension Transport {
     }
 }
 
-/// A `PeerSession` of one loop of an end.
+/// A `PeerSession` on one loop of an end.
 final class DialledPeer: Sendable {
     let owner = TestPeerOwnerBox()
     private let loop: any EventLoop
@@ -282,7 +283,7 @@ final class DialledPeer: Sendable {
     func stop() async throws { try await self.run { $0.stop(Close(.shutdown, "the test is over")) } }
 }
 
-/// Its logs may be looked at from anywhere; the owner itself is used on its loop alone.
+/// Its logs may be read from any thread; the owner itself is used only on its loop.
 final class TestPeerOwnerBox: @unchecked Sendable {
     let value = TestPeerOwner()
     var events: Log<TestPeerOwner.Event> { self.value.events }

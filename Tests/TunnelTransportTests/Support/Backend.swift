@@ -6,7 +6,7 @@ final class Backend: Sendable {
     let port: Int
     private let listener: RawSocket
 
-    /// - Parameter bed: keeps the backend for as long as it stands itself.
+    /// - Parameter bed: keeps the backend alive for its own lifetime.
     convenience init(keptBy bed: TunnelBed, _ serve: @escaping @Sendable (RawSocket) throws -> Void) throws {
         try self.init(serve)
         bed.keep(self)
@@ -21,7 +21,7 @@ final class Backend: Sendable {
                 do {
                     let socket = try listener.accept()
                     let worker = Thread {
-                        // What goes wrong shows on the other end.
+                        // Errors show up at the other end.
                         try? serve(socket)
                         socket.close()
                     }
@@ -41,7 +41,7 @@ final class Backend: Sendable {
 
     func stop() { self.listener.stopListening() }
 
-    /// Sends back what it gets, then FIN for FIN.
+    /// Echoes its input, and answers FIN with FIN.
     static func echo(keptBy bed: TunnelBed) throws -> Backend {
         try Backend(keptBy: bed) { socket in
             while true {
@@ -50,7 +50,7 @@ final class Backend: Sendable {
                 try socket.send(bytes)
             }
             socket.finish()
-            // Closed with bytes unread it would be an RST; the other end closes first, or the wait ends.
+            // Closing with unread data would send RST, so wait until the other end closes or the read times out.
             _ = socket.drain()
         }
     }
@@ -64,7 +64,7 @@ final class Backend: Sendable {
         }
     }
 
-    /// Takes the pattern and adds what it made of it to `log`; answers with FIN.
+    /// Verifies its input against the pattern, adds the result to `log`, and answers with FIN.
     static func sink(_ pattern: Pattern, _ log: Log<Received>, keptBy bed: TunnelBed) throws -> Backend {
         try Backend(keptBy: bed) { socket in
             log.add(socket.receive(pattern))

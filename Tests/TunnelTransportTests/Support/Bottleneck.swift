@@ -2,24 +2,24 @@ import Support
 
 @testable import TunnelTransport
 
-/// A link that always has bytes to send, and a router on its way: a fluid model in steps of a millisecond.
+/// A fluid model, in steps of a millisecond, of a link that always has data to send and a router on its path.
 ///
-/// TCP is taken to keep `window` bytes under way where the pacer lets it, and hears of everything one round trip late.
+/// TCP is assumed to keep `window` bytes in flight if the pacer allows it, and to get feedback one round trip late.
 struct Bottleneck {
-    /// In bytes a second.
+    /// In bytes per second.
     var capacity: Double
     /// In bytes.
     var window: Double
     /// What another sender keeps in the router's queue, in bytes.
     var foreignBytes = 0.0
-    /// Delay that has nothing to do with the queue, in milliseconds, by the millisecond.
+    /// Delay unrelated to queueing, in milliseconds, for each step.
     var jitter: (Int) -> Double = { _ in 0 }
     var pacer = Pacer()
 
     private let roundTrip: Int
     private var step = 0
     private var (sent, queued) = (0.0, 0.0)
-    /// By the millisecond: bytes that have passed the router, and milliseconds that they waited there.
+    /// For each step: the bytes that passed the router, and their queueing delay in milliseconds.
     private var passed: [(bytes: Double, delay: Double)]
 
     /// - Parameter roundTrip: in milliseconds.
@@ -32,7 +32,7 @@ struct Bottleneck {
 
     var now: Instant { Instant(nanoseconds: Int64(self.step) * 1_000_000) }
 
-    /// Returns which share of the capacity the link had, and the longest wait in the queue in milliseconds.
+    /// Returns the link's share of the capacity, and the maximum queueing delay in milliseconds.
     @discardableResult
     mutating func run(seconds: Int) -> (share: Double, delay: Double) {
         let before = self.sent - self.queued

@@ -6,15 +6,15 @@ import NIOPosix
 import Glibc
 #endif
 
-/// A TCP relay between client and server that breaks the connections it carries, at a byte and in a way that the test
-/// chooses. Connections made after a cut pass again.
+/// A TCP relay between client and server that breaks its connections at an offset and in a way that the test chooses. Connections
+/// made after a cut work normally.
 final class BreakableProxy: Sendable {
     enum Cut: Sendable, CaseIterable {
         /// Both sides get an RST.
         case reset
         /// Both sides get a FIN.
         case finish
-        /// Nothing passes any more, and nobody is told.
+        /// All traffic is silently dropped.
         case silence
     }
 
@@ -24,7 +24,7 @@ final class BreakableProxy: Sendable {
         var cuts = 0
         var passed = 0
         var isDown = false
-        /// Bytes that pass in each direction within 10 ms; nil: any number.
+        /// Bytes per direction per 10 ms; nil for no limit.
         var pace: Int?
         var live: [ObjectIdentifier: Relay] = [:]
     }
@@ -42,7 +42,7 @@ final class BreakableProxy: Sendable {
         target: Int, group: MultiThreadedEventLoopGroup, from source: String = "127.0.0.1"
     ) async throws -> BreakableProxy {
         let state = StateBox(State())
-        // One loop for all relays, so that a cut falls between two bytes and not into the middle of a race.
+        // One loop for all relays, so that a cut happens at an exact byte, without races.
         let loop = group.next()
         let channel = try await ServerBootstrap(group: loop, childGroup: loop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -73,7 +73,7 @@ final class BreakableProxy: Sendable {
         }
     }
 
-    /// Cuts what there is now.
+    /// Cuts the current connections.
     func cutNow(_ cut: Cut) {
         let relays = self.state.withLockedValue { state in
             state.cuts += 1
@@ -85,11 +85,11 @@ final class BreakableProxy: Sendable {
     /// While down, new connections are reset.
     func setDown(_ isDown: Bool) { self.state.withLockedValue { $0.isDown = isDown } }
 
-    /// Lets no more than so many bytes pass in each direction within 10 ms.
+    /// Limits each direction to `pace` bytes per 10 ms.
     func slowDown(to pace: Int) { self.state.withLockedValue { $0.pace = pace } }
 
     var cuts: Int { self.state.withLockedValue { $0.cuts } }
-    /// Whether the cut that was asked for last has happened.
+    /// Whether the most recently requested cut has happened.
     var isCutDone: Bool { self.state.withLockedValue { $0.remaining == nil } }
     var passed: Int { self.state.withLockedValue { $0.passed } }
     var connections: Int { self.state.withLockedValue { $0.live.count } }
@@ -100,7 +100,7 @@ final class BreakableProxy: Sendable {
     }
 }
 
-/// Two connections and the bytes between them. Bound to the proxy's loop, where every method hops to.
+/// Relays between two connections. Bound to the proxy's loop; every method hops to it.
 private final class Relay: @unchecked Sendable {
     private let state: BreakableProxy.StateBox
     private var channels: [any Channel] = []
@@ -129,7 +129,7 @@ private final class Relay: @unchecked Sendable {
             }
     }
 
-    /// Passes `bytes` on as far as they may go.
+    /// Forwards as much of `bytes` as is allowed.
     func pass(_ bytes: ByteBuffer, to other: any Channel) -> EventLoopFuture<Void>? {
         guard !self.isBroken else { return nil }
         var bytes = bytes
@@ -156,7 +156,7 @@ private final class Relay: @unchecked Sendable {
         guard let loop = self.channels.first?.eventLoop else { return }
         guard loop.inEventLoop else { return loop.execute { self.breakOff(cut) } }
         guard !self.isBroken else {
-            // A silent pair is still there; a second cut takes it away.
+            // A silenced pair stays open until a second cut closes it.
             if cut != .silence { self.close(cut) }
             return
         }
@@ -189,7 +189,7 @@ private final class RelayHandler: ChannelInboundHandler {
 
     private let relay: Relay
     private let other: any Channel
-    /// What waits for its turn on a slow way.
+    /// Bytes held back by the rate limit.
     private var trickling: ByteBuffer?
 
     init(relay: Relay, other: any Channel) {
@@ -202,7 +202,7 @@ private final class RelayHandler: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let (channel, bytes) = (context.channel, self.unwrapInboundIn(data))
         if let pace = self.relay.pace {
-            // One read may bring several pieces.
+            // One read may deliver several buffers.
             if self.trickling == nil { channel.eventLoop.assumeIsolated().execute { self.trickle(pace, channel) } }
             self.trickling = (self.trickling ?? ByteBuffer()).followed(by: bytes)
             return

@@ -1,9 +1,9 @@
 import Foundation
 
-/// A program behind one server: it reads to the end, answers with the same, and keeps what it was told.
+/// A program behind one server: it reads to EOF, echoes the input, and records it.
 final class OpenerBackend: Sendable {
     let port: Int
-    /// What was said on connections that came to their end in good order.
+    /// The input of the connections that closed gracefully.
     let texts: Log<String>
 
     init(at bed: TunnelBed) throws {
@@ -37,14 +37,14 @@ extension OpenerBed {
 }
 
 extension RawSocket {
-    /// Says `text` and no more; the whole answer.
+    /// Sends `text`, half-closes, and returns the whole reply.
     func ask(_ text: String) throws -> String {
         try self.send(text)
         self.finish()
         return try self.answer()
     }
 
-    /// All that comes until the end.
+    /// Reads to EOF.
     func answer() throws -> String {
         var bytes: [UInt8] = []
         while true {

@@ -7,9 +7,9 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// Servers, each with a proxy in front, and one client whose local connections become streams of the best session.
+/// Servers, each behind a proxy, and one client whose local connections become streams on the best session.
 ///
-/// What is bound to the client's loop is used there alone.
+/// State that is bound to the client's loop is used only there.
 final class OpenerBed: @unchecked Sendable {
     static let service = "echo"
 
@@ -26,18 +26,18 @@ final class OpenerBed: @unchecked Sendable {
     private let environment: UncheckedBox<TransportEnvironment>
     private let gate: Gate
 
-    /// Local connections that are to be opened all in the same turn of the loop. Loop-bound.
+    /// Local connections to be opened within one event loop tick. Loop-bound.
     private final class Gate {
         var isShut = false
         var waiting: [(StreamSocket, String)] = []
     }
 
-    /// Starts as many servers as told, the first with the best session, and runs the test.
+    /// Starts the servers, of which the first has the best session, and runs the test.
     static func with(
         servers: Int = 2, starts: Bool = true, _ body: (OpenerBed) async throws -> Void
     ) async throws {
         var options = TunnelBed.Options()
-        // One loop, so that a server can be stopped; no heartbeat but the one that begins a link.
+        // One loop, so that a server can be paused, and no heartbeat except the first on each link.
         options.loops = 1
         for path in [\TunnelBed.Options.server, \TunnelBed.Options.client] {
             options[keyPath: path].heartbeatInterval = .seconds(60)
@@ -122,7 +122,7 @@ final class OpenerBed: @unchecked Sendable {
         return try await onThread { try RawSocket.connect(port: port) }
     }
 
-    /// As many local programs, none of whose connections is opened before `openAll`.
+    /// Connects `count` local programs, whose streams are not opened until `openAll`.
     func connectAll(_ count: Int) async throws -> [RawSocket] {
         try await self.loop.run { self.gate.isShut = true }
         let port = self.listener.port
@@ -131,7 +131,7 @@ final class OpenerBed: @unchecked Sendable {
         return programs
     }
 
-    /// Hands over what has no stream yet, as to another process, and goes on with it.
+    /// Hands off the connections that have no stream yet, as if to another process, and adopts them again.
     func handOver() async throws {
         let (environment, refusals) = (self.environment, self.refusals)
         try await self.run { opener in
@@ -144,7 +144,7 @@ final class OpenerBed: @unchecked Sendable {
         }
     }
 
-    /// Opens what waits, in one turn of the loop.
+    /// Opens all waiting connections in one event loop tick.
     func openAll() async throws {
         let refusals = self.refusals
         try await self.loop.run {
@@ -155,7 +155,7 @@ final class OpenerBed: @unchecked Sendable {
         }
     }
 
-    /// Makes the first connection that waits for `openAll` the local side of a stream that was asked for without the opener.
+    /// Attaches the first connection that waits for `openAll` to a stream that was requested without the opener.
     func adoptFirst(_ id: StreamID, _ path: OpenerPath) async throws {
         try await path.run { driver, _ in
             guard !self.gate.waiting.isEmpty else { throw Overdue(description: "no connection waits") }
@@ -168,9 +168,9 @@ final class OpenerBed: @unchecked Sendable {
         try await self.loop.run { try body(self.opener) }
     }
 
-    // MARK: What is left
+    // MARK: Synchronization and leak checks
 
-    /// Stops every server while `body` runs.
+    /// Pauses every server while `body` runs.
     func allStopped<Value>(_ body: () async throws -> Value) async throws -> Value {
         try await Self.stopped(self.beds[...], body)
     }
@@ -190,24 +190,24 @@ final class OpenerBed: @unchecked Sendable {
         }
     }
 
-    /// Waits until all that the client and the proxies have to write lies with the servers, who need not read it.
+    /// Waits until all pending writes of the client and the proxies have reached the servers' sockets, read or not.
     func bytesHaveArrived() async throws {
         let servers = Set(self.beds.map(\.serverPort))
         let links = servers.union(self.beds.map(\.proxy.port))
         let program = Set([self.listener.port])
-        // Twice, because what a proxy has in hand lies in no queue.
+        // Twice, because bytes that a proxy is processing are in no kernel queue.
         for _ in 0..<2 {
             try await eventually("all bytes have arrived") {
                 try await self.loop.run {}
                 for bed in self.beds { try await bed.clientGroup.next().run {} }
-                // The connections of programs wait unread until their streams are open.
+                // The programs' connections stay unread until their streams are open.
                 return OpenerQuiet.isReached(ports: links, holding: servers)
                     && OpenerQuiet.isReached(ports: program, holding: program)
             }
         }
     }
 
-    /// Waits until nothing is left of any opening or stream, anywhere.
+    /// Waits until no pending open or stream is left anywhere.
     func settled() async throws {
         try await eventually("nothing is left") {
             guard try await self.run({ $0.pendingCount == 0 && $0.heldCount == 0 && $0.opener.pending == 0 }) else {
@@ -225,14 +225,14 @@ extension TunnelBed {
     /// Streams that a target was connected to.
     var served: Int { self.serverEvents.entries.filter { if case .served = $0 { true } else { false } }.count }
 
-    /// Keeps the server from doing anything while `body` runs, as if its process were stopped.
+    /// Blocks the server while `body` runs, as if its process were stopped.
     func stopped<Value>(_ body: () async throws -> Value) async throws -> Value {
         let release = DispatchSemaphore(value: 0)
         let loop = self.loops[0]
         await withCheckedContinuation { (entered: CheckedContinuation<Void, Never>) in
             loop.execute {
                 entered.resume()
-                // A bound, so that a test that fails does not hang.
+                // A timeout, so that a failing test does not hang.
                 _ = release.wait(timeout: .now() + 60)
             }
         }

@@ -6,9 +6,9 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// One session of an `OpenerBed` to one server: it tells the opener what happens to the session, as a client does.
+/// One session of an `OpenerBed` to one server. Like a client, it reports the session's events to the opener.
 ///
-/// Its state is bound to the bed's loop; every method that is `async` hops there.
+/// Its state is bound to the bed's loop; every `async` method hops there.
 final class OpenerPath: SessionDelegate, @unchecked Sendable {
     let bed: TunnelBed
     let losses = Log<LinkLoss>()
@@ -17,19 +17,19 @@ final class OpenerPath: SessionDelegate, @unchecked Sendable {
     private let environment: TransportEnvironment
     private let opener: StreamOpener
     private let dialer: LinkDialer
-    /// The lower it is the earlier the session is chosen.
+    /// The session with the lowest rank is chosen first.
     private let rank: UInt64
     private var ticket: ResumeTicket?
     private var isStopped = false
     private(set) var driver: SessionDriver?
     private(set) var path: PathID?
-    /// Whether a lost link is dialled again by itself.
+    /// Whether a lost link is redialled automatically.
     var redials = false
     var onLostLink: (() -> Void)?
-    /// Set before a new session has its link, as a client does that has other links.
+    /// Set before a new session gets its link, as a client with other links does.
     var firstWindow: Duration?
 
-    /// What the opener believes of every link's round trip. It sets how long an OPEN may go unanswered: three times that.
+    /// The round trip that the opener assumes for every link. An OPEN may go unanswered for three times that.
     static let roundTrip = Duration.milliseconds(100)
 
     init(bed: TunnelBed, dialer: LinkDialer, rank: UInt64, environment: TransportEnvironment, opener: StreamOpener) {
@@ -44,7 +44,8 @@ final class OpenerPath: SessionDelegate, @unchecked Sendable {
 
     // MARK: Links
 
-    /// Dials, for a new session where the last one has ended, and waits until a link stands and its first PING was answered: nothing is under way then.
+    /// Dials, starting a new session if the last one has ended. Waits until the link is up and its first PING is answered, so
+    /// that nothing is in flight.
     func start() async throws {
         let before = self.heartbeats.count
         try await self.loop.run {
@@ -104,7 +105,7 @@ final class OpenerPath: SessionDelegate, @unchecked Sendable {
         if let window = self.firstWindow { driver.setResumeWindow(window) }
     }
 
-    // MARK: What the session says
+    // MARK: Session events
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         session.refuse(id, Refusal(.forbidden, "nothing is exposed here"))
@@ -133,7 +134,7 @@ final class OpenerPath: SessionDelegate, @unchecked Sendable {
 
     // MARK: For tests
 
-    /// Runs `body` with the session and what the opener calls it.
+    /// Runs `body` with the session and the opener's id for it.
     func run<Value: Sendable>(_ body: @escaping @Sendable (SessionDriver, PathID) throws -> Value) async throws -> Value {
         try await self.loop.run {
             guard let driver = self.driver, let path = self.path else { throw Overdue(description: "the path has not begun") }
@@ -141,7 +142,7 @@ final class OpenerPath: SessionDelegate, @unchecked Sendable {
         }
     }
 
-    /// The server says of a service whether it is healthy. Nothing is asked for a second time where it is not.
+    /// Announces a service's health as the server would. Opens are not hedged to a server where it is unhealthy.
     func offer(_ service: String, isHealthy: Bool) async throws {
         let opener = UncheckedBox(self.opener)
         try await self.run { _, path in
@@ -151,15 +152,14 @@ final class OpenerPath: SessionDelegate, @unchecked Sendable {
 
     var streamCount: Int { get async throws { try await self.run { driver, _ in driver.streamCount } } }
 
-    /// Asks for a stream without the opener.
+    /// Requests a stream without the opener.
     func request(_ service: String, _ progress: Log<OpenProgress>) async throws -> StreamID {
         try await self.run { driver, _ in
             try driver.request(Open(destination: .service(service), source: "test")) { progress.add($0) }
         }
     }
 
-    /// Nothing is left of any stream at either end, all that was sent has been acknowledged, and what is counted
-    /// process-wide has been taken back.
+    /// Whether no stream is left at either end, everything sent is acknowledged, and all process-wide accounting is released.
     func isSettled() async throws -> Bool {
         let here: Settling? = try await self.run { driver, _ in driver.isEnded ? nil : Settling(driver) }
         var there: [Settling] = []

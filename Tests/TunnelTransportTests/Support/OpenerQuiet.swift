@@ -4,10 +4,10 @@ import Foundation
 import Glibc
 #endif
 
-/// What lies in the kernel between the sockets of this process. Under load loopback delivers with a delay.
+/// Inspects the kernel queues between this process's sockets. Under load, loopback delivery is delayed.
 enum OpenerQuiet {
-    /// Whether everything that was written on a connection with one of `ports` at either end has reached the other end's
-    /// kernel, and has been read there unless it lies at one of `holding`.
+    /// Whether everything written on connections with one of `ports` at either end has reached the peer's kernel and, except at
+    /// the ports in `holding`, has been read.
     static func isReached(ports: Set<Int>, holding: Set<Int>) -> Bool {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
         return names.compactMap { CInt($0) }.allSatisfy { fd in
@@ -18,7 +18,7 @@ enum OpenerQuiet {
         }
     }
 
-    /// Bytes in one of the socket's queues; none for one that is being closed.
+    /// Bytes in one of the socket's queues; 0 if the socket is being closed.
     private static func count(_ fd: CInt, _ queue: UInt) -> CInt {
         var count: CInt = 0
         return ioctl(fd, queue, &count) == 0 ? count : 0

@@ -2,14 +2,14 @@ import Crypto
 import Foundation
 import Support
 
-/// A stream of bytes without a short period, the same for the same seed: what was sent, known at every offset.
+/// A deterministic, seeded byte stream without a short period, so that the expected byte is known at every offset.
 struct Pattern: Sendable {
     private let block: [UInt8]
     private var start = 0
 
     init(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
-        // A length that shares no factor with any frame or buffer.
+        // Coprime with every frame and buffer size.
         let length = 262_147
         self.block = [UInt8](unsafeUninitializedCapacity: length + 8) { buffer, count in
             let raw = UnsafeMutableRawBufferPointer(buffer)
@@ -20,7 +20,7 @@ struct Pattern: Sendable {
         }
     }
 
-    /// The same bytes from another place on: cheaper to have many of than patterns of their own.
+    /// The same bytes from another offset, which is cheaper than creating many patterns.
     func shifted(by offset: Int) -> Pattern {
         var shifted = self
         shifted.start = (self.start + offset) % self.block.count
@@ -64,7 +64,7 @@ struct Pattern: Sendable {
     }
 }
 
-/// What a reader made of a stream that should be a pattern.
+/// The result of verifying a stream against a pattern.
 struct Received: Sendable {
     var count = 0
     /// The offset of the first wrong byte.

@@ -7,7 +7,7 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// A client that says whatever a test wants, over TLS or without, and keeps what it hears.
+/// A client that sends arbitrary bytes, with or without TLS, and records what it receives.
 final class RawPeer: Sendable {
     fileprivate struct State {
         var received: [UInt8] = []
@@ -69,7 +69,7 @@ final class RawPeer: Sendable {
 
     func waitClosed() async throws { try await eventually("the server closes the connection") { self.isClosed } }
 
-    /// The whole frames that came so far.
+    /// The complete frames received so far.
     func frames() throws -> [DecodedFrame] {
         var decoder = FrameDecoder()
         decoder.feed(ByteBuffer(bytes: self.received))
@@ -78,7 +78,7 @@ final class RawPeer: Sendable {
         return frames
     }
 
-    /// The frame number `index`, once it is there.
+    /// Waits for frame number `index`.
     func frame(_ index: Int) async throws -> DecodedFrame {
         try await eventually("frame \(index) arrives") { try self.frames().dropFirst(index).first }
     }

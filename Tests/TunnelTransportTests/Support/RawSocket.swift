@@ -13,7 +13,7 @@ struct SocketError: Error, Equatable, CustomStringConvertible {
     var description: String { "\(self.call): \(String(cString: strerror(self.code)))" }
 }
 
-/// A blocking TCP socket, the way an ordinary program uses one. Every call gives up after a minute.
+/// A blocking TCP socket, as an ordinary program uses it. Every call times out after a minute.
 final class RawSocket: Sendable {
     /// How the other direction ended.
     enum End: Equatable, Sendable {
@@ -50,7 +50,7 @@ final class RawSocket: Sendable {
         return socket
     }
 
-    /// Listens on a port of 127.0.0.1, on a free one unless told which.
+    /// Listens on a port of 127.0.0.1, by default a free one.
     static func listen(port: Int = 0, backlog: CInt = 2_048) throws -> RawSocket {
         let socket = RawSocket(adopting: try check("socket", Glibc.socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)))
         var one: CInt = 1
@@ -72,7 +72,7 @@ final class RawSocket: Sendable {
         return Int(UInt16(bigEndian: address.sin_port))
     }
 
-    // MARK: Bytes
+    // MARK: Reading and writing
 
     func send(_ bytes: [UInt8]) throws { try bytes.withUnsafeBytes { try self.send($0) } }
     func send(_ text: String) throws { try self.send(Array(text.utf8)) }
@@ -96,7 +96,7 @@ final class RawSocket: Sendable {
         }
     }
 
-    /// Sends as much of `bytes` as goes without waiting; returns how many bytes went.
+    /// Sends as much of `bytes` as possible without blocking; returns the bytes sent.
     func sendAtOnce(_ bytes: [UInt8]) -> Int {
         bytes.withUnsafeBytes {
             max(0, Glibc.send(self.fd, $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL) | CInt(MSG_DONTWAIT)))
@@ -147,7 +147,7 @@ final class RawSocket: Sendable {
         return received
     }
 
-    /// Reads what is left; how the stream ended and how many bytes there were.
+    /// Reads the remaining input; returns its length and how the stream ended.
     func drain() -> (count: Int, end: End) {
         var total = 0
         while true {
@@ -163,7 +163,7 @@ final class RawSocket: Sendable {
         }
     }
 
-    // MARK: Ends
+    // MARK: Closing
 
     /// FIN: no more will be sent.
     func finish() { _ = shutdown(self.fd, CInt(SHUT_WR)) }
@@ -183,7 +183,7 @@ final class RawSocket: Sendable {
     /// Wakes a thread that waits in `accept`; `close` alone would not.
     func stopListening() { _ = shutdown(self.fd, CInt(SHUT_RDWR)) }
 
-    // MARK: Calls
+    // MARK: System calls
 
     private static func end(_ code: CInt) -> End { code == ECONNRESET ? .reset : .error(code) }
 
@@ -238,11 +238,11 @@ final class RawSocket: Sendable {
 }
 
 extension RawSocket {
-    /// Sends `count` bytes of one pattern and a FIN while it receives another to its end; adds what it received to `log`.
+    /// Sends `count` bytes of one pattern and a FIN while receiving another to EOF; adds the result to `log`.
     func exchange(sending: Pattern, count: Int, receiving: Pattern, _ log: Log<Received>) throws {
         let sent = DispatchSemaphore(value: 0)
         let sender = Thread {
-            // A failure shows in what the other end, or this one, receives.
+            // A failure shows up in the data that either end receives.
             try? self.send(sending, count: count)
             self.finish()
             sent.signal()

@@ -6,10 +6,9 @@ import NIOSSL
 
 @testable import TunnelTransport
 
-/// Ends the TLS of a client, begins another towards the server, and keeps everything that passes in the clear.
+/// Terminates a client's TLS, opens another TLS connection to the server, and records the plaintext.
 ///
-/// With a certificate of its own it is the man in the middle; with the server's own certificate and key it is a tap, which
-/// nobody can notice.
+/// With its own certificate it is a man in the middle; with the server's certificate and key it is an undetectable tap.
 final class TLSRelay: Sendable {
     fileprivate struct State {
         var up: [UInt8] = []
@@ -22,9 +21,9 @@ final class TLSRelay: Sendable {
     fileprivate typealias RelayState = NIOLockedValueBox<State>
 
     var port: Int { self.channel.localAddress?.port ?? 0 }
-    /// What clients said.
+    /// What clients sent.
     var up: [UInt8] { self.state.withLockedValue { $0.up } }
-    /// What the server said.
+    /// What the server sent.
     var down: [UInt8] { self.state.withLockedValue { $0.down } }
 
     static func start(

@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// A client of the tests: one session, dialled again whenever its link breaks.
+/// A test client with one session, which redials whenever its link breaks.
 ///
 /// Its state is bound to its loop; every method that may be called from elsewhere hops there.
 final class TestClient: @unchecked Sendable {
@@ -21,7 +21,7 @@ final class TestClient: @unchecked Sendable {
     private(set) var driver: SessionDriver?
     private(set) var ticket: ResumeTicket?
     private var isStopped = false
-    /// Whether a lost link is dialled again by itself.
+    /// Whether a lost link is redialled automatically.
     var redials = true
 
     init(
@@ -37,7 +37,7 @@ final class TestClient: @unchecked Sendable {
         self.delegate.onLostLink = { [unowned self] _ in if self.redials { self.redialSoon() } }
     }
 
-    /// Dials until a session stands.
+    /// Dials until a session is established.
     func start() async throws {
         try await self.loop.run { self.dial() }
         do {
@@ -55,7 +55,7 @@ final class TestClient: @unchecked Sendable {
         }
     }
 
-    /// Dials once, for a new session or the one there is.
+    /// Dials once, for a new session or the existing one.
     func dial() {
         guard !self.isStopped else { return }
         self.dialer.dial(host: "127.0.0.1", port: self.port, ticket: self.ticket, received: self.driver?.received ?? 0) {
@@ -64,7 +64,7 @@ final class TestClient: @unchecked Sendable {
         }
     }
 
-    /// Gives up the link and dials another, and waits until it stands.
+    /// Drops the link, dials another, and waits until it is up.
     func relink() async throws {
         try await self.loop.run {
             self.driver?.detachLink()
@@ -73,7 +73,7 @@ final class TestClient: @unchecked Sendable {
         try await eventually("another link stands") { try await self.loop.run { self.driver?.isAttached == true } }
     }
 
-    /// Dials without taking the link.
+    /// Dials without attaching the link.
     func dialOnly(ticket: ResumeTicket?, received: UInt64, _ completion: @escaping (DialedLink) -> Void) {
         self.dialer.dial(host: "127.0.0.1", port: self.port, ticket: ticket, received: received) { result in
             switch result {
@@ -120,7 +120,7 @@ final class TestClient: @unchecked Sendable {
         }
     }
 
-    /// For tests that change what the client believes.
+    /// For tests that tamper with the client's state.
     func setTicket(_ ticket: ResumeTicket?) { self.ticket = ticket }
 
     func snapshot() async throws -> SessionSnapshot? { try await self.loop.run { self.driver?.snapshot() } }

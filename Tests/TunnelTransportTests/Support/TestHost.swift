@@ -6,9 +6,9 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// What both ends of the tests do with streams: dial the target that the destination names. Loop-bound.
+/// Handles streams at both ends by dialling the destination's target. Loop-bound.
 final class TestDelegate: SessionDelegate {
-    /// What happened in a session, for tests to look at.
+    /// A session event, for tests to inspect.
     enum Event: Sendable, Equatable {
         case asked(StreamID)
         case refused(Refusal)
@@ -64,7 +64,7 @@ final class TestDelegate: SessionDelegate {
     }
 }
 
-/// Where the names of services and exposures lead; shared by all loops.
+/// The targets of services and exposures by name; shared by all loops.
 final class Targets: Sendable {
     struct Target: Sendable {
         var host = "127.0.0.1"
@@ -78,7 +78,7 @@ final class Targets: Sendable {
     func find(_ name: String) -> Target? { self.table.entries.last { $0.0 == name }?.1 }
 }
 
-/// The server's side of the tests on one loop: keeps sessions as the protocol says. Loop-bound.
+/// The test server on one loop: keeps sessions as the protocol specifies. Loop-bound.
 final class TestHost: LinkHost {
     enum Event: Sendable, Equatable {
         case began(name: String)
@@ -154,7 +154,7 @@ final class TestHost: LinkHost {
     }
 }
 
-/// What a server's handshakes came to.
+/// Records the outcomes of a server's handshakes.
 final class TestObserver: HandshakeObserver {
     struct Failure: Sendable {
         var failure: HandshakeFailure

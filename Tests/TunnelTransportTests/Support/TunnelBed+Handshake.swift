@@ -4,7 +4,7 @@ import NIOCore
 
 @testable import TunnelTransport
 
-/// What only tests of the handshake need.
+/// Helpers for the handshake tests.
 extension TunnelBed {
     /// The error of a dial that must fail.
     func refusal(_ dialer: LinkDialer, port: Int? = nil) async throws -> HandshakeError {
@@ -14,9 +14,9 @@ extension TunnelBed {
         }
     }
 
-    /// Waits until the server has done with every connection; what the one that failed failed with.
+    /// Waits until the server has finished with every connection; returns the single handshake failure.
     func soleFailure() async throws -> HandshakeFailure {
-        // A connection that its other end has closed may still wait to be accepted.
+        // A connection that the peer has closed may still be in the accept queue.
         try await eventually("a handshake fails") { self.observer.failures.count > 0 }
         try await self.noConnectionIsLeft()
         let failures = self.observer.failures.entries
@@ -38,13 +38,13 @@ extension TunnelBed {
             group: self.clientGroup)
     }
 
-    /// A certificate that looks like the server's and is not.
+    /// A lookalike of the server's certificate.
     func foreignCertificate() throws -> ServerCertificate {
         let directory = try TemporaryDirectory()
         return try ServerCertificate.loadOrCreate(directory: directory.path, name: "server-1", at: Date())
     }
 
-    /// A client that says what the test wants; with `serverName` nil, it names no host.
+    /// A client that sends arbitrary bytes; with `serverName` nil, it sends no SNI.
     func rawPeer(
         serverName: String? = Placement.hostName(client: "worker-1"), protocols: [String] = [TLSContext.applicationProtocol]
     ) async throws -> RawPeer {
@@ -54,6 +54,5 @@ extension TunnelBed {
 }
 
 extension [UInt8] {
-    /// Whether `part` occurs somewhere.
     func contains(_ part: some Sequence<UInt8>) -> Bool { Data(self).range(of: Data(part)) != nil }
 }

@@ -10,10 +10,10 @@ import TunnelWire
 
 @testable import TunnelTransport
 
-/// Every test that uses sockets is in here: they run one after the other, because several count what the process holds.
+/// The parent of all tests that use sockets. They run serially, because several count process-wide resources.
 @Suite(.serialized) enum Transport {}
 
-/// A server, a proxy that can break links, and what is needed to make clients: all in this process, on loopback.
+/// A server, a proxy that can break links, and a factory for clients: all in this process, on loopback.
 final class TunnelBed: Sendable {
     struct Options: Sendable {
         var loops = 2
@@ -23,13 +23,13 @@ final class TunnelBed: Sendable {
         var clientBudget = 256 << 20
         var handshakeLimit = TimeAmount.seconds(5)
         var gate = HandshakeGate(limit: 512)
-        /// Client names that the token is bound to; nil: a shared one.
+        /// Client names that the token is bound to; nil for a shared token.
         var tokenNames: [String]?
         var tokenText = TunnelBed.tokenText
         var trust: CertificateTrust?
         var certificate: ServerCertificate?
 
-        /// Both ends probe so often that a silent link is noticed soon.
+        /// Frequent heartbeats at both ends, so that a silent link is detected quickly.
         static var quickHeartbeat: Options {
             var options = Options()
             for path in [\Options.server, \Options.client] {
@@ -56,7 +56,7 @@ final class TunnelBed: Sendable {
     let clientBudget: MemoryBudget
     let instance: WireID
     let certificate: ServerCertificate
-    /// Where services (at the server) and exposures (at the client) lead.
+    /// The targets of services (at the server) and exposures (at the client).
     let targets = Targets()
     let token: Token
     let metrics = TransportMetrics()
@@ -67,7 +67,7 @@ final class TunnelBed: Sendable {
     private let clients = Log<TestClient>()
     private let backends = Log<Backend>()
 
-    /// Starts a bed, runs the test in it, and takes it down.
+    /// Starts a bed, runs the test in it, and shuts it down.
     static func with<Value: Sendable>(
         _ options: Options = Options(), _ body: (TunnelBed) async throws -> Value
     ) async throws -> Value {
@@ -188,13 +188,13 @@ final class TunnelBed: Sendable {
         return client
     }
 
-    /// What a dialler was told, as far as it can leave the loop.
+    /// The parts of a dial's result that can leave the event loop.
     struct Answer: Sendable {
         var peer: Hello
         var welcome: Welcome
     }
 
-    /// Dials once; a link that stands is closed again.
+    /// Dials once, and closes the link if it succeeds.
     func dial(
         _ dialer: LinkDialer, port: Int? = nil, host: String = "127.0.0.1", ticket: ResumeTicket? = nil, received: UInt64 = 0
     ) async throws -> Result<Answer, HandshakeError> {
@@ -246,7 +246,7 @@ final class TunnelBed: Sendable {
         }
     }
 
-    /// What all sessions at the server look like.
+    /// Snapshots of all sessions at the server.
     func serverSnapshots() async throws -> [SessionSnapshot] {
         var snapshots: [SessionSnapshot] = []
         for host in self.hosts {

@@ -4,8 +4,8 @@ import NIOConcurrencyHelpers
 import Glibc
 #endif
 
-/// A listener whose queue is full, so that the kernel drops what else wants to connect: dialling it takes as long as the
-/// dialler's timeout, or until the queue is emptied or the listener goes away.
+/// A listener with a full accept queue, so that the kernel drops further SYNs. A dial hangs until it times out, the queue is
+/// emptied or the listener is closed.
 final class UnansweringTarget: Sendable {
     let port: Int
     private let listener: RawSocket
@@ -15,17 +15,17 @@ final class UnansweringTarget: Sendable {
         let listener = try RawSocket.listen(backlog: 0)
         self.listener = listener
         self.port = listener.port
-        // Linux lets backlog + 1 connections wait.
+        // Linux queues backlog + 1 connections.
         self.fillers = NIOLockedValueBox([try RawSocket.connect(port: listener.port)])
     }
 
-    /// Takes what fills the queue: the next attempt of a waiting dialler gets in, and is returned.
+    /// Empties the accept queue, then accepts and returns the waiting dialler's next attempt.
     func answer() throws -> RawSocket {
         _ = try self.listener.accept()
         return try self.listener.accept()
     }
 
-    /// The program that listened is gone.
+    /// Simulates the exit of the listening program.
     func vanish() {
         self.listener.close()
         self.fillers.withLockedValue { $0 = [] }

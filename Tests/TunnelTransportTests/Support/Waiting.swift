@@ -3,12 +3,12 @@ import NIOConcurrencyHelpers
 import NIOCore
 import Support
 
-/// A wait came to its bound. Tests never wait without one.
+/// A wait timed out. Tests never wait without a timeout.
 struct Overdue: Error, CustomStringConvertible {
     let description: String
 }
 
-/// Waits until `condition` holds, looking every few milliseconds.
+/// Waits until `condition` holds, polling every few milliseconds.
 ///
 /// - Parameter what: completes "still waiting until …".
 func eventually(
@@ -21,7 +21,7 @@ func eventually(
     }
 }
 
-/// Waits until `value` gives one.
+/// Waits until `value` returns a result.
 func eventually<Value: Sendable>(
     _ what: String, within bound: Duration = .seconds(30), value: @Sendable () async throws -> Value?
 ) async throws -> Value {
@@ -33,7 +33,7 @@ func eventually<Value: Sendable>(
     }
 }
 
-/// Runs code that blocks on a thread of its own, so that it holds up no task. Its sockets bound how long it takes.
+/// Runs blocking code on a dedicated thread, so that it stalls no task. Socket timeouts bound its duration.
 func onThread<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
     try await withCheckedThrowingContinuation { continuation in
         let thread = Thread { continuation.resume(with: Result { try body() }) }
@@ -42,7 +42,7 @@ func onThread<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) a
     }
 }
 
-/// Something that several threads add to and a test looks at.
+/// A thread-safe list of entries for a test to inspect.
 final class Log<Entry: Sendable>: Sendable {
     private let content = NIOLockedValueBox<[Entry]>([])
 
@@ -60,13 +60,13 @@ extension EventLoop {
 }
 
 extension SeededGenerator {
-    /// Another one each time. The system's own generator has no size, and Thread Sanitizer trips over its address in tasks.
+    /// Seeds randomly. The system generator is zero-sized, and Thread Sanitizer trips over its address in tasks.
     init() { self.init(seed: .random(in: 0 ... .max)) }
 
     mutating func bytes(_ count: Int) -> [UInt8] { (0..<count).map { _ in UInt8.random(in: 0...255, using: &self) } }
 }
 
-/// A directory of a test's own, removed when the test lets go of it.
+/// A test's private directory, removed when it is released.
 final class TemporaryDirectory: Sendable {
     let path: String
 
