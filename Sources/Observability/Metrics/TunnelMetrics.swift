@@ -79,7 +79,9 @@ package struct TunnelMetrics: Sendable {
             "gotunnel_failovers_total", help: "Stream opens retried on another session after a refusal or a lost link.")
         _ = registry.counter("gotunnel_held_opens_total", help: "Connections that were held until a session was up.")
         _ = registry.counter("gotunnel_links_lost_total", help: "Links that broke or were closed by the peer.")
-        _ = registry.counter("gotunnel_accept_pauses_total", help: "Times a listener paused for 100 ms because it ran out of file descriptors.")
+        _ = registry.counter(
+            "gotunnel_accept_pauses_total",
+            help: "Times a listener paused for 100 ms because it ran out of file descriptors.")
         _ = registry.counter(
             "gotunnel_event_loop_idle_turns_total", help: "Always 0: event loops do not busy-poll.")
         _ = registry.counter(

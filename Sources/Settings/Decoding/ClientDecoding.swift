@@ -160,7 +160,8 @@ struct ClientDecoder {
         // Files written for 0.1.0 may have these two keys, which never had an effect.
         if section.value("mirror_addresses", .boolean) == true {
             report.problem(
-                section.line(of: "mirror_addresses"), section.keyPath("mirror_addresses"), "this key was replaced by interception",
+                section.line(of: "mirror_addresses"), section.keyPath("mirror_addresses"),
+                "this key was replaced by interception",
                 "remove it and write kubernetes: {}")
         }
         _ = section.list("mirror_allow", .cidr)

@@ -98,7 +98,8 @@ struct LegacyNotices {
         let path = section.keyPath("local_ports")
         report.notice(
             line, path,
-            "the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; the original listened on every address")
+            "the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; the original listened on every address"
+        )
         if ports.count > 1 {
             let further = ports.dropFirst().prefix(8).map { "port-\($0)" }.joined(separator: ", ")
             report.notice(
