@@ -7,8 +7,8 @@ struct ClusterCommand: AsyncParsableCommand {
         commandName: "cluster",
         abstract: "Measures a cluster of real servers: failover, failure detection, mapped ports, partitions, the registry.",
         discussion: """
-            Each experiment starts its own servers on this machine. Time limits are compared
-            with a control: requests that bypass the tunnel. Cuts and partitions need root,
+            Each experiment starts its own servers on this machine. Time limits are compared \
+            with a control: requests that bypass the tunnel. Cuts and partitions need root, \
             for network namespaces.
 
             \(SuiteOptions.exitCodes)

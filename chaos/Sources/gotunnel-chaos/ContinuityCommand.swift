@@ -7,9 +7,9 @@ struct ContinuityCommand: AsyncParsableCommand {
         commandName: "continuity",
         abstract: "Fails a server under traffic and checks what new and established connections notice.",
         discussion: """
-            Each experiment starts three servers and a client with default settings, makes a
-            new HTTPS connection every 10 ms and keeps long-lived streams open whose every
-            byte is verified. Latencies are compared with a control: the same requests
+            Each experiment starts three servers and a client with default settings, makes a \
+            new HTTPS connection every 10 ms and keeps long-lived streams open whose every \
+            byte is verified. Latencies are compared with a control: the same requests \
             bypassing the tunnel. Cuts need root, for network namespaces.
 
             \(SuiteOptions.exitCodes)

@@ -11,10 +11,10 @@ struct UpgradeCommand: AsyncParsableCommand {
         commandName: "upgrade",
         abstract: "Replaces running processes under traffic and accounts for every byte.",
         discussion: """
-            Starts a server and a client, keeps bidirectional streams open through a forward
-            and a mapped port, and makes new connections throughout. The carrier `exec` is
-            what gotunnelctl upgrade does. `restart` is systemctl restart: it needs root, a
-            running systemd and the installed units. The other two test the test: `none`
+            Starts a server and a client, keeps bidirectional streams open through a forward \
+            and a mapped port, and makes new connections throughout. The carrier `exec` is \
+            what gotunnelctl upgrade does. `restart` is systemctl restart: it needs root, a \
+            running systemd and the installed units. The other two test the test: `none` \
             replaces nothing and must pass, `kill` hands nothing over and must fail.
 
             Exit code 0: nothing was lost; 1: something was; 75: the machine cannot run it,
