@@ -1,0 +1,18 @@
+/// Why a setup command cannot continue: one line that includes the remedy, and an exit code from sysexits.h.
+package struct SetupError: Error, Equatable, CustomStringConvertible {
+    package enum Kind: Int32, Sendable {
+        case usage = 64
+        case unavailable = 69
+        case temporary = 75
+        case denied = 77
+        case configuration = 78
+    }
+
+    package let kind: Kind
+    package let description: String
+
+    package init(_ kind: Kind, _ description: String) {
+        self.kind = kind
+        self.description = description
+    }
+}

@@ -1,0 +1,100 @@
+import Settings
+import Support
+
+/// The operator's side of a setup command.
+package protocol SetupConsole {
+    func report(_ summary: String, _ outcome: Outcome)
+    func show(_ details: String)
+    /// Throws unless the operator agrees.
+    func confirm(_ question: String) throws
+}
+
+/// Carries out plans, or in a dry run reports what they would do.
+package struct Executor {
+    private let machine: Machine
+    private let console: any SetupConsole
+    private var files: FileChanges
+
+    package init(machine: Machine, isDryRun: Bool, console: any SetupConsole) {
+        self.machine = machine
+        self.console = console
+        files = FileChanges(isDryRun: isDryRun)
+    }
+
+    /// Stops at the first step that fails.
+    package mutating func run(_ plan: [Step]) async throws {
+        for step in plan {
+            var summary = step.summary
+            if case .save(let path) = step { summary += " as \(FileChanges.savedName(of: path))" }
+            if let outcome = try await perform(step) { console.report(summary, outcome) }
+        }
+    }
+
+    /// Undoes the `directory` and `file` steps that have run.
+    package mutating func rollBack() throws { try files.rollBack() }
+
+    /// Nil for a step that is not worth reporting.
+    private mutating func perform(_ step: Step) async throws -> Outcome? {
+        switch step {
+        case .directory(let path, let mode):
+            _ = try files.createDirectory(path, mode: mode)
+            return nil
+        case .file(let path, let contents, let mode, let conflict):
+            return try files.write(contents, to: path, mode: mode, ifDifferent: conflict)
+        case .markedLine(let line, let path): return try files.setMarkedLine(line, in: path)
+        case .remove(let path): return try files.remove(path)
+        case .save(let path): return try files.save(path)
+        case .enable(let units): return try await systemctl(["enable"] + units)
+        case .start(let unit): return try await start(unit)
+        case .disable(let units): return try await systemctl(["disable", "--now"] + units)
+        case .confirm(let question, let details):
+            console.show(details)
+            if !files.isDryRun { try console.confirm(question) }
+            return nil
+        case .task(_, let work): return files.isDryRun ? .planned : try await work()
+        case .wait(let summary, let timeout, let obstacle):
+            return files.isDryRun ? .planned : try await Self.wait(until: summary, timeout, obstacle)
+        }
+    }
+
+    private func systemctl(_ arguments: [String]) async throws -> Outcome? {
+        guard machine.usesSystemd else { return nil }
+        guard !files.isDryRun else { return .planned }
+        try await Subprocess.output(of: ["systemctl"] + arguments)
+        return .done
+    }
+
+    private func start(_ unit: String) async throws -> Outcome? {
+        guard machine.usesSystemd else { return nil }
+        if files.hasChanges {
+            // A drop-in may be among the files.
+            _ = try await systemctl(["daemon-reload"])
+        } else if try await Subprocess.run(["systemctl", "is-active", unit]).succeeded {
+            return .unchanged
+        }
+        do {
+            return try await systemctl(["restart", unit])
+        } catch {
+            let log = try? await Subprocess.output(of: [
+                "journalctl", "-b", "-t", unit, "-p", "err", "-n", "1", "-o", "cat", "-q",
+            ])
+            let reason = log?.split(separator: "\n").first.map { " (\(PrintableText.clean(String($0), limit: 400)))" } ?? ""
+            throw SetupError(.unavailable, "\(unit) did not start\(reason); see journalctl -u \(unit), then repeat this command")
+        }
+    }
+
+    private static func wait(until summary: String, _ timeout: Duration, _ obstacle: () async -> String?) async throws -> Outcome
+    {
+        let deadline = ContinuousClock.now + timeout
+        while let reason = await obstacle() {
+            guard ContinuousClock.now < deadline else {
+                throw SetupError(
+                    .temporary,
+                    "timed out after \(DurationText.format(timeout)) waiting until \(summary): \(reason); "
+                        + "see gotunnelctl doctor, then repeat this command")
+            }
+            try await Task.sleep(for: .milliseconds(200))
+        }
+        return .done
+    }
+}

@@ -1,0 +1,122 @@
+import FoundationEssentials
+import Glibc
+import Identity
+
+/// Carries out the steps that change files, and remembers enough to undo what it wrote.
+struct FileChanges {
+    private enum Undo {
+        case removeDirectory(String)
+        case restore(String, bytes: [UInt8]?, mode: UInt32)
+    }
+
+    static let marker = " # added by gotunnelctl"
+
+    let isDryRun: Bool
+    private var undo: [Undo] = []
+    /// Whether a file was written or removed, or would have been in a dry run.
+    private(set) var hasChanges = false
+
+    init(isDryRun: Bool) { self.isDryRun = isDryRun }
+
+    static func exists(_ path: String) -> Bool {
+        var status = stat()
+        return lstat(path, &status) == 0
+    }
+
+    static func read(_ path: String) throws -> StateFile? { try StateFile.read(path, as: .open, maximumSize: 64 << 20) }
+
+    mutating func createDirectory(_ path: String, mode: UInt32) throws -> Outcome {
+        guard !path.isEmpty, !Self.exists(path) else { return .unchanged }
+        guard !isDryRun else { return .planned }
+        _ = try createDirectory(Self.parent(of: path), mode: 0o755)
+        // The umask must not hide the configuration from the service's user.
+        try Self.check(mkdir(path, mode) == 0 && chmod(path, mode) == 0, "create", path)
+        undo.append(.removeDirectory(path))
+        return .done
+    }
+
+    mutating func write(_ contents: String, to path: String, mode: UInt32, ifDifferent: Step.Conflict) throws -> Outcome {
+        let old = try Self.read(path)
+        if old?.text == contents { return .unchanged }
+        if old != nil, ifDifferent == .keep { return .skipped("kept the existing file") }
+        _ = try createDirectory(Self.parent(of: path), mode: 0o755)
+        let outcome = try change { try StateFile.write(Array(contents.utf8), to: path, mode: mode) }
+        if outcome == .done { undo.append(.restore(path, bytes: old?.bytes, mode: mode)) }
+        return outcome
+    }
+
+    mutating func setMarkedLine(_ line: String?, in path: String) throws -> Outcome {
+        let old = try Self.read(path)?.bytes ?? []
+        let new = Self.replacingMarkedLine(in: old, with: line)
+        guard new != old else { return .unchanged }
+        _ = try createDirectory(Self.parent(of: path), mode: 0o755)
+        return try change {
+            // In place: /etc/hosts is a mount point in containers, and has a security label elsewhere.
+            let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
+            try Self.check(descriptor >= 0, "write", path)
+            defer { close(descriptor) }
+            let isWritten = Glibc.write(descriptor, new, new.count) == new.count && ftruncate(descriptor, new.count) == 0
+            try Self.check(isWritten && fsync(descriptor) == 0, "write", path)
+        }
+    }
+
+    static func replacingMarkedLine(in bytes: [UInt8], with line: String?) -> [UInt8] {
+        let newline = UInt8(ascii: "\n")
+        var lines = bytes.split(separator: newline, omittingEmptySubsequences: false)
+        let wanted = line.map { ArraySlice(($0 + marker).utf8) }
+        lines.removeAll { $0 != wanted && $0.suffix(marker.utf8.count).elementsEqual(marker.utf8) }
+        if let wanted, !lines.contains(wanted) {
+            if lines.last?.isEmpty == true { lines.removeLast() }
+            lines += [wanted, []]
+        }
+        return Array(lines.joined(separator: [newline]))
+    }
+
+    mutating func remove(_ path: String) throws -> Outcome {
+        guard Self.exists(path) else { return .unchanged }
+        return try change { try Self.check((try? FileManager.default.removeItem(atPath: path)) != nil, "remove", path) }
+    }
+
+    /// The first of `PATH.saved`, `PATH.saved.2` and so on that is free.
+    static func savedName(of path: String) -> String {
+        var (name, number) = ("\(path).saved", 1)
+        while exists(name) {
+            number += 1
+            name = "\(path).saved.\(number)"
+        }
+        return name
+    }
+
+    mutating func save(_ path: String) throws -> Outcome {
+        guard Self.exists(path) else { return .unchanged }
+        return try change { try Self.check(rename(path, Self.savedName(of: path)) == 0, "rename", path) }
+    }
+
+    /// Undoes `createDirectory` and `write`, latest first.
+    mutating func rollBack() throws {
+        while let last = undo.popLast() {
+            switch last {
+            case .removeDirectory(let path): rmdir(path)
+            case .restore(let path, nil, _): unlink(path)
+            case .restore(let path, let bytes?, let mode): try StateFile.write(bytes, to: path, mode: mode)
+            }
+        }
+    }
+
+    private mutating func change(_ body: () throws -> Void) rethrows -> Outcome {
+        hasChanges = true
+        guard !isDryRun else { return .planned }
+        try body()
+        return .done
+    }
+
+    private static func parent(of path: String) -> String { String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)]) }
+
+    private static func check(_ succeeded: Bool, _ verb: String, _ path: String) throws(SetupError) {
+        guard !succeeded else { return }
+        let code = errno
+        throw SetupError(
+            code == EACCES || code == EPERM ? .denied : .unavailable, "cannot \(verb) \(path): \(String(cString: strerror(code)))"
+        )
+    }
+}

@@ -1,0 +1,78 @@
+/// One thing that a setup command does. A plan is a list of steps, and every step can be repeated safely.
+package enum Step: Sendable {
+    /// What to do about a file that exists with other contents.
+    package enum Conflict: Sendable {
+        /// The file is the operator's.
+        case keep
+        /// The file is gotunnel's own.
+        case replace
+    }
+
+    /// Creates a directory if it is missing. Missing parents get mode 0755.
+    case directory(String, mode: UInt32)
+    /// Writes a file atomically. Missing parents get mode 0755.
+    case file(String, contents: String, mode: UInt32, ifDifferent: Conflict)
+    /// Sets or removes gotunnel's one marked line in a file that belongs to the system, such as `/etc/hosts`.
+    case markedLine(String?, in: String)
+    /// Removes a file, or a directory with its contents.
+    case remove(String)
+    /// Renames a file of the operator's to `PATH.saved`, or to a numbered name if that exists.
+    case save(String)
+    /// Enables systemd units without starting them.
+    case enable([String])
+    /// Starts a service, or restarts it if an earlier step changed a file.
+    case start(String)
+    /// Stops and disables systemd units.
+    case disable([String])
+    /// Shows `details` and asks `question`; the command ends unless the operator agrees. A dry run only shows the details.
+    case confirm(question: String, details: String)
+    /// Anything else. The summary is imperative and in lower case: "apply the RBAC rules".
+    case task(String, @Sendable () async throws -> Outcome)
+    /// Polls until `obstacle` returns nil; its last result explains a timeout. The summary continues "wait until".
+    case wait(String, timeout: Duration, obstacle: @Sendable () async -> String?)
+
+    /// What the step does, as an imperative phrase. It never includes a file's contents.
+    package var summary: String {
+        switch self {
+        case .directory(let path, _): "create \(path)"
+        case .file(let path, _, _, _): "write \(path)"
+        case .markedLine(let line?, let path): "add \"\(line)\" to \(path)"
+        case .markedLine(nil, let path): "remove gotunnel's line from \(path)"
+        case .remove(let path): "remove \(path)"
+        case .save(let path): "save \(path)"
+        case .enable(let units): "enable \(units.joined(separator: " and "))"
+        case .start(let unit): "start \(unit)"
+        case .disable(let units): "stop and disable \(units.joined(separator: " and "))"
+        case .confirm(let question, _): question
+        case .task(let summary, _): summary
+        case .wait(let summary, _, _): "wait until \(summary)"
+        }
+    }
+}
+
+/// What became of a step.
+package enum Outcome: Sendable, Equatable {
+    case done
+    /// There was nothing to do.
+    case unchanged
+    /// It was left undone for the given reason, and the command continues.
+    case skipped(String)
+    /// It would be done, but this is a dry run.
+    case planned
+}
+
+/// Steps that an integration adds to a plan, around the point where the daemon is started or stopped.
+package struct ExtraSteps: Sendable {
+    /// Before anything is changed: checks and confirmations.
+    package var first: [Step]
+    /// Just before the daemon is started or stopped.
+    package var before: [Step]
+    /// Once the daemon works, or has stopped. Omitted if the operator has yet to start it.
+    package var after: [Step]
+
+    package init(first: [Step] = [], before: [Step] = [], after: [Step] = []) {
+        self.first = first
+        self.before = before
+        self.after = after
+    }
+}
