@@ -1,0 +1,40 @@
+# shellcheck shell=bash
+# What scripts/make-deb and scripts/make-tarball share. They run in the root of the checkout, and define fail.
+
+programs=${GOTUNNEL_PROGRAMS:-bin}
+# The time in the packages is that of the last commit, so that the same programs give the same packages.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
+export SOURCE_DATE_EPOCH
+
+# select_components [COMPONENT...]: sets $components to common and these; without arguments, to all.
+select_components() {
+    local component
+    for component in "$@"; do
+        [[ $component =~ ^(common|server|client|chaos)$ ]] || fail 64 "unknown component '$component'; use server, client or chaos"
+    done
+    components=(common)
+    for component in server client chaos; do
+        if [[ $# == 0 || " $* " == *" $component "* ]]; then components+=("$component"); fi
+    done
+    [[ -x $programs/gotunnelctl ]] || fail 69 "$programs/gotunnelctl is missing. Build it first:  make build"
+}
+
+# Prints $VERSION, or else the version of the programs. Unless git says that this is a tagged release, "+N.gCOMMIT" follows, where
+# N counts the commits since the last tag, so that a later commit gives a newer version.
+package_version() {
+    local version=${VERSION:-} described
+    if [[ -z $version ]]; then
+        version=$("$programs/gotunnelctl" --version) || fail 69 "$programs/gotunnelctl does not run"
+        version=${version##* }
+        if git rev-parse --git-dir >/dev/null 2>&1; then
+            described=$(git describe --tags --long --dirty=.dirty 2>/dev/null) \
+                || described="-$(git rev-list --count HEAD)-g$(git describe --always --dirty=.dirty)"
+            # TAG-N-gCOMMIT, where the tag may contain hyphens.
+            if [[ $described =~ -([0-9]+)-(g[0-9a-f]+(\.dirty)?)$ && ( ${BASH_REMATCH[1]} != 0 || -n ${BASH_REMATCH[3]} ) ]]; then
+                version+="+${BASH_REMATCH[1]}.${BASH_REMATCH[2]}"
+            fi
+        fi
+    fi
+    [[ $version =~ ^[0-9][A-Za-z0-9.+~-]*$ ]] || fail 64 "VERSION: '$version' is not a version such as 0.2.1"
+    printf '%s\n' "$version"
+}
