@@ -28,6 +28,8 @@ package struct AdminClient: Sendable {
 
     /// The stream list of a very busy server takes tens of megabytes.
     private static let maximumResponse = 256 * 1024 * 1024
+    /// How long a daemon waits for its leader.
+    private static let leaderTimeout = Duration.seconds(15)
 
     package init(socket: String, timeout: Duration = .seconds(20)) {
         self.socket = socket
@@ -96,6 +98,23 @@ package struct AdminClient: Sendable {
         }
     }
 
+    package func enrolment() async throws -> EnrolmentList { try await get("/v1/enrolment") }
+
+    package func invite(_ request: InviteRequest) async throws -> InviteResult {
+        try await post("/v1/enrolment/invite", request, timeout: timeout + Self.leaderTimeout)
+    }
+
+    package func revoke(_ name: String) async throws -> ActionResult {
+        try await post("/v1/enrolment/revoke", RevokeRequest(name: name), timeout: timeout + Self.leaderTimeout)
+    }
+
+    package func exportEnrolment() async throws -> EnrolmentBackup { try await post("/v1/enrolment/export") }
+
+    /// Takes one write to the cluster for every 32 workers.
+    package func importEnrolment(_ backup: EnrolmentBackup) async throws -> ActionResult {
+        try await post("/v1/enrolment/import", backup, timeout: .seconds(3_600))
+    }
+
     /// The unparsed body of a GET, for `--json` and `/metrics`.
     package func raw(_ path: String) async throws -> [UInt8] {
         try await request(path, .GET, body: nil, timeout: timeout)
@@ -105,11 +124,11 @@ package struct AdminClient: Sendable {
         try Self.decode(await raw(path))
     }
 
-    private func post(_ path: String) async throws -> ActionResult {
+    private func post<Value: Decodable>(_ path: String) async throws -> Value {
         try Self.decode(await request(path, .POST, body: nil, timeout: timeout))
     }
 
-    private func post(_ path: String, _ body: some Encodable, timeout: Duration) async throws -> ActionResult {
+    private func post<Value: Decodable>(_ path: String, _ body: some Encodable, timeout: Duration) async throws -> Value {
         try Self.decode(await request(path, .POST, body: AdminJSON.encode(body), timeout: timeout))
     }
 

@@ -28,6 +28,7 @@ package protocol AdminSource: Sendable {
     func move(client: String, to peer: String) async throws -> ActionResult
     /// Bootstraps the cluster, or changes its voters or leader. Returns when done; throws 504 if no leader answers.
     func administer(_ change: ClusterChange) async throws -> ActionResult
+    func enrolment() throws -> any AdminEnrolment
 }
 
 /// An operator's change to the cluster.
@@ -63,6 +64,10 @@ extension AdminSource {
 
     package func administer(_ change: ClusterChange) async throws -> ActionResult {
         throw AdminError.notSupported("this process belongs to no cluster")
+    }
+
+    package func enrolment() throws -> any AdminEnrolment {
+        throw AdminError.notSupported("only servers enrol machines; run this on a controller")
     }
 }
 

@@ -43,6 +43,7 @@ struct AdminRoutes {
         get("/v1/clients", router) { try await source.clients() }
         get("/v1/exposures", router) { try await source.exposures() }
         get("/v1/routes", router) { try await source.routes() }
+        get("/v1/enrolment", router) { try source.enrolment().list() }
         let (limit, limiter) = (limits.answer, ResponseLimiter())
         router.get("/v1/streams") { _, _ in
             let permit = try limiter.take()
@@ -87,6 +88,7 @@ struct AdminRoutes {
             return try await source.openTest(target: target)
         }
         addClusterActions(to: router)
+        addEnrolmentActions(to: router)
         addLifecycle(to: router)
     }
 
@@ -127,6 +129,28 @@ struct AdminRoutes {
         }
     }
 
+    /// No timeout here: the daemon bounds its wait for a leader.
+    private func addEnrolmentActions(to router: Router<Context>) {
+        let source = source
+        let missing = AdminError(400, "missing body: expected a JSON object")
+        post("/v1/enrolment/invite", router) { request, _ in
+            guard let body = try await body(InviteRequest.self, of: request) else { throw missing }
+            return try await source.enrolment().invite(body)
+        }
+        post("/v1/enrolment/revoke", router) { request, _ in
+            guard let body = try await body(RevokeRequest.self, of: request) else { throw missing }
+            return try await source.enrolment().revoke(body.name)
+        }
+        // A POST, so that the read-only TCP address does not serve the keys.
+        post("/v1/enrolment/export", router) { _, _ in try source.enrolment().export() }
+        post("/v1/enrolment/import", router) { request, _ in
+            guard let body = try await body(EnrolmentBackup.self, in: request.body, limit: EnrolmentBackup.sizeLimit) else {
+                throw missing
+            }
+            return try await source.enrolment().restore(body)
+        }
+    }
+
     private func serverName(in request: Request) async throws -> String {
         guard let name = try await body(ServerRequest.self, of: request)?.server else {
             throw AdminError(400, "missing server: expected a body of the form {\"server\": \"NAME\"}")
@@ -143,7 +167,7 @@ struct AdminRoutes {
 
     private func post(
         _ path: RouterPath, _ router: Router<Context>,
-        _ act: @escaping @Sendable (Request, Context) async throws -> ActionResult
+        _ act: @escaping @Sendable (Request, Context) async throws -> some Encodable
     ) {
         let allowed = allowsActions
         router.post(path) { request, context in
@@ -159,12 +183,13 @@ struct AdminRoutes {
         try await body(type, in: request.body)
     }
 
-    private func body<Body: Decodable>(_ type: Body.Type, in source: RequestBody) async throws -> Body? {
+    private func body<Body: Decodable>(_ type: Body.Type, in source: RequestBody, limit: Int? = nil) async throws -> Body? {
+        let limit = limit ?? limits.body
         let bytes: ByteBuffer
         do {
-            bytes = try await source.collect(upTo: limits.body)
+            bytes = try await source.collect(upTo: limit)
         } catch is NIOTooManyBytesError {
-            throw AdminError(413, "the body is larger than \(limits.body) bytes")
+            throw AdminError(413, "the body is larger than \(limit) bytes")
         }
         guard bytes.readableBytes > 0 else { return nil }
         do {

@@ -5,7 +5,7 @@ import TunnelWire
 package protocol ClusterEngine: Sendable {
     /// Returns at once. Inputs are handled in the order of the calls.
     func post(_ input: ClusterInput)
-    /// Asks the leader to change the voters or hand over. Throws `ClusterError`.
+    /// Asks the leader to change the voters or the records, or to hand over. Throws `ClusterError`.
     func administer(_ command: ClusterCommand) async throws -> RequestOutcome
     /// Returns when this server may drain, which one server does at a time. Throws `ClusterError`.
     func requestDrainTurn() async throws
@@ -41,6 +41,8 @@ package enum ClusterUpdate: Sendable {
     case leadershipChanged(Leadership)
     /// All assigned ports, after a change.
     case portsChanged([MappedPort])
+    /// Committed changes of the records. The stored ones are reported at the start.
+    case recordsChanged(RecordChanges)
     /// Stop listening on the port that was assigned under this fencing token, then post `unbound`.
     case unbind(UInt16, token: Ballot)
     case answered(id: UInt64, RequestOutcome)

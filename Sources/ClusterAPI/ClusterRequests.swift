@@ -79,7 +79,7 @@ package struct MappedPort: Hashable, Sendable {
     }
 }
 
-/// An operator's change to the voter set or the leadership.
+/// A change to the voter set, the leadership or the records.
 package enum ClusterCommand: Equatable, Sendable {
     /// Bootstraps the cluster with the members that are linked now, without waiting for all configured peers. Only on a server
     /// that belongs to no cluster yet, and only once for each cluster.
@@ -91,6 +91,9 @@ package enum ClusterCommand: Equatable, Sendable {
     case forgetVoter(ServerName)
     /// Transfers leadership to this voter, or to any if nil.
     case transfer(ServerName?)
+    /// Applies all writes if every record is as expected, and none otherwise. Also succeeds if every record already has the new
+    /// value, so that it can be retransmitted.
+    case write([RecordWrite])
 }
 
 /// The outcome of a request to the leader.
@@ -100,6 +103,8 @@ package enum RequestOutcome: Equatable, Sendable {
     case done
     /// Rejected, as any leader would; the reason is for display.
     case refused(String)
+    /// A record was not as a write expected.
+    case conflict
 
     package func write(into buffer: inout ByteBuffer) {
         switch self {
@@ -110,6 +115,7 @@ package enum RequestOutcome: Equatable, Sendable {
         case .refused(let reason):
             buffer.writeInteger(UInt8(3))
             buffer.writeWireText(reason)
+        case .conflict: buffer.writeInteger(UInt8(4))
         }
     }
 
@@ -118,6 +124,7 @@ package enum RequestOutcome: Equatable, Sendable {
         case 1: self = .assigned(try MappedPort(reading: &buffer))
         case 2: self = .done
         case 3: self = .refused(try buffer.readWireText("reason"))
+        case 4: self = .conflict
         case let kind: throw WireError(.malformed, "unknown outcome \(kind)")
         }
     }

@@ -18,8 +18,11 @@ package struct PeerIdentity: Equatable, Sendable {
     package var id: WireID
     /// The id of its process.
     package var instance: WireID
+    /// False for version 0.1.0.
+    package var storesRecords: Bool
 
-    package init(name: ServerName, id: WireID, instance: WireID) {
+    package init(name: ServerName, id: WireID, instance: WireID, storesRecords: Bool = true) {
+        self.storesRecords = storesRecords
         self.name = name
         self.id = id
         self.instance = instance
@@ -80,6 +83,7 @@ package enum ClusterAction: Sendable {
     case leadershipChanged(Leadership)
     /// All assigned ports, after a change.
     case portsChanged([MappedPort])
+    case recordsChanged(RecordChanges)
     /// Stop listening on the port that was assigned under this token, then report `unbound`.
     case unbind(UInt16, token: Ballot)
     case answered(id: UInt64, RequestOutcome)

@@ -71,12 +71,26 @@ extension ClusterNode {
     mutating func administer(
         _ id: UInt64, _ command: ClusterCommand, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
+        if case .write = command, let obstacle = self.obstacleToRecords {
+            return self.actions.append(.answered(id: id, .refused(obstacle)))
+        }
         guard command == .bootstrap else { return self.request(id, .command(self.meant(by: command)), now, &rng) }
         guard self.assignments.state.voters.epoch == 0 else {
             return self.actions.append(.answered(id: id, .refused("this server already belongs to a cluster")))
         }
         self.bootstrap = (Electorate.BootstrapPeers(count: self.linked.count + 1, digest: 0), id, now + .seconds(10))
         self.perform(self.election.campaignNow(self.electorate, now: now, rng: &rng), now, &rng)
+    }
+
+    /// Why the first record cannot be written yet: a server of version 0.1.0 could not read the state any more.
+    private var obstacleToRecords: String? {
+        guard self.assignments.state.records == nil else { return nil }
+        let present = self.members.filter { $0.state != .dead && $0.state != .left }.map(\.name)
+        let others = Set(present + self.assignments.state.voters.voters.map(\.name)).subtracting([self.configuration.name])
+        guard let name = others.sorted().first(where: { self.linked[$0]?.storesRecords != true }) else { return nil }
+        return self.isReachable(name)
+            ? "the server \(name) runs version 0.1.0, which has no enrolment: upgrade it first"
+            : "the server \(name) is not connected, so its version is unknown: start it, or run gotunnelctl cluster remove \(name)"
     }
 
     /// Turns the removal of a server that is already removed into `forgetVoter`. This must be decided here: the leader cannot

@@ -35,6 +35,7 @@ package struct ClusterNode: Sendable {
     var hasLeft = false
     private var announced: Leadership?
     private var announcedPorts: (settled: Ballot, isCurrent: Bool)?
+    private var announcedRecords = Records()
     var actions: [ClusterAction] = []
 
     /// - Parameter stored: the state of the previous run; nil for an empty disk.
@@ -191,7 +192,7 @@ package struct ClusterNode: Sendable {
         case .unlinked(let name, _): self.linked[name] = nil
         case .set(let key, let record): self.set(key, record, now)
         case .request(let id, let request): self.requests.add(id, .port(request), now)
-        case .administer(let id, .bootstrap):
+        case .administer(let id, .bootstrap), .administer(let id, .write):
             self.actions.append(.answered(id: id, .refused("this server is still starting: try again")))
         case .administer(let id, let command): self.requests.add(id, .command(self.meant(by: command)), now)
         case .requestDrain(let id): self.requests.add(id, .drain, now)
@@ -235,7 +236,7 @@ package struct ClusterNode: Sendable {
 
     // MARK: Reporting
 
-    /// Reports changes of the leadership and the ports.
+    /// Reports changes of the leadership, the ports and the records.
     private mutating func announce() {
         let leadership = self.leadership
         if leadership != self.announced {
@@ -246,6 +247,11 @@ package struct ClusterNode: Sendable {
         if self.announcedPorts.map({ $0 != ports }) ?? true {
             self.announcedPorts = ports
             self.actions.append(.portsChanged(self.assignments.ports))
+            let records = self.assignments.settled.records ?? [:]
+            if records != self.announcedRecords {
+                self.actions.append(.recordsChanged(records.changes(since: self.announcedRecords)))
+            }
+            self.announcedRecords = records
         }
     }
 

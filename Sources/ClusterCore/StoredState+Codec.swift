@@ -16,7 +16,7 @@ extension StoredState {
         return buffer
     }
 
-    package init(decoding buffer: ByteBuffer) throws(WireError) {
+    package init(decoding buffer: ByteBuffer, hasRecords: Bool = false) throws(WireError) {
         var buffer = buffer
         self.init(
             generation: try buffer.readWire(UInt64.self, "generation"), term: try buffer.readWire(UInt64.self, "term"))
@@ -24,7 +24,7 @@ extension StoredState {
         self.votedFor = hasVote ? try Voter(reading: &buffer) : nil
         self.ballot = try Ballot(reading: &buffer)
         self.settled = try Ballot(reading: &buffer)
-        self.state = try AssignmentState(reading: &buffer)
+        self.state = try AssignmentState(reading: &buffer, hasRecords: hasRecords)
         guard buffer.readableBytes == 0 else { throw WireError(.malformed, "\(buffer.readableBytes) trailing bytes") }
         guard self.ballot.term <= self.term, self.settled <= self.ballot else {
             throw WireError(.malformed, "the ballot is ahead of the term, or behind the committed ballot")

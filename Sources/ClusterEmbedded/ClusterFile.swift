@@ -10,10 +10,12 @@ import TunnelWire
 /// Layout, integers big-endian: the line `gotunnel cluster state 1`, the installation id (16 bytes), the voter id (16 bytes), the
 /// server name with a u8 length prefix, the record length (u32), the record, and a SHA-256 of everything before it.
 ///
+/// Format 2 appends the replicated records to the record. It is written only once there are any, so that version 0.1.0 can read
+/// the file until then.
+///
 /// The voter id is created with the file, so a server that loses the file loses its vote, even if all other state is intact.
 package struct ClusterFile: Sendable {
     private static let magic = "gotunnel cluster state "
-    private static let version = "1"
     /// The largest file that is read, in bytes: more than an assignment of every port would take.
     private static let maximumSize = 64 << 20
 
@@ -41,20 +43,21 @@ package struct ClusterFile: Sendable {
         guard firstLine.hasPrefix(Self.magic), firstLine != Self.magic else {
             throw self.damaged("has an invalid header")
         }
-        guard firstLine == Self.magic + Self.version else {
+        let format = firstLine.dropFirst(Self.magic.count)
+        guard format == "1" || format == "2" else {
             throw IdentityProblem(
-                .damaged, at: self.path, "was written by another version (format \(firstLine.dropFirst(Self.magic.count)))",
+                .damaged, at: self.path, "was written by another version (format \(format))",
                 hint: "start the version that wrote it, or a newer one")
         }
         guard file.bytes.count >= 32, let body = buffer.readSlice(length: file.bytes.count - 32),
             let checksum = buffer.readBytes(length: 32),
             Digest.sha256(body.readableBytesView) == checksum
         else { throw self.damaged("is truncated or corrupt (checksum mismatch)") }
-        return try self.decode(body, after: firstLine.utf8.count + 1, mayBeRenamed)
+        return try self.decode(body, after: firstLine.utf8.count + 1, hasRecords: format == "2", mayBeRenamed)
     }
 
     private func decode(
-        _ body: ByteBuffer, after start: Int, _ mayBeRenamed: Bool
+        _ body: ByteBuffer, after start: Int, hasRecords: Bool, _ mayBeRenamed: Bool
     ) throws(IdentityProblem) -> (id: WireID, state: StoredState) {
         var body = body
         body.moveReaderIndex(forwardBy: start)
@@ -65,7 +68,7 @@ package struct ClusterFile: Sendable {
             let name = try body.readWireName("server name")
             let length = Int(try body.readWire(UInt32.self, "record length"))
             guard let record = body.readSlice(length: length) else { throw WireError(.malformed, "the record is truncated") }
-            found = (installation, id, name, try StoredState(decoding: record))
+            found = (installation, id, name, try StoredState(decoding: record, hasRecords: hasRecords))
         } catch {
             throw self.damaged("has invalid contents (\(error.detail))")
         }
@@ -99,7 +102,7 @@ package struct ClusterFile: Sendable {
     /// Replaces the file atomically and syncs it before returning.
     /// - Parameter id: the voter id that belongs to this state.
     package func write(_ state: StoredState, id: WireID) throws(IdentityProblem) {
-        var buffer = ByteBuffer(string: "\(Self.magic)\(Self.version)\n")
+        var buffer = ByteBuffer(string: "\(Self.magic)\(state.state.records == nil ? 1 : 2)\n")
         self.installation.write(into: &buffer)
         id.write(into: &buffer)
         buffer.writeWireName(self.name)

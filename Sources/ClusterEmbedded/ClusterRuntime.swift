@@ -128,7 +128,9 @@ final class ClusterRuntime {
     private func perform(_ action: ClusterAction) {
         switch action {
         case .send(let message, let name): self.send(message, to: name)
-        case .store(let state, let ticket): self.disk?.write(state, ticket: ticket)
+        case .store(let state, let ticket):
+            self.disk?.write(state, ticket: ticket)
+            self.links.requiresRecords = state.state.records != nil
         case .dial(let name): self.links.dialNow(name)
         case .memberChanged(let member):
             self.note(member)
@@ -150,6 +152,7 @@ final class ClusterRuntime {
         case .portsChanged(let ports):
             self.statistics.assignments = ports.count
             self.onUpdate(.portsChanged(ports))
+        case .recordsChanged(let changes): self.onUpdate(.recordsChanged(changes))
         case .entryChanged(let owner, let key, let record): self.onUpdate(.entryChanged(owner: owner, key, record))
         case .unbind(let port, let token): self.onUpdate(.unbind(port, token: token))
         case .challenge(let client, let instance): self.onUpdate(.challenge(client: client, instance: instance))

@@ -21,6 +21,8 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     private let logger: Logger
     private let dialer: () -> PeerDialer
     var onEvent: ((ClusterEvent) -> Void)?
+    /// The state has records, so peers of version 0.1.0 are refused. One that is linked disconnects at the first record.
+    var requiresRecords = false
     private var dials = ControlDials()
     private var active: [ServerName: [ActiveLink]] = [:]
     /// The worst ending among a peer's links, kept until its last link has ended.
@@ -87,12 +89,15 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     /// One dialled link to each peer is enough.
     private func rejection(to peer: Hello) -> Close? {
         let has = self.active[peer.name]?.contains { $0.address != nil && $0.link.peer.instance == peer.instance } ?? false
-        return has ? Close(.superseded, "a control link already exists") : self.nameConflict(of: peer)
+        return has ? Close(.superseded, "a control link already exists") : self.objection(to: peer)
     }
 
-    /// Rejects a server whose name is already linked with another state directory. A server that lost its disk is accepted as
-    /// soon as the links of its previous process are gone.
-    private func nameConflict(of peer: Hello) -> Close? {
+    /// Rejects a server that cannot store the state, or whose name is already linked with another state directory. A server that
+    /// lost its disk is accepted as soon as the links of its previous process are gone.
+    private func objection(to peer: Hello) -> Close? {
+        if self.requiresRecords, !peer.supportsEnrolment {
+            return Close(.forbidden, "this cluster uses enrolment, which \(peer.name) does not support: upgrade it")
+        }
         let isTaken = self.active[peer.name]?.contains { $0.link.peer.installation != peer.installation } ?? false
         return isTaken ? Close(.forbidden, "two servers are called \(peer.name): give each a unique name") : nil
     }
@@ -133,7 +138,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
 
     func control(link: PeerLink, from peer: AuthenticatedPeer) {
         guard !self.isStopped else { return link.close(Close(.shutdown, "the server is stopping")) }
-        if let rejection = self.nameConflict(of: link.peer) {
+        if let rejection = self.objection(to: link.peer) {
             self.refuse(link, rejection)
             return
         }
@@ -169,7 +174,10 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         self.endings[peer.name] = nil
         if isFirst {
             self.logger.info("peer is linked", metadata: ["peer": "\(peer.name)", "address": "\(new.link.remoteAddress)"])
-            self.onEvent?(.linked(PeerIdentity(name: peer.name, id: peer.installation, instance: peer.instance)))
+            self.onEvent?(
+                .linked(
+                    PeerIdentity(
+                        name: peer.name, id: peer.installation, instance: peer.instance, storesRecords: peer.supportsEnrolment)))
         }
         new.link.start(self)
     }

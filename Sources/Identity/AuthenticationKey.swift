@@ -7,19 +7,22 @@ package enum KeyPurpose: Sendable, Equatable {
     case clientToken
     /// Mutual authentication of two servers.
     case clusterSecret
+    /// Mutual authentication of a joining machine and a server.
+    case invitation
 
     /// The `info` of HKDF.
     var label: String {
         switch self {
         case .clientToken: "gotunnel/1 client token"
         case .clusterSecret: "gotunnel/1 cluster secret"
+        case .invitation: "gotunnel/1 invitation"
         }
     }
 }
 
 /// The keys of one token for one purpose, derived by HKDF-SHA-256 (RFC 5869) without a salt; 32 bytes, `info` = the
 /// purpose's label.
-package struct AuthenticationKey: Sendable {
+package struct AuthenticationKey: Sendable, Equatable {
     package let tokenID: String
     let proofKey: SymmetricKey
 
@@ -30,8 +33,20 @@ package struct AuthenticationKey: Sendable {
     init(tokenID: String, material: SymmetricKey, purpose: KeyPurpose) {
         self.tokenID = tokenID
         self.proofKey = HKDF<SHA256>.deriveKey(
-            inputKeyMaterial: material, info: Array(purpose.label.utf8), outputByteCount: 32)
+            inputKeyMaterial: material, info: Array(purpose.label.utf8), outputByteCount: Self.length)
     }
+
+    /// In bytes.
+    package static let length = 32
+
+    /// A key that `reveal` returned.
+    package init(tokenID: String, revealed: [UInt8]) {
+        self.tokenID = tokenID
+        self.proofKey = SymmetricKey(data: revealed)
+    }
+
+    /// The key itself, for the cluster's records: it authenticates as well as the token does.
+    package func reveal() -> [UInt8] { proofKey.withUnsafeBytes { Array($0) } }
 }
 
 /// A secret known only to the two ends of a session. A new link must prove it to resume the session.

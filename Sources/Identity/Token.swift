@@ -63,6 +63,9 @@ package struct Token: Sendable {
     /// Whether both hold the same secret, whatever their ids. Constant-time.
     package func hasSameSecret(as other: Token) -> Bool { material == other.material }
 
+    /// Whether `text` has the form of an id.
+    package static func isID(_ text: String) -> Bool { text.utf8.count == idDigits && Hex.isOnlyDigits(text) }
+
     private static let prefix = "gt1_"
     private static let idDigits = 8
     private static let secretDigits = 64

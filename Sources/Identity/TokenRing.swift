@@ -88,6 +88,13 @@ package struct TokenCandidate: Sendable {
     }
 }
 
+extension TokenCandidate {
+    /// A key that is in no ring. It is bound to the name under which it was found.
+    package init(_ key: AuthenticationKey) {
+        self.init(key: key, holder: TokenHolder(key: key, clients: [.any], label: nil))
+    }
+}
+
 /// A token that the other end has proved to hold. Only now may the acceptor use its key.
 package struct VerifiedToken: Sendable {
     fileprivate let holder: TokenHolder

@@ -51,7 +51,8 @@ final class ServerLoop {
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
             isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         self.sessions = SessionTable(
-            instance: shared.instance, admission: shared.admission, missing: shared.missing, refusals: shared.refusals,
+            instance: shared.instance, admission: shared.admission, enrolment: shared.enrolment, missing: shared.missing,
+            refusals: shared.refusals,
             environment: environment,
             ClientSession.Dependencies(
                 rules: rules, services: shared.services, servers: shared.servers, routing: shared.routing, directory: directory,

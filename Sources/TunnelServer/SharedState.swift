@@ -23,6 +23,7 @@ final class SharedState: Sendable {
     let logger: Logger
     let refusals: RefusalLog
     let admission = Admission()
+    let enrolment = EnrolmentStore()
     let missing = MissingClients()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()

@@ -46,6 +46,10 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     // A control link between servers (unsequenced, stream 0)
     package static let cluster = FrameType(rawValue: 0x60)
 
+    // A request link (unsequenced, stream 0)
+    package static let request = FrameType(rawValue: 0x61)
+    package static let response = FrameType(rawValue: 0x62)
+
     // The handshake (unsequenced, stream 0)
     package static let hello = FrameType(rawValue: 0x50)
     package static let proof = FrameType(rawValue: 0x51)
@@ -54,7 +58,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     /// The largest payload a frame of this type may have.
     package var payloadLimit: Int {
         switch self {
-        case .data: Limits.framePayload
+        case .data, .request, .response: Limits.framePayload
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .gossip, .cluster: Limits.framePayload
         case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move: Limits.streamControl
         case .ack, .ping, .pong, .close, .quickAck: Limits.unsequenced
@@ -68,7 +72,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         switch self {
         case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset: true
         case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .gossip, .cluster: true
-        case .routes, .node, .dead, .elsewhere: true
+        case .routes, .node, .dead, .elsewhere, .request, .response: true
         case .ack, .ping, .pong, .close, .quickAck, .hello, .proof, .welcome: true
         default: false
         }

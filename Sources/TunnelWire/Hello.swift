@@ -84,6 +84,10 @@ package enum HelloCapability {
     package static let controlLink: UInt64 = 1
     /// The sender understands ROUTES, NODE, DEAD and ELSEWHERE, streams to addresses, and the registry's records of routes.
     package static let routing: UInt64 = 2
+    /// The sender serves request links and stores the cluster's records.
+    package static let enrolment: UInt64 = 4
+    /// Set by a dialer to ask for a request link, which carries one REQUEST and no session.
+    package static let requestLink: UInt64 = 8
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.
@@ -178,6 +182,10 @@ package struct Hello: WirePayload, Equatable {
 
     /// Whether the dialer is a server and wants a control link.
     package var isControlLink: Bool { self.role == .server && self.capabilities & HelloCapability.controlLink != 0 }
+
+    package var isRequestLink: Bool { self.capabilities & HelloCapability.requestLink != 0 }
+
+    package var supportsEnrolment: Bool { self.capabilities & HelloCapability.enrolment != 0 }
 
     package var supportsRouting: Bool { self.capabilities & HelloCapability.routing != 0 }
 

@@ -26,6 +26,6 @@ struct GotunnelCtl: AsyncParsableCommand {
                     Drain.self, Undrain.self, Reload.self, Upgrade.self, Stop.self, Evict.self, Move.self, Release.self,
                     ClusterCommands.self,
                 ]),
-            CommandGroup(name: "Setup", subcommands: [TokenCommand.self, PKI.self, Config.self]),
+            CommandGroup(name: "Setup", subcommands: [EnrolmentCommands.self, TokenCommand.self, PKI.self, Config.self]),
         ])
 }

@@ -19,6 +19,9 @@ extension AssignmentState {
             self.retired.subtract(voters.voters.map(\.name))
             self.voters = voters
         case .forget(let name): self.retired.remove(name)
+        case .record(let key, let value):
+            if self.records == nil { self.records = [:] }
+            self.records?[key] = value
         case .bootstrap(let cluster, let voters):
             self.cluster = cluster
             self.voters = voters

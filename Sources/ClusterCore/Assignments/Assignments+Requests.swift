@@ -87,7 +87,7 @@ extension Assignments {
 
     /// Answers from the existing state, but only once a quorum has confirmed the leadership after the request arrived (Raft's
     /// ReadIndex).
-    private func tell(
+    func tell(
         _ outcome: RequestOutcome, _ waiter: inout LeadingAssignments.Waiter, _ confirmed: UInt64, _ context: AssignmentsContext,
         _ work: inout Batch
     ) -> Bool {
@@ -162,6 +162,7 @@ extension Assignments {
             work.add(.voters(rest))
             work.answerLater(waiter, .done)
         case .forgetVoter(let name): return self.forget(name, &waiter, confirmed, context, &work)
+        case .write(let writes): return self.write(writes, &waiter, confirmed, context, &work)
         case .bootstrap: work.answer(waiter, .refused("this server already belongs to a cluster"))
         case .transfer: work.answer(waiter, .refused("a leadership transfer is not an assignment change"))
         }
@@ -235,6 +236,7 @@ struct Batch {
     var awaited: Set<UInt16> = []
     private(set) var changesVoters = false
     private var touched: Set<UInt16> = []
+    private(set) var touchedRecords: Set<String> = []
     var mutation = Mutation(nil)
 
     private var ports: [GrantHolder: UInt16] = [:]
@@ -269,6 +271,7 @@ struct Batch {
             self.ports[GrantHolder(grant)] = port
         case .end(let port, _), .free(let port, _): self.touched.insert(port)
         case .voters, .bootstrap: self.changesVoters = true
+        case .record(let key, _): self.touchedRecords.insert(key)
         case .forget: break
         }
     }

@@ -2,7 +2,7 @@ import ClusterAPI
 import NIOCore
 import TunnelWire
 
-/// The replicated state: the voters and the assigned ports.
+/// The replicated state: the voters, the assigned ports and the records.
 package struct AssignmentState: Equatable, Sendable {
     /// Created at the bootstrap; nil before.
     package var cluster: WireID?
@@ -13,6 +13,8 @@ package struct AssignmentState: Equatable, Sendable {
     package var grants: [UInt16: PortGrant]
     /// When each port was last freed; the one that has been free for longest is assigned first.
     package var rested: [UInt16: Ballot]
+    /// Nil until the first is written, and never again. Until then the encoding is the one that version 0.1.0 reads.
+    package var records: Records?
 
     package init() {
         self.cluster = nil
@@ -38,9 +40,15 @@ package struct AssignmentState: Equatable, Sendable {
             buffer.writeInteger(port)
             freed.write(into: &buffer)
         }
+        guard let records = self.records else { return }
+        buffer.writeInteger(UInt32(records.count))
+        for (key, value) in records.sorted(by: { $0.key < $1.key }) {
+            buffer.writeRecordKey(key)
+            buffer.writeRecordValue(value)
+        }
     }
 
-    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+    package init(reading buffer: inout ByteBuffer, hasRecords: Bool = false) throws(WireError) {
         self.cluster = try buffer.readOptionalID()
         self.voters = try VoterSet(reading: &buffer)
         self.retired = []
@@ -57,6 +65,13 @@ package struct AssignmentState: Equatable, Sendable {
             let port = try buffer.readWire(UInt16.self, "port")
             self.rested[port] = try Ballot(reading: &buffer)
         }
+        guard hasRecords else { return }
+        var records = Records()
+        for _ in 0..<(try buffer.readWire(UInt32.self, "record count")) {
+            let key = try buffer.readRecordKey()
+            records[key] = try buffer.readRecordValue()
+        }
+        self.records = records
     }
 }
 
@@ -111,6 +126,8 @@ package enum AssignmentChange: Equatable, Sendable {
     case bootstrap(WireID, VoterSet)
     /// A former voter is permanently gone, and is no longer waited for.
     case forget(ServerName)
+    /// Nil deletes it.
+    case record(String, [UInt8]?)
 
     package func write(into buffer: inout ByteBuffer) {
         switch self {
@@ -136,6 +153,10 @@ package enum AssignmentChange: Equatable, Sendable {
         case .forget(let name):
             buffer.writeInteger(UInt8(6))
             buffer.writeWireName(name)
+        case .record(let key, let value):
+            buffer.writeInteger(UInt8(7))
+            buffer.writeRecordKey(key)
+            buffer.writeRecordValue(value)
         }
     }
 
@@ -147,6 +168,7 @@ package enum AssignmentChange: Equatable, Sendable {
         case 4: self = .voters(try VoterSet(reading: &buffer))
         case 5: self = .bootstrap(try WireID(reading: &buffer), try VoterSet(reading: &buffer))
         case 6: self = .forget(try buffer.readWireName("server"))
+        case 7: self = .record(try buffer.readRecordKey(), try buffer.readRecordValue())
         case let kind: throw WireError(.malformed, "unknown kind of change \(kind)")
         }
     }

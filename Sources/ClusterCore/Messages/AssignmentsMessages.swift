@@ -37,7 +37,7 @@ package enum AssignmentsMessage: Equatable, Sendable {
             buffer.writeInteger(UInt8(1))
             buffer.writeInteger(term)
         case .fetched(let term, let ballot, let state):
-            buffer.writeInteger(UInt8(2))
+            buffer.writeInteger(UInt8(state.records == nil ? 2 : 9))
             buffer.writeInteger(term)
             ballot.write(into: &buffer)
             state.write(into: &buffer)
@@ -48,7 +48,7 @@ package enum AssignmentsMessage: Equatable, Sendable {
             buffer.writeInteger(UInt8(clamping: changes.count))
             for change in changes.prefix(Self.changeLimit) { change.write(into: &buffer) }
         case .install(let ballot, let state):
-            buffer.writeInteger(UInt8(4))
+            buffer.writeInteger(UInt8(state.records == nil ? 4 : 10))
             ballot.write(into: &buffer)
             state.write(into: &buffer)
         case .written(let term, let voter, let ballot):
@@ -72,11 +72,13 @@ package enum AssignmentsMessage: Equatable, Sendable {
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
-        switch try buffer.readWire(UInt8.self, "kind of assignments message") {
+        let kind = try buffer.readWire(UInt8.self, "kind of assignments message")
+        switch kind {
         case 1: self = .fetch(term: try buffer.readWire(UInt64.self, "term"))
-        case 2:
+        case 2, 9:
             let term = try buffer.readWire(UInt64.self, "term")
-            self = .fetched(term: term, ballot: try Ballot(reading: &buffer), try AssignmentState(reading: &buffer))
+            self = .fetched(
+                term: term, ballot: try Ballot(reading: &buffer), try AssignmentState(reading: &buffer, hasRecords: kind == 9))
         case 3:
             let base = try Ballot(reading: &buffer)
             let ballot = try Ballot(reading: &buffer)
@@ -85,7 +87,8 @@ package enum AssignmentsMessage: Equatable, Sendable {
             var changes: [AssignmentChange] = []
             for _ in 0..<count { changes.append(try AssignmentChange(reading: &buffer)) }
             self = .write(base: base, ballot: ballot, changes: changes)
-        case 4: self = .install(ballot: try Ballot(reading: &buffer), try AssignmentState(reading: &buffer))
+        case 4, 10:
+            self = .install(ballot: try Ballot(reading: &buffer), try AssignmentState(reading: &buffer, hasRecords: kind == 10))
         case 5:
             let term = try buffer.readWire(UInt64.self, "term")
             self = .written(term: term, try Voter(reading: &buffer), ballot: try Ballot(reading: &buffer))
@@ -94,7 +97,7 @@ package enum AssignmentsMessage: Equatable, Sendable {
         case 8:
             let port = try buffer.readWire(UInt16.self, "port")
             self = .unbound(port, token: try Ballot(reading: &buffer))
-        case let kind: throw WireError(.malformed, "unknown kind of assignments message \(kind)")
+        default: throw WireError(.malformed, "unknown kind of assignments message \(kind)")
         }
     }
 }

@@ -29,6 +29,10 @@ package enum LeaderRequest: Equatable, Sendable {
         case .command(.forgetVoter(let name)):
             buffer.writeInteger(UInt8(8))
             buffer.writeWireName(name)
+        case .command(.write(let writes)):
+            buffer.writeInteger(UInt8(9))
+            buffer.writeInteger(UInt8(clamping: writes.count))
+            for write in writes { write.write(into: &buffer) }
         }
     }
 
@@ -42,6 +46,12 @@ package enum LeaderRequest: Equatable, Sendable {
         case 6: self = .command(.bootstrap)
         case 7: self = .drain
         case 8: self = .command(.forgetVoter(try buffer.readWireName("server")))
+        case 9:
+            let count = try buffer.readWire(UInt8.self, "write count")
+            guard count <= RecordLimits.transaction else { throw WireError(.tooLong, "\(count) writes in one transaction") }
+            var writes: [RecordWrite] = []
+            for _ in 0..<count { writes.append(try RecordWrite(reading: &buffer)) }
+            self = .command(.write(writes))
         case let kind: throw WireError(.malformed, "unknown kind of request \(kind)")
         }
     }

@@ -40,14 +40,8 @@ struct TokenDecoder {
             section.noteStrength(of: single, weakAllowed: weakAllowed, context)
             return [TokenSettings(source: single.value)]
         }
-        if let listed {
-            if listed.isEmpty, required, !section.hasItems("tokens") {
-                report.problem(
-                    section.line(of: "tokens"), section.keyPath("tokens"), "the list is empty: no client could connect",
-                    Self.advice)
-            }
-            return tokens(listed, weakAllowed: weakAllowed)
-        }
+        // An empty list leaves the enrolled workers.
+        if let listed { return tokens(listed, weakAllowed: weakAllowed) }
         return fallback(required: required).map { [TokenSettings(source: $0)] } ?? []
     }
 

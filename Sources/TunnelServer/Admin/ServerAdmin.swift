@@ -114,8 +114,11 @@ struct ServerAdmin: AdminSource {
         switch outcome {
         case .done, .assigned: return ActionResult(change.success)
         case .refused(let reason): throw AdminError(409, reason)
+        case .conflict: throw AdminError(409, "the cluster changed meanwhile: try again")
         }
     }
+
+    func enrolment() -> any AdminEnrolment { EnrolmentAdmin(service: self.server.enrolment, shared: self.shared) }
 
     func drain(wait: Bool) async throws -> ActionResult {
         if wait {

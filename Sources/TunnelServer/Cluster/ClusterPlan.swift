@@ -31,7 +31,7 @@ struct ClusterPlan {
         let marker = StandaloneMarker(directory: settings.stateDirectory)
         var hasLeftStandalone = false
         if let old = stored, !settings.otherPeers.isEmpty, old.voters.epoch == 1, old.voters.voters.count == 1,
-            marker.covers(id: id, generation: old.generation)
+            old.state.records == nil, marker.covers(id: id, generation: old.generation)
         {
             // Save the ports first: after a crash between the two writes, this step is repeated.
             Self.carry(old.state.grants, into: &reservations, at: WallClock.milliseconds)

@@ -27,7 +27,8 @@ final class ServerCluster: Sendable {
             onLeader: settings.cluster?.onLeader ?? [], onFollower: settings.cluster?.onFollower ?? [], server: settings.name,
             logger: logger)
         let effects = ClusterEffects(
-            engine: engine, directory: directory, loops: loops, hooks: hooks, electionTimeout: plan.configuration.electionTimeout,
+            engine: engine, directory: directory, enrolment: shared.enrolment, loops: loops, hooks: hooks,
+            electionTimeout: plan.configuration.electionTimeout,
             control: engine.eventLoop, logger: logger
         ) { [proof = shared.proof] cluster in
             guard settings.cluster != nil else { return }

@@ -20,6 +20,7 @@ package final class GotunnelServer: Service {
     let egress: EgressListeners
     let drainController: DrainController
     let reloader: Reloader
+    let enrolment: EnrolmentService
     let startedAt = Timestamp.now()
     private let announcer: Announcer
     private let group: MultiThreadedEventLoopGroup
@@ -73,11 +74,13 @@ package final class GotunnelServer: Service {
     ) async throws {
         let (settings, group) = (shared.settings.current, MultiThreadedEventLoopGroup(numberOfThreads: threads))
         let loops = try await ServerLoop.make(on: group, shared)
+        self.enrolment = EnrolmentService(shared, configEnvironment)
         let links = LinkServer(
             party: shared.proof.party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
             loops: loops.all.map(\.eventLoop), hosts: await loops.bound { $0.sessions },
             observer: HandshakeLog(logger: shared.logger),
-            metrics: shared.metrics, peers: PeerAcceptor(control: engine.controlHost, hosts: await loops.bound { $0.relay }))
+            metrics: shared.metrics, peers: PeerAcceptor(control: engine.controlHost, hosts: await loops.bound { $0.relay }),
+            enrolment: self.enrolment)
         links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
         self.announcer = Announcer(
             settings: shared.settings, admission: shared.admission, services: shared.services, servers: shared.servers,
@@ -99,9 +102,11 @@ package final class GotunnelServer: Service {
         try await self.start()
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }
+        let ownJoin = Task { await self.enrolment.completeOwnJoin() }
         self.shared.services.onChange { [weak announcer] in announcer?.publishServices() }
         self.announcer.publishServices()
         try? await gracefulShutdown()
+        ownJoin.cancel()
         await self.drainController.drain(before: .shutdown)
         checks.cancel()
         kubernetes.cancel()

@@ -1,4 +1,5 @@
 import Daemon
+import Enrolment
 import Foundation
 import Identity
 import Logging
@@ -78,8 +79,13 @@ final class Reloader: Sendable {
     /// Ends the sessions and streams that the current rules forbid.
     /// - Parameter replaced: the ids of tokens whose secret has changed.
     func enforceRules(replacing replaced: Set<String> = []) async {
-        let tokens = self.tokens.current
-        await self.loops.map { $0.applyRules { !replaced.contains($0) && tokens.stillPermits(tokenID: $0, client: $1) } }
+        let (tokens, enrolment) = (self.tokens.current, self.shared.enrolment)
+        await self.loops.map { loop in
+            loop.applyRules { id, client in
+                enrolment.worker(client)?.key.tokenID == id
+                    || !replaced.contains(id) && tokens.stillPermits(tokenID: id, client: client)
+            }
+        }
     }
 
     /// Ends the sessions whose certificate `trust` does not accept. The signatures are checked off the event loops.

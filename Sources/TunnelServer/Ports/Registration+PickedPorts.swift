@@ -65,7 +65,7 @@ extension Registration {
             entry.problem = reason
             self.refusal = reason
             self.askAgainLater()
-        case .done: break
+        case .done, .conflict: break
         }
         self.put(entry)
         self.settleSoon()

@@ -13,6 +13,7 @@ final class SessionTable: LinkHost {
     private(set) var isFrozen = false
     private let instance: WireID
     private let admission: Admission
+    private let enrolment: EnrolmentStore
     private let missing: MissingClients
     private let refusals: RefusalLog
     private let dependencies: ClientSession.Dependencies
@@ -25,11 +26,13 @@ final class SessionTable: LinkHost {
 
     /// - Parameter instance: of this server.
     init(
-        instance: WireID, admission: Admission, missing: MissingClients, refusals: RefusalLog, environment: TransportEnvironment,
+        instance: WireID, admission: Admission, enrolment: EnrolmentStore, missing: MissingClients, refusals: RefusalLog,
+        environment: TransportEnvironment,
         _ dependencies: ClientSession.Dependencies
     ) {
         self.instance = instance
         self.admission = admission
+        self.enrolment = enrolment
         self.missing = missing
         self.refusals = refusals
         self.environment = environment
@@ -54,6 +57,9 @@ final class SessionTable: LinkHost {
         if !peer.isBoundToName, self.dependencies.routing.isTunnelled(hello.name) {
             let reason = "\(hello.name) is a Kubernetes node: use a certificate, or a token with clients: [\(hello.name)]"
             return .refuse(Close(.forbidden, reason))
+        }
+        if !peer.isBoundToName, self.enrolment.worker(hello.name) != nil {
+            return .refuse(Close(.forbidden, "\(hello.name) is an enrolled worker: a shared token cannot use its name"))
         }
         if let resume = hello.resume { return self.resume(resume, peer) }
         if self.admission.isDraining { return .refuse(Close(.busy, "this server is draining")) }
@@ -139,6 +145,12 @@ final class SessionTable: LinkHost {
             let answered = session.answeredPing.map { $0 >= asked } ?? false
             if !answered, !session.driver.isEnded { end() }
         }
+    }
+
+    /// Ends the session of a worker whose credential the cluster has revoked or replaced.
+    func revoke(_ worker: String, tokenID: String) {
+        guard let session = self.byName[worker], session.tokenID == tokenID else { return }
+        session.driver.end(.closedHere(.forbidden, "the credential of \(worker) was revoked: join again with a new invitation"))
     }
 
     /// Ends the sessions that a reload has forbidden, and applies the new rules to the others.

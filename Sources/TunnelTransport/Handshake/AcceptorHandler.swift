@@ -24,6 +24,7 @@ struct AcceptorSetup {
     var place: AcceptorPlace
     var observer: any HandshakeObserver
     var metrics: TransportMetrics
+    var enrolment: (any EnrolmentHost)?
 }
 
 /// What the event loop selected by the ClientHello serves.
@@ -71,7 +72,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         var rng = SystemRandomNumberGenerator()
         let handshake = AcceptorHandshake(
             party: self.setup.party, authenticator: self.setup.authenticator(), certificate: self.setup.certificate,
-            dialerCertificate: self.seen.value.identity, address: context.addressText, nonce: rng.nonce())
+            dialerCertificate: self.seen.value.identity, address: context.addressText, nonce: rng.nonce(),
+            enrolment: self.setup.enrolment)
         self.handshake = handshake
         context.writeAndFlush(self.wrapOutboundOut(handshake.start()), promise: nil)
     }
@@ -108,6 +110,7 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     private func welcome(_ context: ChannelHandlerContext, _ peer: AuthenticatedPeer) throws {
         switch self.setup.place {
+        case _ where peer.hello.isRequestLink: try self.serveRequest(of: peer, context)
         case .control(let host, let pace) where peer.hello.isControlLink:
             try self.hand(over: peer, to: host, pace, context)
         case .loop(_, _, _, let peers?) where peer.hello.role == .server && !peer.hello.isControlLink:
@@ -161,14 +164,19 @@ final class AcceptorHandler: ChannelInboundHandler {
     private func hand(
         over peer: AuthenticatedPeer, to host: any ControlHost, _ pace: PeerPace, _ context: ChannelHandlerContext
     ) throws {
-        let welcome = Welcome(session: WireID(high: 0, low: 0), secret: [], resumed: false, received: 0)
-        guard let handler = try self.becomeLink(context, welcome, nil) else { return }
+        guard let handler = try self.becomeLink(context, .withoutSession, nil) else { return }
         let link = PeerLink(
             handler, peer: peer.hello, isDialed: false, eventLoop: context.eventLoop, pace: pace,
             unread: self.decoder.takeUnread())
         self.setup.metrics.handshakes.increment()
         host.control(link: link, from: peer)
         link.closeUnlessStarted()
+        context.pipeline.syncOperations.removeHandler(self, promise: nil)
+    }
+
+    private func serveRequest(of peer: AuthenticatedPeer, _ context: ChannelHandlerContext) throws {
+        guard let link = try self.becomeLink(context, .withoutSession, nil) else { return }
+        RequestLink.serve(link, unread: self.decoder.takeUnread(), of: peer, by: self.setup.enrolment, on: context.eventLoop)
         context.pipeline.syncOperations.removeHandler(self, promise: nil)
     }
 
@@ -222,6 +230,10 @@ final class AcceptorHandler: ChannelInboundHandler {
 }
 
 extension AcceptorHandler: RemovableChannelHandler {}
+
+extension Welcome {
+    fileprivate static let withoutSession = Welcome(session: WireID(high: 0, low: 0), secret: [], resumed: false, received: 0)
+}
 
 extension ChannelHandlerContext {
     /// The remote address, for logs.

@@ -60,6 +60,7 @@ struct AcceptorHandshake {
     private let party: LocalParty
     /// The driver must keep this current, so that a token removed between HELLO and PROOF is rejected.
     var authenticator: Authenticator
+    private let enrolment: (any EnrolmentHost)?
     private let certificate: CertificateFingerprint
     private let dialerCertificate: CertificateIdentity?
     private let address: String
@@ -70,8 +71,9 @@ struct AcceptorHandshake {
     ///   - dialerCertificate: the identity in the dialer's verified certificate, if it presented one.
     init(
         party: LocalParty, authenticator: Authenticator, certificate: CertificateFingerprint,
-        dialerCertificate: CertificateIdentity?, address: String, nonce: [UInt8]
+        dialerCertificate: CertificateIdentity?, address: String, nonce: [UInt8], enrolment: (any EnrolmentHost)? = nil
     ) {
+        self.enrolment = enrolment
         self.party = party
         self.authenticator = authenticator
         self.certificate = certificate
@@ -119,12 +121,11 @@ struct AcceptorHandshake {
 
     /// Throws unless a dialer of this role may proceed to authentication.
     private func admit(_ dialer: Hello) throws(HandshakeError) {
-        guard dialer.role == .server else { return }
-        guard self.authenticator.peers != nil else {
+        guard dialer.role == .client || self.authenticator.peers != nil else {
             throw .forbidden("this server has no cluster section and accepts no peers: configure a cluster secret on both")
         }
-        guard !(dialer.isControlLink && dialer.resume != nil) else {
-            throw .malformed(WireError(.unexpected, "a control link has no session to resume"))
+        guard dialer.resume == nil || !(dialer.isControlLink || dialer.isRequestLink) else {
+            throw .malformed(WireError(.unexpected, "a control or request link has no session to resume"))
         }
     }
 
@@ -136,7 +137,7 @@ struct AcceptorHandshake {
             case .token: try self.verifyToken(dialer, proof, transcript)
             case .certificate: try self.verifyCertificate(dialer)
             }
-        if dialer.role == .server, let objection = PeerCheck.objection(to: dialer, of: self.party) {
+        if dialer.role == .server, !dialer.isRequestLink, let objection = PeerCheck.objection(to: dialer, of: self.party) {
             throw .objection(objection)
         }
         return token
@@ -148,7 +149,8 @@ struct AcceptorHandshake {
     ) throws(HandshakeError) -> VerifiedToken? {
         let candidate: TokenCandidate? =
             switch dialer.role {
-            case .client: self.authenticator.tokens.lookup(dialer.tokenID)
+            case .client:
+                self.enrolment?.key(for: dialer).map(TokenCandidate.init) ?? self.authenticator.tokens.lookup(dialer.tokenID)
             case .server: self.authenticator.peers?.secrets.lookup(dialer.tokenID)
             }
         guard let link = HandshakeProof(proof.link), let token = candidate?.verify(link, over: transcript) else {

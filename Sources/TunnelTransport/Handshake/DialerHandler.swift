@@ -17,6 +17,7 @@ package struct DialedLink {
     package let remoteAddress: String
     /// The server's certificate, if a trusted CA signed it.
     package var certificate: VerifiedCertificate?
+    var fingerprint: CertificateFingerprint?
 }
 
 /// Drives the dialer's handshake on one connection, then replaces itself with a `LinkHandler`.
@@ -85,7 +86,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         let handshake = DialerHandshake(
             party: self.setup.party, credential: self.setup.credential, certificate: fingerprint,
             serverCertificate: self.seen.value.identity, ticket: self.setup.ticket, received: self.setup.received,
-            nonce: rng.nonce(), isControlLink: self.setup.purpose == .peerControl)
+            nonce: rng.nonce(), purpose: self.setup.purpose)
         self.handshake = handshake
         context.writeAndFlush(self.wrapOutboundOut(handshake.start()), promise: nil)
     }
@@ -125,8 +126,8 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         guard error.heard?.code == .authenticationFailed, case .token(let key) = self.setup.credential else { return error }
         var error = error
         error.detail =
-            self.setup.purpose == .client
-            ? "authentication failed: wrong token (id \(key.tokenID)); compare it with gotunnelctl token list on the server"
+            self.setup.party.role == .client
+            ? "authentication failed: wrong token (id \(key.tokenID)), or revoked; compare it with gotunnelctl token list and enrolment list on the server"
             : "authentication failed: wrong cluster secret (id \(key.tokenID)); it must be the same on all servers"
         return error
     }
@@ -138,7 +139,8 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         try context.pipeline.syncOperations.addHandler(link, position: .after(self))
         let dialed = DialedLink(
             link: link, unread: self.decoder.takeUnread(), received: self.setup.received, peer: result.peer,
-            welcome: result.welcome, remoteAddress: context.addressText, certificate: self.seen.value.verified)
+            welcome: result.welcome, remoteAddress: context.addressText, certificate: self.seen.value.verified,
+            fingerprint: self.seen.value.fingerprint)
         self.completion.take()?(.success(dialed))
         context.pipeline.syncOperations.removeHandler(self, promise: nil)
     }

@@ -35,7 +35,7 @@ struct DialerHandshake {
     private var state = State.awaitingHello
     private let credential: DialerCredential
     private let ticket: ResumeTicket?
-    private let isControlLink: Bool
+    private let purpose: LinkPurpose
     private let certificate: CertificateFingerprint
     private let serverCertificate: CertificateIdentity?
     private let hello: Hello
@@ -44,21 +44,20 @@ struct DialerHandshake {
     ///   - certificate: the fingerprint of the server's leaf certificate on this connection.
     ///   - serverCertificate: the identity in that certificate, if a trusted CA signed it.
     ///   - received: bytes of sequenced frames received in the session that `ticket` is for.
-    ///   - isControlLink: request a control link between servers, which carries no session.
     init(
         party: LocalParty, credential: DialerCredential, certificate: CertificateFingerprint,
         serverCertificate: CertificateIdentity? = nil, ticket: ResumeTicket?, received: UInt64, nonce: [UInt8],
-        isControlLink: Bool = false
+        purpose: LinkPurpose = .client
     ) {
         self.credential = credential
         self.ticket = ticket
-        self.isControlLink = isControlLink
+        self.purpose = purpose
         self.certificate = certificate
         self.serverCertificate = serverCertificate
         let resume = ticket.map { ResumeRequest(server: $0.server, session: $0.session, received: received) }
         self.hello = party.hello(
             method: credential.method, tokenID: credential.tokenID, nonce: nonce, resume: resume,
-            capabilities: isControlLink ? HelloCapability.controlLink : 0)
+            capabilities: purpose.capability)
     }
 
     /// The first frame.
@@ -88,10 +87,10 @@ struct DialerHandshake {
         }
     }
 
-    /// A resumed session already has its secret and a control link has no session; every other WELCOME must carry a secret.
+    /// A resumed session already has its secret and a control or request link has no session; every other WELCOME must carry a secret.
     private func isAnswer(_ welcome: Welcome) -> Bool {
         guard welcome.resumed == (self.ticket != nil) else { return false }
-        return welcome.secret.count == (welcome.resumed || self.isControlLink ? 0 : SessionSecret.length)
+        return welcome.secret.count == (welcome.resumed || self.purpose.capability != 0 ? 0 : SessionSecret.length)
     }
 
     private mutating func answer(_ peer: Hello, _ bytes: [UInt8]) throws(HandshakeError) -> Step {

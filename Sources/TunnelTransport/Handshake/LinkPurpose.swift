@@ -1,3 +1,5 @@
+import TunnelWire
+
 /// What a dialer wants a link for.
 enum LinkPurpose: Equatable {
     /// A client's session.
@@ -6,11 +8,22 @@ enum LinkPurpose: Equatable {
     case peerControl
     /// A server's data session with a peer, for the dialer's event loop with this index.
     case peerSession(loop: Int)
+    /// One request, without a session.
+    case request
+
+    /// The bit of the HELLO that asks for a link without a session; 0 for a session.
+    var capability: UInt64 {
+        switch self {
+        case .client, .peerSession: 0
+        case .peerControl: HelloCapability.controlLink
+        case .request: HelloCapability.requestLink
+        }
+    }
 
     /// The SNI host name, from which the acceptor chooses the event loop.
     func hostName(of party: LocalParty) -> String {
         switch self {
-        case .client: Placement.hostName(client: party.name)
+        case .client, .request: Placement.hostName(client: party.name)
         case .peerControl: Placement.controlHostName
         case .peerSession(let loop): Placement.hostName(loop: loop)
         }

@@ -1,3 +1,4 @@
+import Glibc
 import Identity
 import NIOCore
 import NIOPosix
@@ -16,6 +17,8 @@ package struct LinkDialer {
     private let purpose: LinkPurpose
     /// Shared with other dialers on the same event loop; nil dials at once.
     package var limiter: DialLimiter?
+    /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
+    var maxSegment: Int?
 
     /// - Parameter localAddress: the source address; nil lets the kernel choose.
     package init(
@@ -87,6 +90,9 @@ package struct LinkDialer {
                     try operations.addHandler(DialerHandler(setup: setup, seen: seen))
                 }
             }
+        if let size = self.maxSegment {
+            bootstrap = bootstrap.channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: size)
+        }
         if let localAddress = self.localAddress { bootstrap = bootstrap.bind(to: localAddress) }
         bootstrap.reach(host: host, port: port, on: self.eventLoop, by: .ofServers).assumeIsolated().whenComplete { result in
             do {

@@ -28,6 +28,7 @@ package final class LinkServer: Sendable {
     private let party: NIOLockedValueBox<LocalParty>
     private let hosts: [NIOLoopBound<any LinkHost>]
     private let peers: PeerAcceptor?
+    private let enrolment: (any EnrolmentHost)?
     private let observer: any HandshakeObserver
     let metrics: TransportMetrics
     private let credentials: NIOLockedValueBox<LinkCredentials>
@@ -38,8 +39,9 @@ package final class LinkServer: Sendable {
     package init(
         party: LocalParty, credentials: LinkCredentials, gate: HandshakeGate, loops: [any EventLoop],
         hosts: [NIOLoopBound<any LinkHost>], observer: any HandshakeObserver, metrics: TransportMetrics,
-        handshakeLimit: TimeAmount = HandshakeDeadline.standard, peers: PeerAcceptor? = nil
+        handshakeLimit: TimeAmount = HandshakeDeadline.standard, peers: PeerAcceptor? = nil, enrolment: (any EnrolmentHost)? = nil
     ) {
+        self.enrolment = enrolment
         self.party = NIOLockedValueBox(party)
         assert(peers.map { $0.hosts.count == loops.count } ?? true, "one host of peers for each event loop")
         self.peers = peers
@@ -111,7 +113,8 @@ package final class LinkServer: Sendable {
         let setup = AcceptorSetup(
             party: self.party.withLockedValue { $0 },
             authenticator: { [credentials = self.credentials] in credentials.withLockedValue { $0.authenticator } },
-            certificate: credentials.certificate, place: self.place(home), observer: self.observer, metrics: self.metrics)
+            certificate: credentials.certificate, place: self.place(home), observer: self.observer, metrics: self.metrics,
+            enrolment: self.enrolment)
         let operations = channel.pipeline.syncOperations
         try operations.addHandler(credentials.tls.acceptorHandler(seen: seen))
         try operations.addHandler(AcceptorHandler(setup: setup, seen: seen, deadline: deadline))

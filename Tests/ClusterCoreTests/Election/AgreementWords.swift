@@ -56,6 +56,7 @@ extension AssignmentChange {
         case .free(let port, let token): "free \(port) #\(token.inWords)"
         case .voters(let voters): "voters \(voters.inWords)"
         case .forget(let name): "forget \(name)"
+        case .record(let key, let value): "\(value == nil ? "delete" : "set") \(key)"
         case .bootstrap(_, let voters): "found \(voters.inWords)"
         }
     }
@@ -70,6 +71,7 @@ extension LeaderRequest {
         case .command(.forgetVoter(let name)): "forget \(name)"
         case .command(.transfer(let name)): "transfer \(name ?? "to any")"
         case .command(.bootstrap): "found"
+        case .command(.write(let writes)): "write \(writes.map(\.key))"
         case .drain: "drain"
         }
     }
@@ -80,6 +82,7 @@ extension RequestOutcome {
         switch self {
         case .assigned(let mapped): "\(mapped.port) #\(mapped.token.inWords)"
         case .done: "done"
+        case .conflict: "conflict"
         case .refused(let reason): "refused, \(reason)"
         }
     }

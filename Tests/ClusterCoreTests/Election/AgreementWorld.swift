@@ -32,6 +32,9 @@ struct AgreementWorld {
         /// Ports that it was asked to unbind and has not unbound yet.
         var leaving: [(port: UInt16, token: Ballot)] = []
         var answers: [UInt64: RequestOutcome] = [:]
+        /// The records that it has reported.
+        var records = Records()
+        var storesRecords = true
     }
 
     private(set) var names: [ServerName] = []
@@ -71,7 +74,7 @@ struct AgreementWorld {
         let number = UInt64(name.utf8.first ?? 0)
         return PeerIdentity(
             name: name, id: WireID(high: number, low: place.disks),
-            instance: WireID(high: number, low: UInt64(place.incarnations)))
+            instance: WireID(high: number, low: UInt64(place.incarnations)), storesRecords: place.storesRecords)
     }
 
     private func address(_ name: ServerName) -> PeerAddress { PeerAddress(host: "\(name).example", port: 17_000) }
@@ -114,6 +117,7 @@ struct AgreementWorld {
         self.places[name]?.listening = [:]
         self.places[name]?.leaving = []
         self.places[name]?.answers = [:]
+        self.places[name]?.records = [:]
     }
 
     /// Erases a server's disk, and with it its id.
@@ -260,6 +264,7 @@ struct AgreementWorld {
         case .answered(let id, let outcome):
             self.places[name]?.answers[id] = outcome
             if self.keepsLog { self.log.append("\(name) answered \(id): \(outcome.inWords)") }
+        case .recordsChanged(let changes): for (key, value) in changes { self.places[name]?.records[key] = value }
         case .dial, .memberChanged, .memberForgotten, .entryChanged, .challenge, .spread: break
         }
     }

@@ -201,7 +201,7 @@ extension PeerEnd {
             : .token(AuthenticationKey(try Token(TunnelBed.tokenText), for: .clientToken))
         var handshake = DialerHandshake(
             party: party, credential: credential, certificate: self.certificate.fingerprint, ticket: nil, received: 0,
-            nonce: [UInt8](repeating: 5, count: 32), isControlLink: testHello.isControlLink)
+            nonce: [UInt8](repeating: 5, count: 32), purpose: testHello.isControlLink ? .peerControl : .client)
         peer.send(handshake.start())
         guard case .meet = try handshake.receive(try await peer.frame(0)) else {
             throw Overdue(description: "nobody said who answers")

@@ -31,7 +31,7 @@ import TunnelWire
         DialerHandshake(
             party: self.party(role, name: "server-a", seed: 1), credential: .clusterSecret(try Token(PeerEnd.secret)),
             certificate: self.certificate, ticket: ticket, received: 0, nonce: [UInt8](repeating: 1, count: 32),
-            isControlLink: isControlLink)
+            purpose: isControlLink ? .peerControl : .client)
     }
 
     private func frame(_ bytes: ByteBuffer) throws -> DecodedFrame {

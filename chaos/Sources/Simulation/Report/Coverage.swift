@@ -61,7 +61,7 @@ package struct Coverage: Sendable, Equatable {
         switch outcome {
         case .assigned: self.assigned += 1
         case .done: self.done += 1
-        case .refused: self.refused += 1
+        case .refused, .conflict: self.refused += 1
         }
     }
 

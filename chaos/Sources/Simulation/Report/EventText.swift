@@ -99,6 +99,7 @@ extension RequestOutcome {
         switch self {
         case .assigned(let mapped): "port \(mapped.port) for \(mapped.client)/\(mapped.exposure), token \(mapped.token.text)"
         case .done: "done"
+        case .conflict: "conflict"
         case .refused(let reason): "refused: \(reason)"
         }
     }

@@ -134,6 +134,7 @@ extension AssignmentChange {
         case .voters(let voters): voters.text
         case .bootstrap(_, let voters): "bootstrap with \(voters.text)"
         case .forget(let name): "forget \(name)"
+        case .record(let key, let value): "\(value == nil ? "delete" : "set") \(key)"
         }
     }
 }

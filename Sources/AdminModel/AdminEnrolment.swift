@@ -1,0 +1,116 @@
+import Foundation
+import Support
+
+/// The admin API of enrolment. Changes need a quorum, and throw 503 without one; queries read this server's copy.
+package protocol AdminEnrolment: Sendable {
+    func list() -> EnrolmentList
+    func invite(_ request: InviteRequest) async throws -> InviteResult
+    /// - Parameter name: a worker, or the pattern or id of an open invitation. Throws 404 for anything else.
+    func revoke(_ name: String) async throws -> ActionResult
+    func export() -> EnrolmentBackup
+    /// Adds the workers whose names are not enrolled.
+    func restore(_ backup: EnrolmentBackup) async throws -> ActionResult
+}
+
+/// Body of `POST /v1/enrolment/invite`.
+package struct InviteRequest: Codable, Sendable {
+    /// A name or a pattern. For controllers the default is `*`.
+    package var name: String?
+    package var controller: Bool?
+    /// Default 3600.
+    package var ttlSeconds: Double?
+    /// Default 1.
+    package var uses: Int?
+    package var replace: Bool?
+
+    package init(name: String?, controller: Bool? = nil, ttlSeconds: Double? = nil, uses: Int? = nil, replace: Bool? = nil) {
+        self.name = name
+        self.controller = controller
+        self.ttlSeconds = ttlSeconds
+        self.uses = uses
+        self.replace = replace
+    }
+}
+
+/// Body of `POST /v1/enrolment/revoke`.
+package struct RevokeRequest: Codable, Sendable {
+    package var name: String
+
+    package init(name: String) { self.name = name }
+}
+
+package struct InviteResult: Codable, Sendable {
+    /// The argument of `gotunnelctl join`. It is a secret.
+    package var string: String
+    package var invitation: InvitationRow
+
+    package init(string: String, invitation: InvitationRow) {
+        self.string = string
+        self.invitation = invitation
+    }
+}
+
+package struct InvitationRow: Codable, Sendable, Equatable {
+    package var id: String
+    /// `worker` or `controller`.
+    package var role: String
+    package var names: String
+    package var usesLeft: Int
+    package var expires: Timestamp
+
+    package init(id: String, role: String, names: String, usesLeft: Int, expires: Timestamp) {
+        self.id = id
+        self.role = role
+        self.names = names
+        self.usesLeft = usesLeft
+        self.expires = expires
+    }
+}
+
+/// `GET /v1/enrolment`: the enrolled workers, and the invitations that can still be used.
+package struct EnrolmentList: Codable, Sendable, Equatable {
+    package struct Worker: Codable, Sendable, Equatable {
+        package var name: String
+        /// The id of its token.
+        package var token: String
+        package var since: Timestamp
+
+        package init(name: String, token: String, since: Timestamp) {
+            self.name = name
+            self.token = token
+            self.since = since
+        }
+    }
+
+    package var workers: [Worker]
+    package var invitations: [InvitationRow]
+
+    package init(workers: [Worker], invitations: [InvitationRow]) {
+        self.workers = workers
+        self.invitations = invitations
+    }
+}
+
+/// The enrolled workers with their keys, which are secrets.
+package struct EnrolmentBackup: Codable, Sendable, Equatable {
+    package struct Worker: Codable, Sendable, Equatable {
+        package var name: String
+        package var token: String
+        package var key: Data
+        package var since: Timestamp
+
+        package init(name: String, token: String, key: Data, since: Timestamp) {
+            self.name = name
+            self.token = token
+            self.key = key
+            self.since = since
+        }
+    }
+
+    /// Bytes of JSON that an import accepts.
+    package static let sizeLimit = 32 << 20
+
+    package var workers: [Worker]
+
+    package init(workers: [Worker]) { self.workers = workers }
+}

@@ -1,0 +1,95 @@
+import FoundationEssentials
+import Identity
+import NIOCore
+import Support
+import TunnelTransport
+import TunnelWire
+
+/// The joining machine's side of enrolment.
+package struct EnrolmentClient: Sendable {
+    private let tls: TLSContext
+
+    /// Longer than a server waits for its leader.
+    private static let responseTimeout = Duration.seconds(25)
+
+    package init(tls: TLSContext) { self.tls = tls }
+
+    /// Exchanges the invitation for `credential`, a new token that the caller has already stored: with the same one the call can
+    /// be repeated. Only the key derived from it is sent, and only after the server has proved that it knows the invitation.
+    package func join(_ invitation: Invitation, name: String, credential: Token) async throws(EnrolmentError) -> JoinAnswer {
+        let request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
+        let link = RequestLink(name: name, credential: .token(invitation.key), tls: self.tls)
+        let body = try await Self.send(request, over: link, to: invitation.addresses) { Self.explain(invitation, unknownTo: $0) }
+        guard let answer = try? JSONDecoder().decode(JoinAnswer.self, from: Data(body.readableBytesView)) else {
+            throw EnrolmentError(.unanswered, "the server's answer is invalid: run the same version on both machines")
+        }
+        return answer
+    }
+
+    /// Revokes this worker's own credential. Throws `refused` if it is not an enrolled one, or no longer.
+    package func leave(name: String, credential: Token, addresses: [PeerAddress]) async throws(EnrolmentError) {
+        let link = RequestLink(name: name, credential: .token(AuthenticationKey(credential, for: .clientToken)), tls: self.tls)
+        _ = try await Self.send(LinkRequest(.leave), over: link, to: addresses) { _ in
+            "the servers no longer accept the token of \(name)"
+        }
+    }
+
+    /// Tries one address after the other: a server may be down, cut off from its leader, or not yet know the key.
+    /// - Parameter explain: says why this server does not know the key.
+    private static func send(
+        _ request: LinkRequest, over link: RequestLink, to addresses: [PeerAddress], explain: (Hello?) -> String
+    ) async throws(EnrolmentError) -> ByteBuffer {
+        var (unanswered, unknown, unreachable): (String?, String?, [String]) = (nil, nil, [])
+        for address in addresses {
+            do {
+                return try await link.send(request, host: address.host, port: Int(address.port), timeout: Self.responseTimeout)
+                    .body
+            } catch {
+                switch (error.isAuthenticated, error.error.failure) {
+                case (true, .forbidden): throw EnrolmentError(.refused, error.description)
+                case (true, _): unanswered = "\(address.text): \(error); run the command again"
+                case (false, .authentication): unknown = unknown ?? explain(error.server)
+                case (false, _): unreachable.append("\(address.text): \(error)")
+                }
+            }
+        }
+        if let unanswered { throw EnrolmentError(.unanswered, unanswered) }
+        if let unknown { throw EnrolmentError(.refused, unknown) }
+        throw EnrolmentError(
+            .unreachable,
+            "no server can be reached (\(unreachable.joined(separator: "; "))): check that the port is open to this machine")
+    }
+
+    /// A server tells an unauthenticated dialer nothing, so the reason comes from the invitation itself.
+    private static func explain(_ invitation: Invitation, unknownTo server: Hello?) -> String {
+        let name = server?.name ?? "the server"
+        let reason =
+            if let cluster = server?.cluster, !cluster.hasPrefix(invitation.cluster) {
+                "the invitation is from another cluster than that of \(name)"
+            } else if invitation.terms.expires <= .now() {
+                "the invitation expired at \(invitation.terms.expires)"
+            } else {
+                "\(name) does not know the invitation, which was revoked or is from another cluster"
+            }
+        return "\(reason): get a new one with gotunnelctl invite"
+    }
+}
+
+extension LinkRequest {
+    init(joiningWith credential: AuthenticationKey) {
+        self.init(.join)
+        self.body.writeKey(credential)
+    }
+
+    /// The credential of a join; nil if the body is invalid.
+    package var credential: AuthenticationKey? {
+        var body = self.body
+        guard let key = try? body.readKey(), Token.isID(key.tokenID) else { return nil }
+        return key
+    }
+}
+
+extension PeerAddress {
+    /// `host:port`, with an IPv6 address in brackets.
+    package var text: String { self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)" }
+}

@@ -1,0 +1,99 @@
+import FoundationEssentials
+import Identity
+import NIOCore
+import Support
+import TunnelWire
+
+/// What a machine joins as.
+package enum MachineRole: String, Sendable, Codable {
+    case worker, controller
+}
+
+/// The terms of an invitation, which both its text and the cluster's record hold. Only the record counts.
+package struct InvitationTerms: Equatable, Sendable {
+    package var role: MachineRole
+    /// The names that may join.
+    package var names: NamePattern
+    package var expires: Timestamp
+
+    package init(role: MachineRole, names: NamePattern, expires: Timestamp) {
+        self.role = role
+        self.names = names
+        self.expires = expires
+    }
+
+    func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(UInt8(self.role == .controller ? 1 : 0))
+        buffer.writeWireName(self.names.description)
+        buffer.writeTimestamp(self.expires)
+    }
+
+    init(reading buffer: inout ByteBuffer) throws {
+        self.init(
+            role: try buffer.readWire(UInt8.self, "role") == 1 ? .controller : .worker,
+            names: try NamePattern(try buffer.readWireHost("names")), expires: try buffer.readTimestamp())
+    }
+}
+
+/// The STRING of `gotunnelctl join`: where the servers are, and a secret with which they and the joining machine authenticate
+/// each other.
+///
+/// Its text is `gtj1_` and unpadded base64url of the fields, followed by four bytes of their SHA-256.
+package struct Invitation: Sendable {
+    package var terms: InvitationTerms
+    package var key: AuthenticationKey
+    /// The start of the cluster's id, only for explaining a refusal; empty for a single server.
+    package var cluster: String
+    /// The servers have `server.kubernetes`.
+    package var isKubernetes: Bool
+    /// In the order in which to try them.
+    package var addresses: [PeerAddress]
+
+    package static let addressLimit = 8
+    private static let prefix = "gtj1_"
+    private static let checksumLength = 4
+
+    package init(terms: InvitationTerms, key: AuthenticationKey, cluster: String, isKubernetes: Bool, addresses: [PeerAddress]) {
+        self.terms = terms
+        self.key = key
+        self.cluster = String(cluster.prefix(8))
+        self.isKubernetes = isKubernetes
+        self.addresses = Array(addresses.prefix(Self.addressLimit))
+    }
+
+    /// Contains the secret.
+    package var text: String {
+        var buffer = ByteBuffer()
+        self.terms.write(into: &buffer)
+        buffer.writeKey(self.key)
+        buffer.writeWireText(self.cluster)
+        buffer.writeInteger(UInt8(self.isKubernetes ? 1 : 0))
+        buffer.writeInteger(UInt8(self.addresses.count))
+        for address in self.addresses { address.write(into: &buffer) }
+        buffer.writeBytes(Digest.sha256(buffer.readableBytesView).prefix(Self.checksumLength))
+        let base64 = Data(buffer.readableBytesView).base64EncodedString()
+        return Self.prefix + base64.replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
+    }
+
+    package init(parsing text: String) throws(EnrolmentError) {
+        guard text.hasPrefix(Self.prefix) else {
+            throw EnrolmentError(
+                .invalid, "this is not an invitation, which starts with \(Self.prefix): run gotunnelctl invite on a controller")
+        }
+        let base64 = text.dropFirst(Self.prefix.count).replacing("-", with: "+").replacing("_", with: "/")
+        let bytes = Data(base64Encoded: base64 + String(repeating: "=", count: -base64.count & 3)) ?? Data()
+        var buffer = ByteBuffer(bytes: bytes.dropLast(Self.checksumLength))
+        guard
+            Digest.sha256(buffer.readableBytesView).prefix(Self.checksumLength).elementsEqual(bytes.suffix(Self.checksumLength)),
+            let invitation = try? Self.read(&buffer)
+        else { throw EnrolmentError(.invalid, "the invitation is truncated or damaged: copy it again in full") }
+        self = invitation
+    }
+
+    private static func read(_ buffer: inout ByteBuffer) throws -> Invitation {
+        Invitation(
+            terms: try InvitationTerms(reading: &buffer), key: try buffer.readKey(), cluster: try buffer.readWireText("cluster"),
+            isKubernetes: try buffer.readWire(UInt8.self, "flags") & 1 != 0,
+            addresses: try (0..<buffer.readWire(UInt8.self, "address count")).map { _ in try PeerAddress(reading: &buffer) })
+    }
+}

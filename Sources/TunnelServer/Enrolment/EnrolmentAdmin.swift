@@ -1,0 +1,137 @@
+import AdminModel
+import ClusterAPI
+import Enrolment
+import Foundation
+import Identity
+import Settings
+import Support
+import TunnelWire
+
+/// The operator's side of enrolment.
+struct EnrolmentAdmin: AdminEnrolment {
+    let service: EnrolmentService
+    let shared: SharedState
+
+    func list() -> EnrolmentList {
+        let (records, now) = (self.shared.enrolment.records, Timestamp.now())
+        let workers = records.names(of: .worker).compactMap { name in
+            records.worker(name).map { EnrolmentList.Worker(name: name, token: $0.key.tokenID, since: $0.since) }
+        }
+        let open = records.names(of: .invitation).compactMap(records.invitation).filter { $0.isOpen(at: now) }
+        return EnrolmentList(workers: workers, invitations: open.map(InvitationRow.init))
+    }
+
+    func invite(_ request: InviteRequest) async throws -> InviteResult {
+        let (terms, uses) = try Self.terms(of: request)
+        if terms.role == .controller {
+            do { _ = try self.service.controllerDetails() } catch { throw AdminError(409, "\(error)") }
+        } else if terms.names.isExact,
+            case .refused(let reason) = self.shared.rules.current.policy.mayConnect(client: "\(terms.names)")
+        {
+            throw AdminError(409, reason)
+        }
+        let addresses = ((terms.role == .controller ? self.shared.peerAddresses : []) + self.shared.clientAddresses).distinct
+        guard !addresses.isEmpty else {
+            throw AdminError(
+                409, "this server does not know the address that other machines dial: set server.advertise and reload")
+        }
+        var rng = SystemRandomNumberGenerator()
+        let key = AuthenticationKey(Token.generate(using: &rng), for: .invitation)
+        let record = InvitationRecord(terms: terms, key: key, usesLeft: uses, replaces: request.replace ?? false)
+        try await self.commit { transaction throws(EnrolmentError) in try transaction.invite(record) }
+        self.shared.logger.notice(
+            "invitation was created",
+            metadata: ["invitation": "\(key.tokenID)", "role": "\(terms.role)", "names": "\(terms.names)", "uses": "\(uses)"])
+        let invitation = Invitation(
+            terms: terms, key: key, cluster: self.shared.proof.party.cluster,
+            isKubernetes: self.shared.settings.current.kubernetes != nil,
+            addresses: addresses)
+        return InviteResult(string: invitation.text, invitation: InvitationRow(record))
+    }
+
+    private static func terms(of request: InviteRequest) throws -> (InvitationTerms, uses: UInt32) {
+        let role = request.controller == true ? MachineRole.controller : .worker
+        guard let text = request.name ?? (role == .controller ? "*" : nil) else {
+            throw AdminError(400, "missing name: give the worker's host name, or a pattern such as worker-*")
+        }
+        guard let names = try? NamePattern(text), !names.isExact || Names.processName(text) != nil else {
+            throw AdminError(
+                400, "\"\(PrintableText.clean(text, limit: 80))\" is neither a host name nor a pattern such as worker-*")
+        }
+        let (uses, seconds) = (request.uses ?? 1, request.ttlSeconds ?? 3_600)
+        guard (1...100_000).contains(uses) else { throw AdminError(400, "uses must be between 1 and 100000") }
+        guard uses == 1 || !names.isExact else {
+            throw AdminError(400, "more than one use needs a name pattern, such as worker-*")
+        }
+        guard seconds > 0, seconds <= 365 * 86_400 else {
+            throw AdminError(400, "the ttl must be more than 0 and at most 365 days")
+        }
+        let expires = Timestamp(milliseconds: Timestamp.now().milliseconds + Int64(seconds * 1_000))
+        return (InvitationTerms(role: role, names: names, expires: expires), UInt32(uses))
+    }
+
+    func revoke(_ text: String) async throws -> ActionResult {
+        guard let name = try? NamePattern(text).description else {
+            throw AdminError(400, "\"\(PrintableText.clean(text, limit: 80))\" is not a valid name")
+        }
+        let (isWorker, invitations) = try await self.commit { $0.revoke(name) }
+        guard isWorker || invitations > 0 else {
+            throw AdminError.notFound(
+                "\(name) is neither an enrolled worker nor an open invitation (see gotunnelctl enrolment list); "
+                    + "remove a hand-written token or certificate from the servers' configuration")
+        }
+        self.shared.logger.notice("enrolment was revoked", metadata: ["client": "\(name)", "invitations": "\(invitations)"])
+        let worker = isWorker ? ["the worker \(name) is revoked"] : []
+        let cancelled = invitations == 1 ? "1 open invitation is cancelled" : "\(invitations) open invitations are cancelled"
+        return ActionResult(messages: worker + (invitations > 0 ? [cancelled] : []))
+    }
+
+    func export() -> EnrolmentBackup {
+        let records = self.shared.enrolment.records
+        return EnrolmentBackup(
+            workers: records.names(of: .worker).compactMap { name in
+                records.worker(name).map { .init(name: name, token: $0.key.tokenID, key: Data($0.key.reveal()), since: $0.since) }
+            })
+    }
+
+    func restore(_ backup: EnrolmentBackup) async throws -> ActionResult {
+        let workers = try backup.workers.map { worker in
+            guard Names.processName(worker.name) == worker.name, Token.isID(worker.token),
+                worker.key.count == AuthenticationKey.length, worker.since.milliseconds >= 0
+            else {
+                throw AdminError(
+                    400, "the entry of \(PrintableText.clean(worker.name, limit: 80)) is invalid; nothing was imported")
+            }
+            return (
+                worker.name,
+                MachineRecord(key: AuthenticationKey(tokenID: worker.token, revealed: Array(worker.key)), since: worker.since)
+            )
+        }
+        var count = 0
+        for start in stride(from: 0, to: workers.count, by: RecordLimits.transaction) {
+            count += try await self.commit { transaction throws(EnrolmentError) in
+                var count = 0
+                for (name, record) in workers[start...].prefix(RecordLimits.transaction)
+                where try transaction.restore(name, record) { count += 1 }
+                return count
+            }
+        }
+        return ActionResult("workers imported: \(count); already enrolled and left unchanged: \(workers.count - count)")
+    }
+
+    private func commit<Value: Sendable>(
+        _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+    ) async throws -> Value {
+        do { return try await self.service.writer.commit(operation) } catch {
+            throw AdminError(error.kind == .refused ? 409 : 503, error.description)
+        }
+    }
+}
+
+extension InvitationRow {
+    fileprivate init(_ record: InvitationRecord) {
+        self.init(
+            id: record.key.tokenID, role: record.terms.role.rawValue, names: record.terms.names.description,
+            usesLeft: Int(record.usesLeft), expires: record.terms.expires)
+    }
+}

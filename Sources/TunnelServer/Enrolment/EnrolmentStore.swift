@@ -1,0 +1,41 @@
+import ClusterAPI
+import Enrolment
+import Identity
+import Support
+import Synchronization
+import TunnelWire
+
+/// This server's copy of the cluster's records, which authentication reads without waiting for anything. Shared by all threads.
+final class EnrolmentStore: Sendable {
+    /// Yields after each change.
+    let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let state = Mutex(Records())
+
+    var records: Records { self.state.withLock { $0 } }
+
+    func worker(_ name: String) -> MachineRecord? { self.state.withLock { $0.worker(name) } }
+
+    func contains(_ key: String) -> Bool { self.state.withLock { $0[key] != nil } }
+
+    /// Workers are found by name, because among 10 000 token ids two may well be the same.
+    func key(for dialer: Hello) -> AuthenticationKey? {
+        self.state.withLock { records in
+            if let key = records.worker(dialer.name)?.key, key.tokenID == dialer.tokenID { return key }
+            return dialer.isRequestLink ? records.invitation(dialer.tokenID)?.key : nil
+        }
+    }
+
+    /// - Returns: the credentials that are no longer valid.
+    func apply(_ changes: RecordChanges) -> [(worker: String, tokenID: String)] {
+        defer { self.changes.continuation.yield() }
+        return self.state.withLock { records in
+            changes.compactMap { key, value in
+                defer { records[key] = value }
+                guard let name = RecordKind.worker.name(in: key), let old = records.worker(name),
+                    old.key != MachineRecord(value)?.key
+                else { return nil }
+                return (name, old.key.tokenID)
+            }
+        }
+    }
+}

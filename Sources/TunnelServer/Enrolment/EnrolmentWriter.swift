@@ -1,0 +1,73 @@
+import ClusterAPI
+import Enrolment
+import Support
+import Synchronization
+
+/// Commits enrolment transactions, one at a time: concurrent joins with one invitation would only conflict with each other.
+final class EnrolmentWriter: Sendable {
+    private let engine: any ClusterEngine
+    private let store: EnrolmentStore
+    private let directory: ClusterDirectory
+    private let queue = Mutex<(last: Task<Void, Never>?, length: Int)>((nil, 0))
+
+    private static let queueLimit = 1_024
+    /// For waiting in the queue and for retries; the engine has its own timeout for a leader.
+    private static let timeout = Duration.seconds(8)
+
+    init(engine: any ClusterEngine, store: EnrolmentStore, directory: ClusterDirectory) {
+        self.engine = engine
+        self.store = store
+        self.directory = directory
+    }
+
+    /// Runs `operation` on the current records, and again whenever they turn out to have been stale.
+    func commit<Value: Sendable>(
+        _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+    ) async throws(EnrolmentError) -> Value {
+        let deadline = ContinuousClock.now + Self.timeout
+        let task = self.queue.withLock { queue -> Task<Result<Value, EnrolmentError>, Never>? in
+            guard queue.length < Self.queueLimit else { return nil }
+            let task = Task { [previous = queue.last] in
+                await previous?.value
+                defer { self.queue.withLock { $0.length -= 1 } }
+                return await self.attempt(operation, until: deadline)
+            }
+            queue = (Task { _ = await task.value }, queue.length + 1)
+            return task
+        }
+        return try await (task?.value ?? .failure(Self.busy)).get()
+    }
+
+    private func attempt<Value>(
+        _ operation: (inout EnrolmentTransaction) throws(EnrolmentError) -> Value, until deadline: ContinuousClock.Instant
+    ) async -> Result<Value, EnrolmentError> {
+        while ContinuousClock.now < deadline {
+            let voters = Set(self.directory.leadership?.voters.voters.map(\.name) ?? [])
+            var transaction = EnrolmentTransaction(self.store.records, voters: voters, now: .now())
+            let result = Result { () throws(EnrolmentError) in try operation(&transaction) }
+            do {
+                switch try await self.engine.administer(.write(transaction.writes)) {
+                case .done, .assigned:
+                    await self.awaitCopy(of: transaction.writes)
+                    return result
+                case .refused(let reason): return .failure(EnrolmentError(.unanswered, reason))
+                case .conflict: try await Task.sleep(for: .milliseconds(.random(in: 5...50)))
+                }
+            } catch {
+                return .failure(EnrolmentError(.unanswered, "\(error)"))
+            }
+        }
+        return .failure(Self.busy)
+    }
+
+    /// A follower gets the leader's answer just before it learns of the commit. Whatever the caller does next must see the change.
+    private func awaitCopy(of writes: [RecordWrite]) async {
+        for _ in 0..<100 {
+            let records = self.store.records
+            if writes.allSatisfy({ $0.value == $0.expected || records[$0.key] != $0.expected }) { return }
+            try? await Task.sleep(for: .milliseconds(5))
+        }
+    }
+
+    private static let busy = EnrolmentError(.unanswered, "the server is busy with other enrolments")
+}

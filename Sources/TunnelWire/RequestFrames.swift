@@ -1,0 +1,57 @@
+import NIOCore
+
+/// REQUEST: what the dialer of a request link asks for.
+package struct LinkRequest: WirePayload, Equatable {
+    package static let frameType = FrameType.request
+
+    package enum Kind: UInt8, Sendable {
+        /// The response is the server's clock and then the request's body.
+        case probe = 1
+        /// Exchanges the link's invitation for the credential in the body.
+        case join = 2
+        /// Revokes the link's credential.
+        case leave = 3
+    }
+
+    /// Bytes of a body, in either direction.
+    package static let bodyLimit = 60 << 10
+
+    package var kind: Kind
+    package var body: ByteBuffer
+
+    package init(_ kind: Kind, body: ByteBuffer = ByteBuffer()) {
+        self.kind = kind
+        self.body = body
+    }
+
+    package func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(self.kind.rawValue)
+        buffer.writeImmutableBuffer(self.body)
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        let code = try buffer.readWire(UInt8.self, "kind of request")
+        guard let kind = Kind(rawValue: code) else { throw WireError(.malformed, "unknown kind of request \(code)") }
+        guard buffer.readableBytes <= Self.bodyLimit else {
+            throw WireError(.tooLong, "a request of \(buffer.readableBytes) bytes")
+        }
+        self.init(kind, body: buffer)
+        buffer.moveReaderIndex(to: buffer.writerIndex)
+    }
+}
+
+/// RESPONSE: the result of a REQUEST that succeeded. One that fails is answered with CLOSE.
+package struct LinkResponse: WirePayload, Equatable {
+    package static let frameType = FrameType.response
+
+    package var body: ByteBuffer
+
+    package init(body: ByteBuffer = ByteBuffer()) { self.body = body }
+
+    package func write(into buffer: inout ByteBuffer) { buffer.writeImmutableBuffer(self.body) }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        self.body = buffer
+        buffer.moveReaderIndex(to: buffer.writerIndex)
+    }
+}

@@ -1,0 +1,76 @@
+import AdminModel
+import ArgumentParser
+import Identity
+import Settings
+import Support
+
+/// `gotunnelctl enrolment`.
+struct EnrolmentCommands: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "enrolment", abstract: "List, back up and restore the enrolled workers.",
+        subcommands: [List.self, Export.self, Import.self], aliases: ["enrollment"])
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the enrolled workers and the open invitations.")
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var output: Output
+
+        func run() async throws {
+            if output.json { return Console.write(try await connection.client.raw("/v1/enrolment")) }
+            let (list, now) = (try await connection.client.enrolment(), Timestamp.now())
+            var table = Table([.init("NAME"), .init("KIND"), .init("ID"), .init("STATE")])
+            for worker in list.workers {
+                table.add([
+                    worker.name, "worker", worker.token, "joined \(HumanText.duration(now.seconds(since: worker.since))) ago",
+                ])
+            }
+            for invitation in list.invitations {
+                let uses = invitation.usesLeft == 1 ? "1 use" : "\(invitation.usesLeft) uses"
+                let state = "\(uses) left, expires in \(HumanText.duration(invitation.expires.seconds(since: now)))"
+                table.add([invitation.names, "\(invitation.role) invitation", invitation.id, state])
+            }
+            show(table, empty: "no enrolled workers and no open invitations")
+        }
+    }
+
+    struct Export: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Back up the enrolled workers.",
+            discussion: "Works without a quorum. The file holds the workers' keys and gets mode 0600.")
+
+        @OptionGroup var connection: Connection
+
+        @Argument(help: "The file to write.", completion: .file())
+        var file: String
+
+        func run() async throws {
+            let backup = try await connection.client.exportEnrolment()
+            try StateFile.write(try AdminJSON.encode(backup, pretty: true) + Array("\n".utf8), to: file, mode: 0o600)
+            Console.write("workers exported to \(PrintableText.clean(file)): \(backup.workers.count)\n")
+        }
+    }
+
+    struct Import: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Restore enrolled workers from a backup.",
+            discussion: "Names that are enrolled stay as they are. Workers that were revoked since the backup are admitted again."
+        )
+
+        @OptionGroup var connection: Connection
+
+        @Argument(help: "A file from gotunnelctl enrolment export.", completion: .file())
+        var file: String
+
+        func run() async throws {
+            let bytes: [UInt8]
+            do { bytes = try SystemFiles().read(file, limit: EnrolmentBackup.sizeLimit).bytes } catch {
+                throw Failure("\(PrintableText.clean(file)): \(error)", exitCode: 64)
+            }
+            guard let backup = try? AdminJSON.decode(EnrolmentBackup.self, from: bytes) else {
+                throw Failure("\(PrintableText.clean(file)) is truncated, or not from gotunnelctl enrolment export", exitCode: 64)
+            }
+            report(try await connection.client.importEnrolment(backup))
+        }
+    }
+}
