@@ -167,7 +167,7 @@ struct AdminRoutes {
 
     private func post(
         _ path: RouterPath, _ router: Router<Context>,
-        _ act: @escaping @Sendable (Request, Context) async throws -> some Encodable
+        _ act: @escaping @Sendable (Request, Context) async throws -> some Encodable & Sendable
     ) {
         let allowed = allowsActions
         router.post(path) { request, context in

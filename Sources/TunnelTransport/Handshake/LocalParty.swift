@@ -81,6 +81,8 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     package var heard: Close?
     /// The other end rejected our certificate with a TLS alert.
     var isAlert = false
+    /// No TCP connection was established.
+    package var isConnectFailure = false
     package var isConnectionRefused = false
 
     init(_ failure: HandshakeFailure, _ detail: String, closeFrame: Close? = nil, heard: Close? = nil) {

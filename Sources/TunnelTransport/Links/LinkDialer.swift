@@ -100,6 +100,7 @@ package struct LinkDialer {
             } catch {
                 let failure = ConnectFailure(error)
                 var handshakeError = HandshakeError(.disconnected, failure.reason)
+                handshakeError.isConnectFailure = true
                 handshakeError.isConnectionRefused = failure.code == .connectionRefused
                 completion(.failure(handshakeError))
             }
