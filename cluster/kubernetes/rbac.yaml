@@ -4,6 +4,15 @@ kind: ServiceAccount
 metadata: {name: gotunnel, namespace: kube-system}
 automountServiceAccountToken: false
 ---
+# Kubernetes fills in a token that is valid until this Secret is deleted.
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/service-account-token
+metadata:
+  name: gotunnel-token
+  namespace: kube-system
+  annotations: {kubernetes.io/service-account.name: gotunnel}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: gotunnel}

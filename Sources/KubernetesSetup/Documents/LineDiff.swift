@@ -1,0 +1,28 @@
+enum LineDiff {
+    /// The changed lines, marked `-` and `+`. Empty if the texts are equal.
+    static func lines(from old: String, to new: String) -> [String] {
+        let split = { (text: String) in text.split(separator: "\n", omittingEmptySubsequences: false) }
+        let (old, new) = (split(old), split(new))
+        var (removed, inserted) = (Set<Int>(), Set<Int>())
+        for change in new.difference(from: old) {
+            switch change {
+            case .remove(let offset, _, _): removed.insert(offset)
+            case .insert(let offset, _, _): inserted.insert(offset)
+            }
+        }
+        var result: [String] = []
+        var (oldIndex, newIndex) = (0, 0)
+        while oldIndex < old.count || newIndex < new.count {
+            if removed.contains(oldIndex) {
+                result.append("- \(old[oldIndex])")
+                oldIndex += 1
+            } else if inserted.contains(newIndex) {
+                result.append("+ \(new[newIndex])")
+                newIndex += 1
+            } else {
+                (oldIndex, newIndex) = (oldIndex + 1, newIndex + 1)
+            }
+        }
+        return result
+    }
+}

@@ -1,0 +1,80 @@
+/// The read-only identity of gotunnel-server in the Kubernetes cluster.
+enum ServerAccount {
+    static let tokenSecret = "secret/gotunnel-token"
+    /// Tells a generated kubeconfig, which may be replaced, from the operator's.
+    static let kubeconfigHeader = "# Written by gotunnelctl, which replaces this file when the token or the CA changes.\n"
+
+    /// - Parameter authority: the CA bundle in base64. It is embedded because a joining controller has no CA file yet.
+    static func kubeconfig(server: String, authority: String, token: String) -> String {
+        self.kubeconfigHeader + """
+            apiVersion: v1
+            kind: Config
+            current-context: gotunnel
+            contexts:
+              - name: gotunnel
+                context: {cluster: local, user: gotunnel}
+            clusters:
+              - name: local
+                cluster:
+                  # This controller's own apiserver. Its certificate does not list 127.0.0.1, but always "kubernetes".
+                  server: \(server)
+                  tls-server-name: kubernetes
+                  certificate-authority-data: \(authority)
+            users:
+              - name: gotunnel
+                user:
+                  token: \(token)
+
+            """
+    }
+
+    /// The same as `cluster/kubernetes/rbac.yaml`.
+    static let objects = """
+        # What gotunnel-server may do in the cluster: read what it routes by. It writes nothing.
+        apiVersion: v1
+        kind: ServiceAccount
+        metadata: {name: gotunnel, namespace: kube-system}
+        automountServiceAccountToken: false
+        ---
+        # Kubernetes fills in a token that is valid until this Secret is deleted.
+        apiVersion: v1
+        kind: Secret
+        type: kubernetes.io/service-account-token
+        metadata:
+          name: gotunnel-token
+          namespace: kube-system
+          annotations: {kubernetes.io/service-account.name: gotunnel}
+        ---
+        apiVersion: rbac.authorization.k8s.io/v1
+        kind: ClusterRole
+        metadata: {name: gotunnel}
+        rules:
+          - {apiGroups: [""], resources: [nodes, services], verbs: [list, watch]}
+          - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+        ---
+        apiVersion: rbac.authorization.k8s.io/v1
+        kind: ClusterRoleBinding
+        metadata: {name: gotunnel}
+        roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: gotunnel}
+        subjects:
+          - {apiGroup: rbac.authorization.k8s.io, kind: User, name: gotunnel}
+          - {kind: ServiceAccount, name: gotunnel, namespace: kube-system}
+        ---
+        # cluster-info holds the URL that kubeadm gives to workers. resourceNames applies to list and watch because the
+        # server selects by metadata.name.
+        apiVersion: rbac.authorization.k8s.io/v1
+        kind: Role
+        metadata: {name: gotunnel, namespace: kube-public}
+        rules:
+          - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-info], verbs: [list, watch]}
+        ---
+        apiVersion: rbac.authorization.k8s.io/v1
+        kind: RoleBinding
+        metadata: {name: gotunnel, namespace: kube-public}
+        roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: gotunnel}
+        subjects:
+          - {apiGroup: rbac.authorization.k8s.io, kind: User, name: gotunnel}
+          - {kind: ServiceAccount, name: gotunnel, namespace: kube-system}
+
+        """
+}

@@ -1,0 +1,27 @@
+import FoundationEssentials
+import Identity
+import Provisioning
+
+extension Machine {
+    /// Backups, and files in transit. It is outside the manifests directory, where the kubelet runs every file.
+    var kubernetesWorkDirectory: String { self.path("/etc/kubernetes/gotunnel") }
+
+    /// Nil if there is no such file.
+    func text(at absolute: String) throws -> String? { try StateFile.read(self.path(absolute), as: .open)?.text }
+
+    /// Writes a file in the work directory, and returns its path.
+    @discardableResult
+    func writeWorkFile(_ name: String, _ text: String) throws -> String {
+        let path = "\(self.kubernetesWorkDirectory)/\(name)"
+        try StateFile.makeDirectory(self.kubernetesWorkDirectory)
+        try StateFile.write(Array(text.utf8), to: path, mode: 0o600)
+        return path
+    }
+
+    func readWorkFile(_ name: String) throws -> String? {
+        try StateFile.read("\(self.kubernetesWorkDirectory)/\(name)", as: .open)?.text
+    }
+}
+
+/// The names in a directory; none if it cannot be read.
+func directoryEntries(_ path: String) -> [String] { (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] }

@@ -1,0 +1,71 @@
+import Foundation
+import Provisioning
+import Testing
+
+@testable import KubernetesSetup
+
+/// The plans that need no apiserver, carried out in a temporary root. The lab tests the others.
+@Suite final class StepsTests {
+    private struct SilentConsole: SetupConsole {
+        func report(_ summary: String, _ outcome: Outcome) {}
+        func show(_ details: String) {}
+        func confirm(_ question: String) {}
+    }
+
+    private let machine = Machine(root: NSTemporaryDirectory() + UUID().uuidString, hostName: "c2", usesSystemd: false)
+
+    deinit { try? FileManager.default.removeItem(atPath: self.machine.root) }
+
+    private func run(_ steps: [Step]) async throws {
+        var executor = Executor(machine: self.machine, isDryRun: false, console: SilentConsole())
+        try await executor.run(steps)
+    }
+
+    private func put(_ text: String, at path: String) async throws {
+        try await self.run([.file(self.machine.path(path), contents: text, mode: 0o600, ifDifferent: .replace)])
+    }
+
+    @Test func aControllerThatJoinsBeforeKubeadmGetsItsFilesAndLeavesWithoutThem() async throws {
+        let kubeconfig = ServerAccount.kubeconfig(server: "https://127.0.0.1:6443", authority: "Y2E=", token: "token")
+        try await self.run(ControllerSteps.join(self.machine, kubeconfig: kubeconfig).before)
+        #expect(try self.machine.text(at: "/etc/gotunnel/secrets/kubeconfig") == kubeconfig)
+        #expect(try self.machine.text(at: EgressSelector.path) == EgressSelector.contents)
+
+        try await self.run(ControllerSteps.leave(self.machine, isLast: false).before)
+        #expect(directoryEntries(self.machine.secretsDirectory).isEmpty)
+        #expect(directoryEntries(self.machine.path("/etc/kubernetes")).isEmpty)
+    }
+
+    @Test func leaveKeepsTheOperatorsSelectorAndKubeconfig() async throws {
+        try await self.put("own selector", at: EgressSelector.path)
+        try await self.put("own kubeconfig", at: "/etc/gotunnel/secrets/kubeconfig")
+        try await self.run(ControllerSteps.leave(self.machine, isLast: true).before)
+        #expect(try self.machine.text(at: EgressSelector.path) == "own selector")
+        #expect(try self.machine.text(at: "/etc/gotunnel/secrets/kubeconfig.saved") == "own kubeconfig")
+    }
+
+    @Test(arguments: [false, true])
+    func aForeignSelectorIsRefusedWhilePlanning(isControlPlane: Bool) async throws {
+        try await self.put(EgressSelector.contents.replacing("gotunnel-egress", with: "konnectivity"), at: EgressSelector.path)
+        if isControlPlane { try await self.put(Kubeadm.manifest(), at: ApiserverManifest.title) }
+        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.join(self.machine, kubeconfig: nil) }
+        #expect(error?.description.contains("egress selector of your own") == true)
+    }
+
+    @Test func leaveIsRefusedWhileTheOperatorsSelectorUsesTheServer() async throws {
+        try await self.put(EgressSelector.contents + "  - {name: etcd}\n", at: EgressSelector.path)
+        try await self.put(Kubeadm.manifest(egress: true), at: ApiserverManifest.title)
+        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.leave(self.machine, isLast: true) }
+        #expect(error?.description.contains("sends \"cluster\" to gotunnel") == true)
+    }
+
+    @Test func initNeedsAControlPlane() async {
+        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.setUp(self.machine) }
+        #expect(error?.description.contains("run kubeadm init first") == true)
+    }
+
+    @Test(arguments: ["localhost", "127.0.0.1", "evil\n10.0.0.1 example.com"])
+    func aNameThatResolvesOrIsInvalidGetsNoHostsLine(name: String) {
+        #expect(WorkerSteps.join(self.machine, apiserverHost: name).before.isEmpty)
+    }
+}
