@@ -35,11 +35,10 @@ struct ClusterConfiguration: ApiserverDocument {
         // Only what differs from kubeadm's default belongs here.
         let value = name == ApiserverFlag.addressTypes && value == ApiserverFlag.kubeadmAddressTypes ? nil : value
         guard self.flag(name) != value else { return }
-        try self.editApiserver { [hasArgumentList] apiserver in
-            guard hasArgumentList else {
-                apiserver[section: "extraArgs"][name] = value.map { Node($0) }
-                return
-            }
+        guard self.hasArgumentList else {
+            return try self.editApiserver { $0[section: "extraArgs"].mapping?[name] = value.map { Node($0) } }
+        }
+        try self.editApiserver { apiserver in
             apiserver[list: "extraArgs"].removeAll { $0["name"]?.string == name }
             if let value { apiserver[list: "extraArgs"].append(.block([("name", Node(name)), ("value", Node(value))])) }
         }
