@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 19) {
+        switch Self.choose(input, of: 20) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -35,6 +35,7 @@ package enum MessageChecks {
         case 15: Self.roundTrip(NodeInfo.self, input, hosts: \.podCIDRs) ?? Self.controlMessage(.node, input)
         case 16: Self.roundTrip(DeadServers.self, input, hosts: \.names) ?? Self.controlMessage(.dead, input)
         case 18: Self.roundTrip(HealthyElsewhere.self, input, hosts: \.names) ?? Self.controlMessage(.elsewhere, input)
+        case 19: Self.roundTrip(LinkRequest.self, input)
         case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }

@@ -17,6 +17,8 @@ struct AgreementExplorer {
         var losesDisk = false
         /// Ports are reclaimed soon and reassigned: there are fewer of them than clients.
         var reuses = false
+        /// Requests append to a record instead of asking for ports.
+        var writesRecords = false
         var steps = 260
         /// All faults are repaired at the end, and the cluster must then work again.
         var heals = false
@@ -29,6 +31,9 @@ struct AgreementExplorer {
     private var nextRequest: UInt64 = 1
     private var hasLostDisk = false
     private var wanted: [UInt64: ServerName] = [:]
+    private var written: [UInt64: [UInt8]] = [:]
+    /// The values of the record writes that were answered with success.
+    private(set) var acknowledged: Set<[UInt8]> = []
 
     init(seed: UInt64, plan: Plan, mutant: ClusterMutant? = nil) {
         self.plan = plan
@@ -67,6 +72,9 @@ struct AgreementExplorer {
         self.checker.look(at: &self.world)
         for _ in 0..<self.plan.steps where self.checker.violations.isEmpty {
             self.step()
+            for case (_, .answered(let id, .done)) in self.world.seen {
+                if let value = self.written[id] { self.acknowledged.insert(value) }
+            }
             self.checker.look(at: &self.world)
         }
     }
@@ -130,8 +138,18 @@ struct AgreementExplorer {
 
     private mutating func ask() {
         guard let name = self.anyone() else { return }
+        if self.plan.writesRecords { return self.append(at: name) }
         self.world.apply(.request(id: self.nextRequest, AgreementWorld.port(for: self.client())), to: name)
         self.wanted[self.nextRequest] = name
+        self.nextRequest += 1
+    }
+
+    private mutating func append(at name: ServerName) {
+        let old = self.world.places[name]?.records["history"]
+        let new = (old ?? []) + [UInt8(truncatingIfNeeded: self.nextRequest)]
+        self.written[self.nextRequest] = new
+        self.world.apply(
+            .administer(id: self.nextRequest, .write([RecordWrite(key: "history", expected: old, value: new)])), to: name)
         self.nextRequest += 1
     }
 

@@ -1,0 +1,150 @@
+import ClusterAPI
+import Enrolment
+import Identity
+import Support
+import Testing
+
+@Suite struct EnrolmentTransactionTests {
+    private var records = Records()
+    private var now = Timestamp(milliseconds: 1_000_000)
+    private var voters: Set<String> = ["c1"]
+
+    private static func key(_ number: UInt8) -> AuthenticationKey {
+        AuthenticationKey(tokenID: "\(10_000_000 + Int(number))", revealed: Array(repeating: number, count: 32))
+    }
+
+    @discardableResult
+    private mutating func commit<Value>(_ operation: (inout EnrolmentTransaction) throws -> Value) rethrows -> Value {
+        var transaction = EnrolmentTransaction(self.records, voters: self.voters, now: self.now)
+        defer {
+            #expect(transaction.writes.count <= RecordLimits.transaction)
+            for write in transaction.writes { self.records[write.key] = write.value }
+        }
+        return try operation(&transaction)
+    }
+
+    private mutating func invite(
+        _ names: String, _ number: UInt8 = 1, role: MachineRole = .worker, uses: UInt32 = 1, replaces: Bool = false
+    ) throws {
+        let expires = Timestamp(milliseconds: self.now.milliseconds + 3_600_000)
+        let terms = InvitationTerms(role: role, names: try NamePattern(names), expires: expires)
+        try self.commit {
+            try $0.invite(InvitationRecord(terms: terms, key: Self.key(number), usesLeft: uses, replaces: replaces))
+        }
+    }
+
+    /// Nil on success. A refusal must change nothing.
+    private mutating func join(_ name: String, by invitation: UInt8 = 1, credential: UInt8 = 100) -> String? {
+        let before = self.records
+        do {
+            try self.commit { try $0.join(name, invitation: Self.key(invitation), credential: Self.key(credential)) }
+            return nil
+        } catch {
+            #expect(self.records == before)
+            return "\(error)".split(separator: ": ").first.map(String.init)
+        }
+    }
+
+    private mutating func wait(hours: Int64) { self.now = Timestamp(milliseconds: self.now.milliseconds + hours * 3_600_000) }
+
+    @Test mutating func anInvitationAdmitsItsNameOnce() throws {
+        try self.invite("w1")
+        #expect(self.join("w2") == "the invitation is for w1, not for w2")
+        #expect(self.join("w1") == nil)
+        #expect(self.records.worker("w1")?.key == Self.key(100))
+        #expect(self.join("w1", credential: 101) == "the invitation has already been used")
+    }
+
+    @Test mutating func aLostAnswerCanBeFetchedAgainAfterExpiry() throws {
+        try self.invite("w-*", uses: 2)
+        #expect(self.join("w-1") == nil)
+        #expect(self.join("w-1") == nil)
+        #expect(self.records.invitation(Self.key(1).tokenID)?.usesLeft == 1)
+        self.wait(hours: 1)
+        #expect(self.join("w-1") == nil)
+        #expect(self.join("w-2") == "the invitation expired at 1970-01-01T01:16:40.000Z")
+    }
+
+    @Test mutating func anEnrolledNameNeedsReplace() throws {
+        try self.invite("*", uses: 5)
+        #expect(self.join("w1") == nil)
+        #expect(self.join("w1", credential: 101) == "the worker w1 has already joined")
+        #expect(throws: EnrolmentError.self) { try self.invite("w1", 2) }
+        try self.invite("w1", 2, replaces: true)
+        #expect(self.join("w1", by: 2, credential: 101) == nil)
+        #expect(self.records.worker("w1")?.key == Self.key(101))
+        self.commit { $0.leave("w1", credential: Self.key(100)) }
+        #expect(self.records.worker("w1") != nil, "the replaced machine must not revoke its successor")
+        self.commit { $0.leave("w1", credential: Self.key(101)) }
+        #expect(self.records.worker("w1") == nil)
+    }
+
+    @Test mutating func theRecordDecidesTheRole() throws {
+        try self.invite("*", 1, uses: 2)
+        try self.invite("*", 2, role: .controller, uses: 2)
+        #expect(self.join("c2", by: 1) == nil)
+        #expect(self.records.names(of: .controller) == [])
+        #expect(self.join("c1", by: 2) == "the controller c1 has already joined")
+        #expect(self.join("c3", by: 2) == nil)
+        #expect(self.records.names(of: .controller) == ["c3"] && self.records.names(of: .worker) == ["c2"])
+    }
+
+    @Test mutating func aRevokedWorkerCannotRepeatItsJoin() throws {
+        try self.invite("w1")
+        #expect(self.join("w1") == nil)
+        try self.invite("w1", 2, replaces: true)
+        #expect(self.commit { $0.revoke("w1") } == (true, 1))
+        #expect(self.join("w1") == "the invitation has already been used")
+        #expect(self.join("w1", by: 2) == "the invitation has been revoked")
+        #expect(self.commit { $0.revoke("w1") } == (false, 0))
+    }
+
+    /// Two servers decide on the same snapshot; the cluster then accepts only the first.
+    @Test mutating func concurrentJoinsConflictOnTheInvitation() throws {
+        try self.invite("*")
+        var other = EnrolmentTransaction(self.records, now: self.now)
+        _ = try other.join("w2", invitation: Self.key(1), credential: Self.key(101))
+        #expect(self.join("w1") == nil)
+        #expect(other.writes.contains { self.records[$0.key] != $0.expected })
+        #expect(other.writes.contains { self.records[$0.key] != $0.value })
+    }
+
+    @Test func aRefusalNamesTheRecordsThatItRestsOn() {
+        var transaction = EnrolmentTransaction([:], now: self.now)
+        #expect(transaction.revoke("w1") == (false, 0))
+        #expect(transaction.writes == [RecordWrite(key: "worker/w1", expected: nil, value: nil)])
+    }
+
+    @Test mutating func expiredInvitationsAreDeletedByLaterOnes() throws {
+        for number in 1...UInt8(40) { try self.invite("w\(number)", number) }
+        self.wait(hours: 24)
+        try self.invite("a", 41)
+        #expect(self.records.count == 41)
+        self.wait(hours: 2)
+        try self.invite("b", 42)
+        try self.invite("c", 43)
+        #expect(self.records.count == 3)
+    }
+
+    @Test mutating func aFullStoreRefusesAndCanStillRevoke() throws {
+        try self.invite("*", uses: 5)
+        #expect(self.join("w1") == nil)
+        self.records["filler"] = Array(repeating: 0, count: RecordLimits.total)
+        #expect(self.join("w2") == "the cluster cannot store more workers and invitations")
+        #expect(self.commit { $0.revoke("w1") }.isWorker)
+    }
+
+    /// These bytes are in users' `cluster.state`.
+    @Test func theStoredFormatIsStable() throws {
+        let key = Array("\u{8}10000007".utf8) + Array(repeating: UInt8(7), count: 32)
+        let time: [UInt8] = [0, 0, 0, 0, 0, 0x0F, 0x42, 0x40]
+        let worker = MachineRecord(key: Self.key(7), since: self.now)
+        #expect(worker.bytes == key + time)
+        #expect(MachineRecord(key + time + [1, 2, 3]) == worker)
+        let invitation = InvitationRecord(
+            terms: InvitationTerms(role: .controller, names: .any, expires: self.now), key: Self.key(7), usesLeft: 2,
+            replaces: true)
+        let bytes = [[1, 1, 42], time, key, [0, 0, 0, 2, 1]].flatMap { $0 }
+        #expect(invitation.bytes == bytes && InvitationRecord(bytes) == invitation)
+    }
+}
