@@ -50,7 +50,7 @@ extension ServerGroup {
         else { throw TestError("\(server.name) says that \(status["leader"]) leads cluster \(status["cluster"])") }
         let role = status["role"].text
         let isVoter = status["voters"].items.contains { $0.text == server.name }
-        guard (role == "leader") == (leader === server), isVoter || role == "learner" else {
+        guard (role == "leader") == (leader === server), isVoter || role == "learner" || status["engine"].text == "etcd" else {
             throw TestError("\(server.name) says that it is \(role ?? "nothing")")
         }
         return ClusterAgreement(leader: leader, term: term, voters: status["voters"].items.compactMap(\.text).sorted(), id: id)

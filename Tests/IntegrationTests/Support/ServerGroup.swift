@@ -21,6 +21,14 @@ struct GroupSetup: Sendable {
     var exposures: [Topology.Exposure] = []
     /// Whether the servers are peers of each other.
     var isCluster = false
+    /// `cluster.engine`; nil leaves the key out.
+    var engine: Topology.Engine?
+    /// Whether an etcd is started and configured even though the engine is another.
+    var hasEtcd = false
+    /// How many ports a leader may choose from.
+    var pickablePorts = 4
+    /// The names of further clients that may use the token.
+    var otherClients: [String] = []
     /// How many servers, from the first, bootstrap the cluster; nil for all. The others list those and themselves as peers.
     var initialVoters: Int?
     /// More lines of every `cluster` section, unindented.
@@ -74,7 +82,7 @@ struct ServerGroup: Sendable {
     private init(_ setup: GroupSetup, _ deployment: Deployment, _ folder: TemporaryFolder) async throws {
         (self.setup, self.deployment, self.folder) = (setup, deployment, folder)
         (self.forward, self.mapped) = try (Ports.free(), Ports.free())
-        self.pickable = try (0..<4).map { _ in try Ports.free() }
+        self.pickable = try (0..<setup.pickablePorts).map { _ in try Ports.free() }
         self.exposed = try await NamedBackend.start(0)
         let port = setup.hasOnePort ? try Ports.free() : nil
         var servers: [GroupServer] = []
@@ -83,6 +91,7 @@ struct ServerGroup: Sendable {
         // The proxies come first, because the configurations name their addresses.
         for server in servers { try deployment.configure(server.node) }
         if setup.hasProxies { try await deployment.insertProxies() }
+        if setup.hasEtcd || setup.engine == .etcd { try await deployment.startEtcd() }
         for server in servers {
             try folder.write(server.tokenFile, folder.read("token"))
             try folder.write(server.secretFile, GroupServer.secret)
@@ -100,13 +109,13 @@ struct ServerGroup: Sendable {
         var node = server.node
         node.exposureBind = server.bind
         node.exposurePorts = setup.hasPicked ? (self.pickable + [self.mapped]).map { "\($0)" } : []
-        node.tokens = [.init(id: "one", secret: server.tokenFile, clients: [Self.clientName])]
+        node.tokens = [.init(id: "one", secret: server.tokenFile, clients: [Self.clientName] + setup.otherClients)]
         node.services = [.init(name: "who", target: "127.0.0.1:\(server.backend.port)", extraLines: setup.service.lines)]
         node.extraLines = (setup.advertises ? ["advertise: [\(advertised)]"] : []) + setup.server.lines
         if setup.isCluster {
             let peers = self.servers.filter { $0.number <= setup.initialVoters ?? setup.servers || $0 === server }
             node.cluster = .init(
-                peers: peers.map(\.address), secret: server.secretFile,
+                peers: peers.map(\.address), engine: setup.engine, secret: server.secretFile,
                 extraLines: ["advertise: \(advertised)"] + setup.cluster.lines)
         }
         change(&node)

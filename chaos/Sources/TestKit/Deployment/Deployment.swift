@@ -14,6 +14,7 @@ package final class Deployment: Sendable {
         /// Every child ever started, oldest first.
         var children: [Child] = []
         var proxies: [String: FaultProxy] = [:]
+        var etcdProxies: [String: [FaultProxy]] = [:]
     }
 
     /// Nil on loopback.
@@ -90,13 +91,15 @@ package final class Deployment: Sendable {
                     group.addTask { await process.stop(gracePeriod: .seconds(1)) }
                 }
             }
-            for proxy in self.proxies.values { await proxy.stop() }
+            for proxy in Array(self.proxies.values) + self.etcdProxies.values.joined() { await proxy.stop() }
             self.removeResources()
         }.value
     }
 
     private func removeResources() {
         for disk in self.disks.values { disk.remove() }
+        // Each member preallocates 128 MB, which a report should not keep.
+        if let etcd = self.topology.etcd { try? FileManager.default.removeItem(atPath: etcd.directory) }
         self.network?.remove()
         self.leftovers.end()
     }
@@ -171,6 +174,15 @@ package final class Deployment: Sendable {
                 topology.clients[index].servers = topology.clients[index].servers.map { addresses[$0] ?? $0 }
             }
         }
+    }
+
+    /// By server id, in the order of etcd's members; empty before `startEtcd`.
+    package var etcdProxies: [String: [FaultProxy]] { self.state.with { $0.etcdProxies } }
+
+    func addEtcdProxy(of server: String, to port: Int) async throws -> FaultProxy {
+        let proxy = try await FaultProxy.start(to: port)
+        self.state.with { $0.etcdProxies[server, default: []].append(proxy) }
+        return proxy
     }
 
     // MARK: Processes

@@ -18,7 +18,11 @@ extension Topology {
         let services = server.services.flatMap { ["\($0.name):"] + indented(["targets: [\(quoted($0.target))]"] + $0.extraLines) }
         section.add("services", block: services)
         if let cluster = server.cluster {
-            let lines = ["peers: \(list(cluster.peers.map(quoted)))", "secret_file: \(self.reference(to: cluster.secret))"]
+            var lines = ["peers: \(list(cluster.peers.map(quoted)))", "secret_file: \(self.reference(to: cluster.secret))"]
+            if let engine = cluster.engine { lines.append("engine: \(engine)") }
+            if let etcd, let endpoints = self.etcdEndpoints[server.id] {
+                lines.append("etcd: \(etcd.settings(endpoints: endpoints))")
+            }
             section.add("cluster", block: lines + cluster.extraLines)
         }
         return section.text(.server)

@@ -13,6 +13,8 @@ package struct Topology: Sendable, Equatable {
 
     package enum Role: String, Sendable { case server, client }
 
+    package enum Engine: String, Sendable, CaseIterable { case embedded, etcd }
+
     package struct Service: Sendable, Equatable {
         package var name: String
         package var target: String
@@ -56,13 +58,15 @@ package struct Topology: Sendable, Equatable {
 
     package struct Cluster: Sendable, Equatable {
         package var peers: [String]
+        /// Nil leaves the key out.
+        package var engine: Engine?
         /// The name of a file in the directory.
         package var secret: String
         /// More YAML lines of the section, unindented.
         package var extraLines: [String]
 
-        package init(peers: [String], secret: String = "secret", extraLines: [String] = []) {
-            (self.peers, self.secret, self.extraLines) = (peers, secret, extraLines)
+        package init(peers: [String], engine: Engine? = nil, secret: String = "secret", extraLines: [String] = []) {
+            (self.peers, self.engine, self.secret, self.extraLines) = (peers, engine, secret, extraLines)
         }
     }
 
@@ -123,6 +127,9 @@ package struct Topology: Sendable, Equatable {
     package var logsJSON = false
     package var servers: [Server] = []
     package var clients: [Client] = []
+    /// Set by `Deployment.startEtcd`, as are the URLs at which each server, by id, reaches it.
+    package internal(set) var etcd: EtcdLayout?
+    var etcdEndpoints: [String: [String]] = [:]
 
     /// An empty topology on 127.0.0.1.
     package init(directory: String, supervision: Supervision = .none) {
