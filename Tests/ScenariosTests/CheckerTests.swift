@@ -104,6 +104,13 @@ import Workloads
         Violation(expectation: .portsKept, how: "two exposures share a port") { run in
             run.history.views[100].servers[0].ports["worker-2/kubelet"] = 20_001
         },
+        Violation(expectation: .portsKept, how: "two servers give one port to different exposures") { run in
+            run.history.views[100].servers[0].ports = ["worker-2/kubelet": 20_001]
+        },
+        Violation(expectation: .oneLeaderAtATime, how: "the old leader steps down after the new one has begun") { run in
+            run.history.claims.append(LeaderClaim(t: 120, server: "controller-2", term: 3))
+            run.history.leaderChanges.append(LeaderChange(t: 120.1, server: "controller-3", leader: "controller-2"))
+        },
         Violation(expectation: .agreement(.seconds(10)), how: "convergence is late") { $0.history.agreement.after = 10.5 },
         Violation(expectation: .agreement(.seconds(10)), how: "it never converges") { run in
             run.history.agreement.after = nil

@@ -8,7 +8,7 @@ import Testing
     /// The fault on line 2, and the message after its key path.
     static let faults: [(String, String)] = [
         ("{do: kil, who: leader, at: 1s, for: 1s}", "do: there is no fault \"kil\"; write do: kill"),
-        ("{do: explode, who: leader, at: 1s}", "do: there is no fault \"explode\"; choose from: clock, cut, cut_one_way, delay"),
+        ("{do: explode, who: leader, at: 1s}", "do: there is no fault \"explode\"; choose from: clock, cut, cut_from_etcd"),
         ("{who: leader, at: 1s, for: 1s}", "do: the fault has no action; write do: kill"),
         ("{do: kill, who: lieder, at: 1s, for: 1s}", "who: \"lieder\" is neither a name nor one of any server"),
         ("{do: kill, at: 1s, for: 1s}", "who: the fault has no target; write who: leader"),
@@ -72,6 +72,8 @@ import Testing
             "{do: replace_voter, who: follower, at: 1s}",
             "replace_voter needs a spare server; write topology: {spares: 1}"
         ),
+        ("{do: kill, who: etcd leader, at: 1s, for: 1s}", "this topology has no etcd; write topology: {engine: etcd}"),
+        ("{do: cut_from_etcd, who: leader, at: 1s, for: 1s}", "this topology has no etcd; write topology: {engine: etcd}"),
         ("{do: drop_fleet, at: 1s, for: 1s}", "drop_fleet needs a fleet; write topology: {fleet: 300}"),
         ("{do: kill, who: leader, at: 59s, for: 2s}", "it cannot end within the duration of 1m, so it is never injected"),
         (
@@ -142,6 +144,11 @@ import Testing
             "title: A\nsettle: 3s\nexpectations: {agreement: 5s}",
             "made.yaml:2: settle: it is shorter than agreement, 5s; write settle: 5s"
         ),
+        (
+            "title: A\ntopology: {engine: etcd, network: namespaces}\nexpectations: {failed_new: 0}",
+            "made.yaml:2: topology.engine: etcd runs on loopback only"
+        ),
+        ("title: A\nexpectations: {new_ports: 5s}", "made.yaml:2: expectations.new_ports: this traffic has no new_ports"),
         (
             "title: A\ntopology: {servers: 0}\nexpectations: {failed_new: 0}",
             "made.yaml:2: topology.servers: expected a whole number from 1 to 9"

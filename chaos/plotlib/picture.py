@@ -16,7 +16,7 @@ GREY = "#888888"
 GROUPS = [
     ("killed", RED, {"kill", "kill_and_lose_disk", "reboot", "replace_voter"}),
     ("stopped or hung", ORANGE, {"stop", "hang", "starve", "clock"}),
-    ("cut, lossy or slow", BLUE, {"cut", "cut_one_way", "ring", "flap", "loss", "rate", "delay", "reset"}),
+    ("cut, lossy or slow", BLUE, {"cut", "cut_one_way", "cut_from_etcd", "ring", "flap", "loss", "rate", "delay", "reset"}),
     ("out of file descriptors or disk", PURPLE, {"exhaust_files", "fill_disk"}),
     ("operator action", GREEN, {"restart", "upgrade", "drain", "move", "rotate_token", "drop_fleet"}),
 ]

@@ -27,6 +27,9 @@ package enum Checker {
         case .leaderless(let limit): ClusterChecker.leaderless(expectation, limit, run)
         case .noFalseDeath: DeathChecker.noFalseDeath(expectation, run)
         case .portsKept: ClusterChecker.portsKept(expectation, run)
+        case .oneLeaderAtATime: LeadershipChecker.oneAtATime(expectation, run)
+        case .newPorts(let limit): OutageChecker.newPorts(expectation, limit, run)
+        case .outageReported(let limit): OutageChecker.reported(expectation, limit, run)
         case .agreement(let limit): ClusterChecker.agreement(expectation, limit, run)
         case .restartedWithin(let limit): ProcessChecker.restartedWithin(expectation, limit, run)
         case .openFiles(let more): ProcessChecker.grown(expectation, more, run, { "\($0) file descriptors" }) { $0.openFiles }

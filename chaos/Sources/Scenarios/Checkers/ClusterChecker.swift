@@ -27,15 +27,16 @@ enum ClusterChecker {
 
     static func portsKept(_ expectation: Expectation, _ run: RunAnalysis) -> Verdict {
         var ports: [String: Int] = [:]
+        // Across servers and time: no run is long enough for a port to be reclaimed.
+        var holders: [Int: String] = [:]
         var details: [String] = []
         for view in run.history.views where view.t >= run.history.began {
             for server in view.servers {
-                var holders: [Int: String] = [:]
                 for (exposure, port) in server.ports.sorted(by: { $0.key < $1.key }) {
                     if let before = ports[exposure], before != port {
                         details.append("\(run.clock(view.t)) \(exposure): \(before) became \(port) on \(server.name)")
                     }
-                    if let holder = holders[port] {
+                    if let holder = holders[port], holder != exposure {
                         details.append(
                             "\(run.clock(view.t)) \(port) is assigned to both \(holder) and \(exposure) on \(server.name)")
                     }

@@ -23,6 +23,7 @@ package struct History: Codable, Sendable, Equatable {
     package var deathReports: [DeathReport] = []
     package var suspicions: [DeathReport] = []
     package var leaderChanges: [LeaderChange] = []
+    package var portRequests: [PortRequestRecord] = []
     /// The scenario's `streams`, and what their backends counted in total.
     package var streams: [StreamRecord] = []
     package var stalls: [StallSample] = []
@@ -41,7 +42,7 @@ package struct History: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case began, healed, ended, faults, skipped, observations, control, dropped, views, claims, lives, usage, agreement
-        case suspicions, leaderChanges, streams, stalls, backends, hedges
+        case suspicions, leaderChanges, streams, stalls, backends, hedges, portRequests
         case deathReports = "verdicts"
         case logErrors = "logTroubles"
     }
@@ -61,6 +62,8 @@ package struct FaultRecord: Codable, Sendable, Equatable {
     package var began: Double
     /// When the fault took effect.
     package var there: Double
+    /// When the undoing started; nil for a one-shot fault.
+    package var undoing: Double?
     /// When it was undone and the victims were ready again; nil if that failed.
     package var ended: Double?
     /// Why the harness could not inject or undo it, which makes the run inconclusive.
@@ -99,6 +102,10 @@ package struct ClusterView: Codable, Sendable, Equatable {
         package var streams: Int
         /// Mapped ports by `CLIENT/EXPOSURE`.
         package var ports: [String: Int]
+        /// Why an exposure has no port, by `CLIENT/EXPOSURE`; nil if all have one.
+        package var pendingPorts: [String: String]?
+        /// What its status says about an outage of etcd.
+        package var etcdProblem: String?
 
         package init(
             name: String, role: String, term: UInt64, leader: String?, alive: [String], clients: Int, streams: Int,
@@ -145,6 +152,13 @@ package struct ClusterView: Codable, Sendable, Equatable {
     package var leader: String? {
         self.servers.filter { $0.role == "leader" || $0.role == "single" }.max { $0.term < $1.term }?.name
     }
+}
+
+/// A client was told to ask for one more dynamic port.
+package struct PortRequestRecord: Codable, Sendable, Equatable {
+    var t: Double
+    /// `CLIENT/EXPOSURE`.
+    var exposure: String
 }
 
 /// A server logged that it became leader.

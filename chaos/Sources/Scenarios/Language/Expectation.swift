@@ -37,8 +37,14 @@ package enum Expectation: Sendable, Equatable, Hashable {
     case deathDetected(Duration)
     /// Another server leads within this time of each fault.
     case failover(Duration)
-    /// Mapped ports never change.
+    /// No server becomes leader while another one still leads.
+    case oneLeaderAtATime
+    /// Mapped ports never change, and none is given to two exposures.
     case portsKept
+    /// A new dynamic port is assigned within this time. While etcd has no quorum none is, and the servers say that it waits.
+    case newPorts(Duration)
+    /// The status of a server that cannot use etcd says so within this time, and stops saying so as soon after.
+    case outageReported(Duration)
     /// The cluster converges within this time after the last fault.
     case agreement(Duration)
 

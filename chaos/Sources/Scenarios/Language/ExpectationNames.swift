@@ -20,7 +20,10 @@ extension Expectation {
         case .failover: "failover"
         case .leaderless: "leaderless"
         case .noFalseDeath: "false_deaths"
+        case .oneLeaderAtATime: "leaders"
         case .portsKept: "ports"
+        case .newPorts: "new_ports"
+        case .outageReported: "etcd_outage_reported"
         case .agreement: "agreement"
         case .restartedWithin: "restarted_within"
         case .openFiles: "open_files"
@@ -39,12 +42,13 @@ extension Expectation {
         case .failed(_, let count), .broken(let count): "\(self.key): \(count.text)"
         case .slowest(_, let time), .p99(_, let time), .longestSilence(let time), .latestEvent(let time), .recovered(let time),
             .leaderless(let time), .agreement(let time), .restartedWithin(let time), .slowestOverMedian(let time),
-            .deathDetected(let time), .failover(let time):
+            .deathDetected(let time), .failover(let time), .newPorts(let time), .outageReported(let time):
             "\(self.key): \(DurationText.format(time))"
         case .affectedStreams(let fate): "\(self.key): \(fate.text)"
         case .handoff(let capacity): "\(self.key): \(capacity.map(String.init) ?? "all")"
         case .dialHedges(let share): "\(self.key): \(Count.share(share).text)"
         case .noFalseDeath, .noDeaths: "\(self.key): none"
+        case .oneLeaderAtATime: "\(self.key): one_at_a_time"
         case .portsKept: "\(self.key): kept"
         case .openFiles(let number): "\(self.key): \(number)"
         case .memory(let bytes): "\(self.key): \(ByteSize.format(bytes))"

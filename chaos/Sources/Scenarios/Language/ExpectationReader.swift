@@ -38,6 +38,9 @@ enum ExpectationReader {
         if let time = section.value("leaderless", .time) { expectations.append(.leaderless(time)) }
         if section.value("false_deaths", .only("none")) != nil { expectations.append(.noFalseDeath) }
         if section.value("ports", .only("kept")) != nil { expectations.append(.portsKept) }
+        if section.value("leaders", .only("one_at_a_time")) != nil { expectations.append(.oneLeaderAtATime) }
+        if let time = section.value("new_ports", .time) { expectations.append(.newPorts(time)) }
+        if let time = section.value("etcd_outage_reported", .time) { expectations.append(.outageReported(time)) }
         if let time = section.value("agreement", .time) { expectations.append(.agreement(time)) }
         if let time = section.value("restarted_within", .time) { expectations.append(.restartedWithin(time)) }
         if let files = section.value("open_files", .number(0...100_000, example: "50")) { expectations.append(.openFiles(files)) }

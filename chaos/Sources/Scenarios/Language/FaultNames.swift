@@ -13,6 +13,7 @@ extension FaultAction {
         case .reset: "reset"
         case .cut: "cut"
         case .cutOneWay: "cut_one_way"
+        case .cutFromEtcd: "cut_from_etcd"
         case .ring: "ring"
         case .flap: "flap"
         case .loss: "loss"
@@ -35,7 +36,7 @@ extension FaultAction {
         case .kill, .killWithDisk, .stop, .restart, .upgrade, .drain, .reboot, .cut, .cutOneWay, .flap, .starve, .exhaustFiles,
             .fillDisk, .clock, .hang, .replaceVoter:
             true
-        case .move, .reset, .ring, .loss, .rate, .delay, .rotateToken, .dropFleet: false
+        case .move, .reset, .ring, .loss, .rate, .delay, .rotateToken, .dropFleet, .cutFromEtcd: false
         }
     }
 
@@ -69,12 +70,14 @@ extension Target {
         case .activeApiserver: "active apiserver"
         case .initiallyActive: "initially active"
         case .everyone: "everyone"
+        case .etcdLeader: "etcd leader"
+        case .etcdMajority: "etcd majority"
         }
     }
 
     /// Every target except `named`.
     package static let words: [Target] = [
         .anyServer, .anyClient, .anyApiserver, .eachServer, .eachClient, .eachApiserver, .eachPeer, .allServers, .allClients,
-        .allApiservers, .leader, .follower, .active, .activeApiserver, .everyone, .initiallyActive,
+        .allApiservers, .leader, .follower, .active, .activeApiserver, .everyone, .initiallyActive, .etcdLeader, .etcdMajority,
     ]
 }

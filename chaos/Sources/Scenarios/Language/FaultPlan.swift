@@ -62,6 +62,8 @@ package enum FaultAction: Sendable, Equatable {
     case cut
     /// Every packet from the first to the second is dropped.
     case cutOneWay
+    /// Nothing passes between a server and etcd; its other connections work.
+    case cutFromEtcd
     /// Each server reaches only its two neighbours in a ring: with five, each sees a different majority.
     case ring
     /// The link is alternately cut and restored, for this long each.
@@ -105,4 +107,6 @@ package enum Target: Sendable, Equatable, Hashable {
     case initiallyActive
     /// All other servers and clients, as the far side of a cut.
     case everyone
+    /// The member that leads etcd; two of its three members, chosen by the seed.
+    case etcdLeader, etcdMajority
 }

@@ -1,4 +1,5 @@
 import Settings
+import TestKit
 
 /// Validates one fault against the topology, its target and the duration of the run.
 struct FaultValidator {
@@ -29,7 +30,12 @@ struct FaultValidator {
         if self.fault.action.isNetworkFault, self.topology.network != .namespaces, !usesProxy {
             self.problem("\(self.name) needs network namespaces", "write topology: {network: namespaces}")
         }
+        if self.fault.action == .cutFromEtcd || self.fault.who.roles == [.etcd], self.topology.engine != .etcd {
+            self.problem("this topology has no etcd", "write topology: {engine: etcd}")
+        }
         switch self.fault.action {
+        case .replaceVoter where self.topology.engine == .etcd:
+            self.problem("with etcd there are no voters", "write topology: {engine: embedded}")
         case .hang where !self.topology.needsFaultsBuild:
             self.problem("hang needs a build with fault hooks", "write topology: {faults_build: true}")
         case .hang where !self.topology.isSupervised:
@@ -85,7 +91,7 @@ extension TopologySpec {
     var names: [String] {
         let servers = self.servers + self.spares
         return (1...servers).map { "controller-\($0)" } + (1...self.clients).map { "worker-\($0)" }
-            + (1...servers).map { "apiserver-\($0)" }
+            + (1...servers).map { "apiserver-\($0)" } + (self.engine == .etcd ? EtcdLayout.memberIDs : [])
     }
 }
 
@@ -101,12 +107,14 @@ extension FaultPlan.Timing {
 }
 
 /// The kind of process that a fault targets.
-enum Role: Hashable, CaseIterable { case server, client, apiserver }
+enum Role: Hashable, CaseIterable { case server, client, apiserver, etcd }
 
 extension Target {
     /// The roles that it can resolve to.
     var roles: Set<Role> {
         switch self {
+        case .named(let name) where EtcdLayout.memberIDs.contains(name): [.etcd]
+        case .etcdLeader, .etcdMajority: [.etcd]
         case .named(let name): name.hasPrefix("apiserver-") ? [.apiserver] : name.hasPrefix("worker-") ? [.client] : [.server]
         case .anyServer, .eachServer, .allServers, .leader, .follower, .active, .initiallyActive: [.server]
         case .anyClient, .eachClient, .allClients: [.client]
@@ -120,10 +128,11 @@ extension FaultAction {
     /// The roles that it applies to.
     var roles: Set<Role> {
         switch self {
-        case .drain, .fillDisk, .replaceVoter, .ring: [.server]
+        case .drain, .fillDisk, .replaceVoter, .ring, .cutFromEtcd: [.server]
         case .move, .reboot: [.client]
         case .upgrade, .hang, .clock, .killWithDisk: [.server, .client]
-        default: Set(Role.allCases)
+        case .kill, .stop: Set(Role.allCases)
+        default: [.server, .client, .apiserver]
         }
     }
 

@@ -7,12 +7,12 @@ extension Scenario {
         if self.needsRoot { needs.append("root") }
         if self.topology.isSupervised { needs.append("systemd") }
         if self.topology.needsFaultsBuild { needs.append("debug build") }
+        if self.topology.engine == .etcd { needs.append("etcd") }
         return needs
     }
 
     package var needsRoot: Bool {
         self.topology.network == .namespaces || self.topology.disk != nil || self.topology.isSupervised
-
     }
 }
 

@@ -27,6 +27,8 @@ package struct Scenario: Sendable, Equatable {
 /// `topology:` of a scenario: the shape of the test cluster.
 package struct TopologySpec: Sendable, Equatable {
     package var network = NetworkMode.loopback
+    /// With `etcd`, a three-member etcd is started too.
+    package var engine = Topology.Engine.embedded
     package var servers = 3
     /// Servers that are configured but not started, for `replace_voter`.
     package var spares = 0

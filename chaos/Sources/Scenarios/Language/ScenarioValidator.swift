@@ -40,6 +40,14 @@ struct ScenarioValidator {
             self.problem(
                 self.topologyKey, "proxied", "proxies run on loopback only", "write network: loopback, or proxied: false")
         }
+        if self.topology.engine == .etcd, self.topology.network != .loopback || self.topology.isSupervised {
+            self.problem(
+                self.topologyKey, "engine", "etcd runs on loopback only, and not under systemd",
+                "write network: loopback and supervised: false")
+        }
+        if self.topology.engine == .etcd, self.topology.servers == 1 {
+            self.problem(self.topologyKey, "engine", "a single server has no cluster engine", "write servers: 2")
+        }
         if self.scenario.streams?.route == .twoServers, min(self.topology.servers, self.topology.links) < 2 {
             self.problem("streams", "via", "two_servers needs two servers and two links", "write via: forward_and_mapped")
         }
@@ -92,6 +100,9 @@ struct ScenarioValidator {
         case .longestSilence, .recovered: self.needs(self.isAsked(.new) || self.isAsked(.get), "short requests", expectation)
         case .latestEvent: self.needs(traffic.watches > 0, "watches", expectation)
         case .broken: self.needs(traffic.watches + traffic.execs + traffic.mapped > 0, "long streams", expectation)
+        case .newPorts: self.needs(traffic.newPorts > 0, "new_ports", expectation)
+        case .outageReported where self.topology.engine != .etcd:
+            self.problem(self.expectationsKey, expectation.key, "this topology has no etcd", "write topology: {engine: etcd}")
         case .leaderless where self.topology.servers == 1, .noFalseDeath where self.topology.servers == 1:
             self.problem(
                 self.expectationsKey, expectation.key, "a single server has no leader and no peers",

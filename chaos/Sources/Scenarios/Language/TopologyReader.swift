@@ -8,6 +8,7 @@ enum TopologyReader {
     static func read(_ section: Section) -> TopologySpec {
         var topology = TopologySpec()
         topology.network = section.value("network", .word(NetworkMode.self, example: "namespaces")) ?? topology.network
+        topology.engine = section.value("engine", .word(Topology.Engine.self, example: "etcd")) ?? topology.engine
         topology.servers = section.value("servers", .number(1...9, example: "3")) ?? topology.servers
         topology.spares = section.value("spares", .number(0...3, example: "1")) ?? topology.spares
         topology.clients = section.value("clients", .number(1...20, example: "2")) ?? topology.clients
@@ -52,6 +53,7 @@ enum TrafficReader {
             traffic.timeout = timeout.inSeconds
         }
         traffic.mapped = section.value("mapped", .number(0...100, example: "2")) ?? traffic.mapped
+        traffic.newPorts = section.value("new_ports", .decimal(0...10, example: "0.25")) ?? traffic.newPorts
         section.finish()
         return traffic
     }

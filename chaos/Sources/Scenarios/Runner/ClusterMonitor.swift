@@ -98,11 +98,16 @@ final class ClusterMonitor: Sendable {
 extension ClusterView.Server {
     fileprivate init(_ status: ServerStatus, _ exposures: [ExposureRow]) {
         var ports: [String: Int] = [:]
-        for row in exposures { ports["\(row.client)/\(row.name)"] = row.port }
+        var pending: [String: String] = [:]
+        for row in exposures {
+            ports["\(row.client)/\(row.name)"] = row.port
+            if row.port == nil { pending["\(row.client)/\(row.name)"] = row.reason }
+        }
         self.init(
             name: status.name, role: status.role.rawValue, term: status.term, leader: status.leader,
             alive: status.peers.filter { $0.state == .alive }.map(\.name).sorted(), clients: status.clients,
             streams: status.streams, ports: ports)
+        self.pendingPorts = pending.isEmpty ? nil : pending
     }
 }
 

@@ -38,10 +38,16 @@ protocol FaultExecutor: Sendable {
     /// If false, each fault waits until the previous one is undone.
     var allowsOverlap: Bool { get }
 
+    /// The member that leads etcd now, if the harness runs one.
+    func etcdLeader() async -> String?
     /// Called before the victims of each fault are chosen.
     func waitUntilSafe() async throws
     /// Returns once the fault has taken effect; nil if there is nothing to undo.
     func inject(_ fault: ResolvedFault) async throws -> Undo?
+}
+
+extension FaultExecutor {
+    func etcdLeader() async -> String? { nil }
 }
 
 /// Why a fault did not go as scheduled, through no failure of gotunnel.

@@ -74,7 +74,7 @@ final class FaultRunner: Sendable {
             if ContinuousClock.now <= deadline { try await self.executor.waitUntilSafe() }
             guard ContinuousClock.now <= deadline else { throw FaultError.skipped("the run is out of time") }
             try Task.checkCancellation()
-            let fault = try self.reserveVictims(scheduled)
+            let fault = try await self.reserveVictims(scheduled)
             defer { self.release(fault.victims) }
             let before = self.recordsHandoffs ? await self.monitor.process(of: fault.victims[0]) : nil
             try await self.injectAndUndo(fault, &record)
@@ -108,13 +108,16 @@ final class FaultRunner: Sendable {
         if !fault.action.takesEffectAtOnce { record.there = monotonicSeconds() }
         if let undo {
             try? await Task.sleep(for: fault.lasts ?? .zero)
+            record.undoing = monotonicSeconds()
             try await undo()
         }
         record.ended = monotonicSeconds()
     }
 
-    private func reserveVictims(_ fault: ScheduledFault) throws -> ResolvedFault {
-        let (candidates, view) = (self.executor.candidates, self.monitor.latest)
+    private func reserveVictims(_ fault: ScheduledFault) async throws -> ResolvedFault {
+        var candidates = self.executor.candidates
+        if fault.plan.who == .etcdLeader { candidates.etcdLeader = await self.executor.etcdLeader() }
+        let view = self.monitor.latest
         let selection = self.state.with { state in
             let selection = TargetResolver.resolve(
                 fault, candidates: candidates, view: view, faulted: state.faulted, roundRobin: &state.roundRobin)

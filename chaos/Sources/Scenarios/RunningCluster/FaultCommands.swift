@@ -45,6 +45,7 @@ struct FaultCommands: Sendable {
         case .loss, .rate, .delay: reason = "it would slow down everything else on the host; use cut or cut_one_way"
         case .starve, .exhaustFiles, .fillDisk, .clock: reason = "it could affect other processes on the host; use stop"
         case .hang: reason = "it needs a build with fault hooks; use stop"
+        case .cutFromEtcd: reason = "only a test cluster has proxies in front of etcd"
         case .dropFleet: reason = "only a test cluster has a fleet"
         }
         return "\(action.name) is not allowed on a running cluster: \(reason)"

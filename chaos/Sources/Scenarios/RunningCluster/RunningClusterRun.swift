@@ -119,6 +119,7 @@ extension RunningCluster {
         // Only a test cluster has long streams, verified payloads and readable logs.
         case .latestEvent, .broken, .noFalseDeath, .noHarm, .cleanLogs, .streamsGoOn: false
         case .slowestOverMedian, .affectedStreams, .handoff, .dialHedges, .noDeaths, .deathDetected, .failover: false
+        case .oneLeaderAtATime, .newPorts, .outageReported: false
         }
     }
 }

@@ -54,6 +54,8 @@ package struct RunningGuard: Sendable {
                 objections.append("\(fault): at most one client may be targeted at a time; write each client")
             } else if [.anyApiserver, .eachApiserver, .allApiservers, .activeApiserver].contains(plan.who) {
                 objections.append("\(fault): the apiservers of a running cluster are never targeted")
+            } else if plan.who.roles == [.etcd] {
+                objections.append("\(fault): the etcd of a running cluster is never targeted")
             } else if case .named(let name) = plan.who, !self.cluster.members.contains(where: { $0.name == name }) {
                 objections.append("\(fault): \(self.cluster.name) has no such server or client")
             } else if self.needsClients(plan.who), self.cluster.clients.isEmpty {

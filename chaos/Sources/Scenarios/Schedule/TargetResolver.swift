@@ -3,6 +3,9 @@ package struct TargetCandidates: Sendable, Equatable {
     package var servers: [String]
     package var clients: [String]
     package var apiservers: [String]
+    /// The members of etcd, and its leader if a fault asks for that.
+    package var etcd: [String] = []
+    package var etcdLeader: String?
 
     package init(servers: [String], clients: [String], apiservers: [String]) {
         self.servers = servers
@@ -126,6 +129,10 @@ package enum TargetResolver {
         case .initiallyActive: return roundRobin.initiallyActive.map { [$0] } ?? []
         case .activeApiserver: return active.flatMap { candidates.partner(of: $0) }.map { [$0] } ?? []
         case .everyone: return candidates.servers + candidates.clients
+        case .etcdLeader: return candidates.etcdLeader.map { [$0] } ?? []
+        case .etcdMajority:
+            let survivor = one(candidates.etcd)
+            return candidates.etcd.filter { !survivor.contains($0) }
         }
     }
 }

@@ -82,6 +82,7 @@ package final class TestCluster: Sendable {
             ]
             topology.servers[index].exposurePorts = ["20000-20999"]
             topology.servers[index].extraLines = spec.serverLines
+            if spec.engine == .etcd { topology.servers[index].cluster?.engine = .etcd }
         }
         for (index, client) in topology.clients.enumerated() {
             topology.clients[index].links = spec.links
@@ -127,6 +128,7 @@ package final class TestCluster: Sendable {
         if let delay = spec.apiserverDelay {
             _ = try TestError.markingUnsupported { try self.deployment.network?.begin(.delay(topology.hosts.count - 1, delay)) }
         }
+        if spec.engine == .etcd { try await self.deployment.startEtcd() }
         if spec.isProxied { try await self.insertProxies() }
         if self.scenario.streams != nil { try await StreamWorkload.startBackends(self.trafficProcesses) }
         self.defineApiserver(Observation.controlApiserver, self.controlAddress, on: self.controlHost)

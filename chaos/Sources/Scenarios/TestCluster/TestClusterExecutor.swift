@@ -17,10 +17,14 @@ struct TestClusterExecutor: FaultExecutor {
     private var deployment: Deployment { self.cluster.deployment }
 
     var candidates: TargetCandidates {
-        TargetCandidates(
+        var candidates = TargetCandidates(
             servers: self.operations.servers, clients: self.cluster.topology.clients.map(\.id),
             apiservers: self.cluster.topology.initialServers.map(\.apiserver))
+        candidates.etcd = self.cluster.topology.etcd?.members.map(\.id) ?? []
+        return candidates
     }
+
+    func etcdLeader() async -> String? { await self.deployment.etcdLeader() }
 
     /// Faults come on schedule: `TargetResolver` already keeps a majority untouched.
     func waitUntilSafe() {}
@@ -76,6 +80,9 @@ struct TestClusterExecutor: FaultExecutor {
         case .stop:
             self.deployment.signal(victim, SIGSTOP)
             return { self.deployment.signal(victim, SIGCONT) }
+        case .cutFromEtcd:
+            try await self.deployment.cutFromEtcd(victim)
+            return { try await self.deployment.reconnectToEtcd(victim) }
         case .starve(let share):
             let limit = try self.withPID(of: victim) { try CPULimit(of: $0, share: share, leftovers: self.deployment.leftovers) }
             return { limit.end() }
@@ -125,8 +132,9 @@ struct TestClusterExecutor: FaultExecutor {
         try await self.waitUntilBack(name)
     }
 
-    /// Servers and clients are back when they are ready, apiservers as soon as they run.
+    /// Servers and clients are back when they are ready, etcd when it has its quorum, apiservers as soon as they run.
     private func waitUntilBack(_ name: String) async throws {
+        if EtcdLayout.memberIDs.contains(name) { try await self.deployment.waitForEtcd() }
         if self.cluster.topology.role(of: name) != nil { try await self.deployment.waitUntilReady(name, within: .seconds(40)) }
     }
 }

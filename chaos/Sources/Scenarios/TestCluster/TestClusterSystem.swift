@@ -21,6 +21,7 @@ struct TestClusterSystem: SystemUnderTest {
     private let admin: Admin
     private let traffic: TestTraffic
     private let streams: StreamWorkload?
+    private let ports: PortWorkload
 
     init(_ cluster: TestCluster, seed: UInt64) {
         self.cluster = cluster
@@ -31,14 +32,20 @@ struct TestClusterSystem: SystemUnderTest {
         self.executor = TestClusterExecutor(cluster)
         self.traffic = TestTraffic(cluster)
         self.streams = cluster.scenario.streams.map { StreamWorkload($0, cluster.trafficProcesses, seed: seed) }
+        self.ports = PortWorkload(cluster.deployment, rate: cluster.scenario.traffic.newPorts)
     }
 
     func startWorkloads() async throws {
         try await self.traffic.start()
         try await self.streams?.open()
+        self.ports.start()
     }
 
-    func stopWorkloads() async { await self.traffic.stop() }
+    func stopWorkloads() async {
+        await self.ports.stop()
+        await self.traffic.stop()
+    }
+
     func takeObservations() -> [Observation] { self.traffic.takeObservations() }
 
     /// All clients of a test cluster are known, so their registrations and links are checked as well.
@@ -80,6 +87,7 @@ struct TestClusterSystem: SystemUnderTest {
         let deployment = self.cluster.deployment
         try await self.streams?.finish(into: &history)
         if self.cluster.scenario.topology.apiserverDelay != nil { history.hedges = try await self.countHedges() }
+        history.portRequests = self.ports.requests
         history.dropped = self.traffic.dropped
         history.usage = self.admin.samples.with { $0 }
         history.lives = deployment.processRecords()

@@ -37,6 +37,8 @@ package struct TrafficProfile: Sendable, Equatable, Codable {
     package var timeout: Double = 10
     /// Bidirectional streams from each server to each client's mapped port, as from controllers to kubelets.
     package var mapped = 2
+    /// Requests for a further dynamic port. The harness makes them, so this is no part of the encoded plan.
+    package var newPorts: Double = 0
 
     package init() {}
 
