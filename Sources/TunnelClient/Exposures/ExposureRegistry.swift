@@ -96,8 +96,9 @@ final class ExposureRegistry: Sendable {
             guard isNew, let problem = result.problem,
                 self.refusalLog.admit(kind: result.name, source: server) != nil
             else { continue }
-            self.logger.error(
-                "exposure refused by server",
+            let isPending = problem == ExposureResult.awaitsPort
+            self.logger.log(
+                level: isPending ? .warning : .error, isPending ? "exposure has no port yet" : "exposure refused by server",
                 metadata: ["exposure": "\(result.name)", "server": "\(server)", "reason": "\(problem)"])
         }
     }

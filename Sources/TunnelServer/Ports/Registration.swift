@@ -181,7 +181,7 @@ final class Registration {
         } else if entry.declaration.wantsPort {
             entry.port = self.directory.assignedPort(of: holder)
             if entry.port == nil {
-                entry.problem = self.refusal ?? "waiting for the cluster leader to assign a port"
+                entry.problem = self.refusal ?? ExposureResult.awaitsPort
             }
         }
     }
