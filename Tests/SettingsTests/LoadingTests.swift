@@ -88,6 +88,19 @@ import Testing
             ])
     }
 
+    @Test func outsideAServiceCredentialsAreBesideTheFile() throws {
+        let files = MemoryFiles([
+            "/opt/a/c.yaml": "server: {token_file: $CREDENTIALS_DIRECTORY/secret_token}", "/opt/a/secrets": "",
+            "/opt/a/secrets/token": strongToken, "/run/cred/secret_token": otherToken,
+        ])
+        func source(_ environment: [String: String]) throws -> [SecretSource] {
+            try SettingsLoader.loadServer(path: "/opt/a/c.yaml", in: configEnvironment(environment, files: files))
+                .settings.tokens.map(\.source)
+        }
+        #expect(try source([:]) == [.file("/opt/a/secrets/token")])
+        #expect(try source(["CREDENTIALS_DIRECTORY": "/run/cred"]) == [.file("/run/cred/secret_token")])
+    }
+
     @Test func credentialsOfAServiceAreMissedOnceAndNotByACheckWithoutFiles() throws {
         let text = """
             server:

@@ -60,6 +60,14 @@ package struct ConfigEnvironment: Sendable {
         return credentialStore.flatMap { name.hasPrefix(prefix) ? "\($0)/\(name.dropFirst(prefix.count))" : nil }
     }
 
+    /// Outside a service, credentials are read from `secrets` beside the configuration, so one file works with and without systemd.
+    func findingSecrets(beside file: String) -> ConfigEnvironment {
+        let secrets = (file.lastIndex(of: "/").map { String(file[...$0]) } ?? "") + "secrets"
+        var result = self
+        if files.exists(secrets) { result.credentialStore = secrets }
+        return result
+    }
+
     /// `$STATE_DIRECTORY` (systemd may name several: the first), else `./state/server` or `./state/client`.
     package func stateDirectory(for role: Role) -> String {
         variable("STATE_DIRECTORY")?.split(separator: ":").first.map(String.init) ?? "./state/\(role.rawValue)"

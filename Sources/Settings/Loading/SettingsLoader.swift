@@ -130,7 +130,7 @@ private struct FileDecoder {
     init(_ file: ConfigFile, _ configEnvironment: ConfigEnvironment, wanted: Role?, readsFiles: Bool, isCheck: Bool = false) {
         self.isCheck = isCheck
         self.file = file
-        self.configEnvironment = configEnvironment
+        self.configEnvironment = configEnvironment.findingSecrets(beside: file.name)
         self.wanted = wanted
         self.readsFiles = readsFiles
     }
