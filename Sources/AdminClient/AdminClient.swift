@@ -104,8 +104,8 @@ package struct AdminClient: Sendable {
         try await post("/v1/enrolment/invite", request, timeout: timeout + Self.leaderTimeout)
     }
 
-    package func revoke(_ name: String) async throws -> ActionResult {
-        try await post("/v1/enrolment/revoke", RevokeRequest(name: name), timeout: timeout + Self.leaderTimeout)
+    package func revoke(_ name: String, dryRun: Bool = false) async throws -> ActionResult {
+        try await post("/v1/enrolment/revoke", RevokeRequest(name: name, dryRun: dryRun), timeout: timeout + Self.leaderTimeout)
     }
 
     package func exportEnrolment() async throws -> EnrolmentBackup { try await post("/v1/enrolment/export") }

@@ -6,7 +6,7 @@ package protocol AdminEnrolment: Sendable {
     func list() -> EnrolmentList
     func invite(_ request: InviteRequest) async throws -> InviteResult
     /// - Parameter name: a worker, or the pattern or id of an open invitation. Throws 404 for anything else.
-    func revoke(_ name: String) async throws -> ActionResult
+    func revoke(_ name: String, dryRun: Bool) async throws -> ActionResult
     func export() -> EnrolmentBackup
     /// Adds the workers whose names are not enrolled.
     func restore(_ backup: EnrolmentBackup) async throws -> ActionResult
@@ -22,21 +22,32 @@ package struct InviteRequest: Codable, Sendable {
     /// Default 1.
     package var uses: Int?
     package var replace: Bool?
+    /// Only check the request. The answer's `string` is empty.
+    package var dryRun: Bool?
 
-    package init(name: String?, controller: Bool? = nil, ttlSeconds: Double? = nil, uses: Int? = nil, replace: Bool? = nil) {
+    package init(
+        name: String?, controller: Bool? = nil, ttlSeconds: Double? = nil, uses: Int? = nil, replace: Bool? = nil,
+        dryRun: Bool? = nil
+    ) {
         self.name = name
         self.controller = controller
         self.ttlSeconds = ttlSeconds
         self.uses = uses
         self.replace = replace
+        self.dryRun = dryRun
     }
 }
 
 /// Body of `POST /v1/enrolment/revoke`.
 package struct RevokeRequest: Codable, Sendable {
     package var name: String
+    /// Only say what would be revoked.
+    package var dryRun: Bool?
 
-    package init(name: String) { self.name = name }
+    package init(name: String, dryRun: Bool? = nil) {
+        self.name = name
+        self.dryRun = dryRun
+    }
 }
 
 package struct InviteResult: Codable, Sendable {

@@ -139,7 +139,7 @@ struct AdminRoutes {
         }
         post("/v1/enrolment/revoke", router) { request, _ in
             guard let body = try await body(RevokeRequest.self, of: request) else { throw missing }
-            return try await source.enrolment().revoke(body.name)
+            return try await source.enrolment().revoke(body.name, dryRun: body.dryRun ?? false)
         }
         // A POST, so that the read-only TCP address does not serve the keys.
         post("/v1/enrolment/export", router) { _, _ in try source.enrolment().export() }

@@ -38,7 +38,9 @@ struct EnrolmentAdmin: AdminEnrolment {
         var rng = SystemRandomNumberGenerator()
         let key = AuthenticationKey(Token.generate(using: &rng), for: .invitation)
         let record = InvitationRecord(terms: terms, key: key, usesLeft: uses, replaces: request.replace ?? false)
-        try await self.commit { transaction throws(EnrolmentError) in try transaction.invite(record) }
+        let dryRun = request.dryRun ?? false
+        try await self.commit(dryRun: dryRun) { transaction throws(EnrolmentError) in try transaction.invite(record) }
+        if dryRun { return InviteResult(string: "", invitation: InvitationRow(record)) }
         self.shared.logger.notice(
             "invitation was created",
             metadata: ["invitation": "\(key.tokenID)", "role": "\(terms.role)", "names": "\(terms.names)", "uses": "\(uses)"])
@@ -70,19 +72,23 @@ struct EnrolmentAdmin: AdminEnrolment {
         return (InvitationTerms(role: role, names: names, expires: expires), UInt32(uses))
     }
 
-    func revoke(_ text: String) async throws -> ActionResult {
+    func revoke(_ text: String, dryRun: Bool) async throws -> ActionResult {
         guard let name = try? NamePattern(text).description else {
             throw AdminError(400, "\"\(PrintableText.clean(text, limit: 80))\" is not a valid name")
         }
-        let (isWorker, invitations) = try await self.commit { $0.revoke(name) }
+        let (isWorker, invitations) = try await self.commit(dryRun: dryRun) { $0.revoke(name) }
         guard isWorker || invitations > 0 else {
             throw AdminError.notFound(
                 "\(name) is neither an enrolled worker nor an open invitation (see gotunnelctl enrolment list); "
                     + "remove a hand-written token or certificate from the servers' configuration")
         }
-        self.shared.logger.notice("enrolment was revoked", metadata: ["client": "\(name)", "invitations": "\(invitations)"])
-        let worker = isWorker ? ["the worker \(name) is revoked"] : []
-        let cancelled = invitations == 1 ? "1 open invitation is cancelled" : "\(invitations) open invitations are cancelled"
+        if !dryRun {
+            self.shared.logger.notice("enrolment was revoked", metadata: ["client": "\(name)", "invitations": "\(invitations)"])
+        }
+        let (one, several) = dryRun ? ("would be", "would be") : ("is", "are")
+        let worker = isWorker ? ["the worker \(name) \(one) revoked"] : []
+        let cancelled =
+            invitations == 1 ? "1 open invitation \(one) cancelled" : "\(invitations) open invitations \(several) cancelled"
         return ActionResult(messages: worker + (invitations > 0 ? [cancelled] : []))
     }
 
@@ -120,9 +126,10 @@ struct EnrolmentAdmin: AdminEnrolment {
     }
 
     private func commit<Value: Sendable>(
-        _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+        dryRun: Bool = false, _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
     ) async throws -> Value {
-        do { return try await self.service.writer.commit(operation) } catch {
+        do { return dryRun ? try self.service.writer.preview(operation) : try await self.service.writer.commit(operation) } catch
+        {
             throw AdminError(error.kind == .refused ? 409 : 503, error.description)
         }
     }

@@ -38,12 +38,23 @@ final class EnrolmentWriter: Sendable {
         return try await (task?.value ?? .failure(Self.busy)).get()
     }
 
+    /// Runs `operation` on this server's copy of the records, and discards its writes.
+    func preview<Value>(_ operation: (inout EnrolmentTransaction) throws(EnrolmentError) -> Value) throws(EnrolmentError) -> Value
+    {
+        var transaction = self.begin()
+        return try operation(&transaction)
+    }
+
+    private func begin() -> EnrolmentTransaction {
+        let voters = Set(self.directory.leadership?.voters.voters.map(\.name) ?? [])
+        return EnrolmentTransaction(self.store.records, voters: voters, now: .now())
+    }
+
     private func attempt<Value>(
         _ operation: (inout EnrolmentTransaction) throws(EnrolmentError) -> Value, until deadline: ContinuousClock.Instant
     ) async -> Result<Value, EnrolmentError> {
         while ContinuousClock.now < deadline {
-            let voters = Set(self.directory.leadership?.voters.voters.map(\.name) ?? [])
-            var transaction = EnrolmentTransaction(self.store.records, voters: voters, now: .now())
+            var transaction = self.begin()
             let result = Result { () throws(EnrolmentError) in try operation(&transaction) }
             do {
                 switch try await self.engine.administer(.write(transaction.writes)) {
