@@ -19,6 +19,9 @@ package enum ListenCheck {
         for listener in listeners { try self.probe(listener, withPort: false) }
     }
 
+    /// For a daemon that has yet to start: the port must be free too.
+    package static func checkPort(_ listener: Listener) throws { try self.probe(listener, withPort: true) }
+
     /// For an upgrade. Also tries the ports, except those that the running process holds.
     /// - Parameter running: the value of `variable`.
     static func checkPorts(_ listeners: [Listener], running: String) throws {

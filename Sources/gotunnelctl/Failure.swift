@@ -1,5 +1,7 @@
 import AdminClient
+import Enrolment
 import Identity
+import Provisioning
 import Settings
 
 /// A command's failure: a message for standard error and an exit code from sysexits.h.
@@ -23,6 +25,8 @@ struct Failure: Error {
         switch error {
         case let error as Failure: self = error
         case let error as AdminClientError: self.init(error.description, exitCode: error.exitCode)
+        case let error as EnrolmentError: self.init(error.description, exitCode: error.exitCode)
+        case let error as SetupError: self.init(error.description, exitCode: error.kind.rawValue)
         case let error as SettingsError: self.init(places: error)
         case let error as SecretError: self.init(error.description, exitCode: 78)
         case let error as TokenError: self.init(error.description, exitCode: 78)

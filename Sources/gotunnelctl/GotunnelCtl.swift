@@ -16,6 +16,8 @@ struct GotunnelCtl: AsyncParsableCommand {
         version: "gotunnelctl \(Version.current)",
         groupedSubcommands: [
             CommandGroup(
+                name: "Setup", subcommands: [Init.self, Invite.self, Join.self, Revoke.self, Leave.self, EnrolmentCommands.self]),
+            CommandGroup(
                 name: "Inspection",
                 subcommands: [
                     Status.self, Peers.self, Clients.self, Exposures.self, Streams.self, Routes.self, OpenTest.self, Leader.self,
@@ -26,6 +28,6 @@ struct GotunnelCtl: AsyncParsableCommand {
                     Drain.self, Undrain.self, Reload.self, Upgrade.self, Stop.self, Evict.self, Move.self, Release.self,
                     ClusterCommands.self,
                 ]),
-            CommandGroup(name: "Setup", subcommands: [EnrolmentCommands.self, TokenCommand.self, PKI.self, Config.self]),
+            CommandGroup(name: "Manual setup", subcommands: [TokenCommand.self, PKI.self, Config.self]),
         ])
 }

@@ -3,6 +3,8 @@ import Support
 
 /// The operator's side of a setup command.
 package protocol SetupConsole {
+    /// Announces a step that may take a while.
+    func begin(_ summary: String)
     func report(_ summary: String, _ outcome: Outcome)
     func show(_ details: String)
     /// Throws unless the operator agrees.
@@ -12,10 +14,11 @@ package protocol SetupConsole {
 /// Carries out plans, or in a dry run reports what they would do.
 package struct Executor {
     private let machine: Machine
-    private let console: any SetupConsole
+    private let console: (any SetupConsole)?
     private var files: FileChanges
 
-    package init(machine: Machine, isDryRun: Bool, console: any SetupConsole) {
+    /// - Parameter console: nil to report nothing.
+    package init(machine: Machine, isDryRun: Bool, console: (any SetupConsole)?) {
         self.machine = machine
         self.console = console
         files = FileChanges(isDryRun: isDryRun)
@@ -25,8 +28,12 @@ package struct Executor {
     package mutating func run(_ plan: [Step]) async throws {
         for step in plan {
             var summary = step.summary
-            if case .save(let path) = step { summary += " as \(FileChanges.savedName(of: path))" }
-            if let outcome = try await perform(step) { console.report(summary, outcome) }
+            switch step {
+            case .save(let path): summary += " as \(FileChanges.savedName(of: path))"
+            case .start, .disable, .task, .wait: console?.begin(summary)
+            default: break
+            }
+            if let outcome = try await perform(step) { console?.report(summary, outcome) }
         }
     }
 
@@ -41,13 +48,15 @@ package struct Executor {
             return nil
         case .file(let path, let contents, let mode, let conflict):
             return try files.write(contents, to: path, mode: mode, ifDifferent: conflict)
+        case .markedLine(nil, let path): return try files.setMarkedLine(nil, in: path).unlessUnchanged
         case .markedLine(let line, let path): return try files.setMarkedLine(line, in: path)
-        case .remove(let path): return try files.remove(path)
+        case .remove(let path): return try files.remove(path).unlessUnchanged
         case .save(let path): return try files.save(path)
         case .enable(let units): return try await systemctl(["enable"] + units)
         case .start(let unit): return try await start(unit)
         case .disable(let units): return try await systemctl(["disable", "--now"] + units)
         case .confirm(let question, let details):
+            guard let console else { throw SetupError(.usage, "cannot ask: \(question)") }
             console.show(details)
             if !files.isDryRun { try console.confirm(question) }
             return nil
@@ -97,4 +106,8 @@ package struct Executor {
         }
         return .done
     }
+}
+
+extension Outcome {
+    fileprivate var unlessUnchanged: Outcome? { self == .unchanged ? nil : self }
 }

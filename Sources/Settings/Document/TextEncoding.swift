@@ -1,7 +1,7 @@
 /// The encodings that editors and shells save text files in.
-enum TextEncoding {
+package enum TextEncoding {
     /// UTF-8, or UTF-16 with a byte order mark as Windows PowerShell writes it; without the mark. Nil for anything else.
-    static func decode(_ bytes: [UInt8]) -> String? {
+    package static func decode(_ bytes: [UInt8]) -> String? {
         let isLittleEndian = bytes.starts(with: [0xff, 0xfe])
         guard isLittleEndian || bytes.starts(with: [0xfe, 0xff]) else {
             // UTF-16 without a mark is valid UTF-8 as long as it is ASCII.

@@ -1,0 +1,95 @@
+import Settings
+
+/// The commented configuration files that `init` and `join` write.
+enum ConfigurationText {
+    static func server(_ record: SetupRecord, _ addresses: ControllerAddresses, on machine: Machine) -> String {
+        let peers = record.addresses.filter { $0 != addresses.peer.description } + [addresses.peer.description]
+        let kubernetes = """
+
+              # Route the apiserver's connections to kubelets, webhooks and aggregated APIs.
+              kubernetes:
+                kubeconfig: \(credential("kubeconfig"))
+              egress:
+                socket: \(quoted(machine.path("/run/gotunnel-egress/egress.sock")))
+
+            """
+        return """
+            \(header(.server, machine))
+            server:
+              name: \(quoted(record.name))
+              # The listener for workers and controllers, and where workers reach it.
+              addr: \(quoted(addresses.listen.description))
+              advertise: \(list(addresses.advertise.map(\.description)))
+              # Enrolled workers need no entry here: see gotunnelctl invite.
+              tokens: []
+            \(directories(.server, machine))
+
+              cluster:
+                # Where the other controllers reach this one.
+                advertise: \(quoted(addresses.peer.description))
+                # The controllers to dial first. Those that join later are found automatically.
+                peers: \(list(peers))
+                secret_file: \(credential(Role.server.secretName))
+            \(record.kubernetes ? kubernetes : "")
+              # A service is an address on this side that workers can forward connections to.
+              # services:
+              #   web: {targets: ["127.0.0.1:80"]}
+
+              # Where the workers' exposures may listen. 0.0.0.0 opens them to the network, after a restart.
+              exposures: {bind: 127.0.0.1, ports: ["20000-20999"]}
+
+            """
+    }
+
+    static func client(_ record: SetupRecord, on machine: Machine) -> String {
+        let kubernetes = """
+
+              # This machine is a Node: carry its apiserver traffic, and let the apiserver reach its kubelet and pods.
+              kubernetes: {}
+
+            """
+        return """
+            \(header(.client, machine))
+            client:
+              # The token is valid for this name only.
+              name: \(quoted(record.name))
+              token_file: \(credential(Role.client.secretName))
+              # The controllers to dial first. Those that join later are found automatically.
+              server_addrs: \(list(record.addresses))
+            \(directories(.client, machine))
+            \(record.kubernetes ? kubernetes : "")
+              # A forward listens on this machine and connects to a service of the controllers.
+              # forwards:
+              #   - {listen: "127.0.0.1:8080", service: web}
+
+              # An exposure listens on every controller and connects to an address on this side.
+              # exposures:
+              #   - {name: ssh, target: "127.0.0.1:22", remote_port: 20022}
+
+            """
+    }
+
+    private static func header(_ role: Role, _ machine: Machine) -> String {
+        """
+        # Written by gotunnelctl, which never overwrites your edits. All keys: /usr/share/doc/gotunnel/docs/configuration.md
+        # Apply changes with: gotunnelctl reload --socket \(machine.adminSocket(of: role))
+        # $CREDENTIALS_DIRECTORY/secret_NAME is the file secrets/NAME in this directory.
+        """
+    }
+
+    /// Spelled out, so that the daemon finds the same state with and without its unit.
+    private static func directories(_ role: Role, _ machine: Machine) -> String {
+        """
+          state_dir: \(quoted(machine.stateDirectory(of: role)))
+          admin: {socket: \(quoted(machine.adminSocket(of: role)))}
+        """
+    }
+
+    private static func credential(_ name: String) -> String { "$CREDENTIALS_DIRECTORY/secret_\(name)" }
+
+    private static func list(_ items: [String]) -> String { "[\(items.map(quoted).joined(separator: ", "))]" }
+
+    private static func quoted(_ text: String) -> String {
+        "\"\(text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("${", with: "$${"))\""
+    }
+}

@@ -1,0 +1,68 @@
+import Settings
+import Support
+
+/// Where a controller listens and is reached.
+package struct ControllerAddresses: Sendable, Equatable {
+    /// The values of the command line options, in which the port is optional.
+    package struct Options: Codable, Sendable, Equatable {
+        package var advertise: [String]
+        package var peer: String?
+        package var listen: String?
+
+        package init(advertise: [String], peer: String? = nil, listen: String? = nil) {
+            self.advertise = advertise
+            self.peer = peer
+            self.listen = listen
+        }
+    }
+
+    private static let defaultPort = 17_000
+    private static let maximumAdvertised = 8
+
+    /// For workers.
+    package let advertise: [HostPort]
+    /// For the other controllers.
+    package let peer: HostPort
+    package let listen: HostPort
+    let options: Options
+
+    /// - Parameter earlier: those of an earlier run. They stand in for omitted ones, which must not move a working controller.
+    package init(_ given: Options, earlier: Options? = nil) throws(SetupError) {
+        let advertise = given.advertise.isEmpty ? earlier?.advertise ?? [] : given.advertise
+        let (peer, listen) = (given.peer ?? earlier?.peer, given.listen ?? earlier?.listen)
+        options = Options(advertise: advertise, peer: peer, listen: listen)
+        var advertised: [HostPort] = []
+        for text in advertise {
+            let address = try Self.reachable(text, option: "--advertise", port: Self.defaultPort)
+            if !advertised.contains(address) { advertised.append(address) }
+        }
+        guard let first = advertised.first else {
+            throw SetupError(.usage, "a controller needs --advertise ADDRESS: the address or DNS name at which workers reach it")
+        }
+        guard advertised.count <= Self.maximumAdvertised else {
+            throw SetupError(.usage, "--advertise takes at most \(Self.maximumAdvertised) addresses")
+        }
+        self.advertise = advertised
+        self.peer = try Self.reachable(peer ?? first.description, option: "--peer-address", port: first.port)
+        let usesIPv6 = (advertised + [self.peer]).contains { IPAddress($0.host.description)?.isIPv6 == true }
+        self.listen = try Self.parse(listen ?? (usesIPv6 ? "::" : "0.0.0.0"), option: "--listen", port: self.peer.port)
+    }
+
+    private static func reachable(_ text: String, option: String, port: Int) throws(SetupError) -> HostPort {
+        let address = try parse(text, option: option, port: port)
+        if IPAddress(address.host.description)?.isAny == true {
+            throw SetupError(.usage, "\(option) \(text): other machines cannot dial that; use an address of this machine")
+        }
+        return address
+    }
+
+    private static func parse(_ text: String, option: String, port: Int) throws(SetupError) -> HostPort {
+        let withPort = Host(text).flatMap { HostPort(host: $0, port: port) } ?? HostPort("\(text):\(port)")
+        guard let address = withPort ?? HostPort(text.hasPrefix(":") ? "0.0.0.0\(text)" : text) else {
+            throw SetupError(
+                .usage,
+                "\(option) \"\(PrintableText.clean(text, limit: 80))\" is not an address; use HOST, HOST:PORT or [IPV6]:PORT")
+        }
+        return address
+    }
+}

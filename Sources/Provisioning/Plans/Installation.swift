@@ -1,0 +1,84 @@
+import FoundationEssentials
+import Identity
+import Settings
+import Support
+
+/// What a machine already has of one daemon. Plans are pure functions of it.
+package struct Installation: Sendable {
+    package let machine: Machine
+    package let role: Role
+    package var record: SetupRecord?
+    /// The text of the configuration file.
+    package var configuration: String?
+    /// The cluster secret or the worker's token, without its newline.
+    package var secret: String?
+    /// The contents of the file of an unfinished join.
+    package var pendingJoin: String?
+    package var hasClusterState = false
+    package var isRunning = false
+
+    /// A machine that has nothing.
+    package init(_ role: Role, on machine: Machine) {
+        self.machine = machine
+        self.role = role
+    }
+
+    package static func inspect(_ role: Role, on machine: Machine) throws -> Installation {
+        var found = Installation(role, on: machine)
+        if let file = try FileChanges.read(machine.record(of: role)) {
+            guard let record = try? JSONDecoder().decode(SetupRecord.self, from: Data(file.bytes)) else {
+                throw SetupError(
+                    .configuration, "\(file.path) is damaged; restore it, or move it and \(found.configurationPath) away")
+            }
+            found.record = record
+        }
+        found.configuration = try FileChanges.read(found.configurationPath)?.text
+        found.secret = try FileChanges.read(found.secretPath).map { $0.text.filter { !$0.isWhitespace } }
+        found.pendingJoin = try FileChanges.read(machine.pendingJoin(of: role))?.text
+        found.hasClusterState = FileChanges.exists("\(machine.stateDirectory(of: role))/cluster.state")
+        found.isRunning = UnixSocket.probe(machine.adminSocket(of: role)) == .live
+        return found
+    }
+
+    package var configurationPath: String { machine.configuration(of: role) }
+    var secretPath: String { machine.secret(role.secretName) }
+
+    /// Whether the configuration exists and differs from what a setup command wrote.
+    var isEdited: Bool { configuration.map { SetupRecord.checksum(of: $0) != record?.checksum } ?? false }
+
+    /// The settings of a generated file that the operator has edited since. The daemon reports a file that is invalid.
+    var editedSettings: CheckedSettings? {
+        guard record != nil, isEdited, let configuration else { return nil }
+        return try? SettingsLoader.check(text: configuration, name: configurationPath, in: .current(environment: [:]))
+    }
+
+    /// The servers in a worker's configuration.
+    package var serverAddresses: [HostPort] {
+        editedSettings?.client?.servers ?? record?.addresses.compactMap { HostPort($0) } ?? []
+    }
+
+    var handWritten: SetupError {
+        let remedy =
+            role == .server
+            ? "gotunnelctl invite works with that server as it is; to start over, stop it and move the file away"
+            : "to enrol this machine, stop that client and move the file away"
+        return SetupError(.configuration, "\(configurationPath) was not written by gotunnelctl; \(remedy)")
+    }
+
+    /// The name that a command uses: the requested one, else the one in use, else the host's.
+    package func name(requested: String?) throws(SetupError) -> String {
+        let text = requested ?? record?.name ?? machine.hostName
+        guard let name = Names.processName(text) else {
+            throw SetupError(
+                .usage,
+                "\(requested == nil ? "the host name " : "")\"\(PrintableText.clean(text, limit: 80))\" is not a valid name; "
+                    + "pass --name with letters, digits, hyphens and dots")
+        }
+        if let record, record.name != name {
+            throw SetupError(
+                .configuration,
+                "this machine is already the \(role.machine) \(record.name); to rename it, run gotunnelctl leave first")
+        }
+        return name
+    }
+}

@@ -1,0 +1,104 @@
+import AdminClient
+import AdminModel
+import Identity
+import Settings
+
+/// Plans `gotunnelctl leave`: withdraws from the cluster, stops the daemon and removes what `init` or `join` wrote.
+package struct LeavePlan: Sendable {
+    private let existing: Installation
+    private var confirmation: [Step] = []
+    private var beforeStop: [Step] = []
+    private var afterStop: [Step] = []
+    /// What the operator has to do on another machine.
+    package private(set) var advice: String?
+    /// Whether the cluster ends with this controller.
+    package private(set) var isLastController = false
+
+    /// Whether there is anything to leave. Throws for a configuration that was written by hand.
+    package static func isNeeded(_ existing: Installation) throws(SetupError) -> Bool {
+        if existing.record != nil || existing.pendingJoin != nil { return true }
+        guard existing.configuration != nil else { return false }
+        throw SetupError(
+            .configuration,
+            "\(existing.configurationPath) was not written by gotunnelctl, so leave does not remove it; "
+                + "to stop the daemon, run systemctl disable --now \(existing.role.daemon)")
+    }
+
+    /// - Parameter revoke: asks a server to revoke the worker's token. It runs once connections have drained.
+    package init(worker existing: Installation, revoke: @escaping @Sendable () async throws -> Outcome) {
+        self.existing = existing
+        if let record = existing.record, existing.secret != nil {
+            afterStop = [.task("revoke the token of \(record.name)", revoke)]
+        }
+    }
+
+    /// - Parameters:
+    ///   - status: nil if the server does not run.
+    ///   - force: leave even if the vote cannot be given up.
+    package init(controller existing: Installation, status: ServerStatus?, force: Bool) throws(SetupError) {
+        self.existing = existing
+        // A server that never ran has neither a vote nor data.
+        guard let name = existing.record?.name, existing.hasClusterState else { return }
+        guard status != nil || force else {
+            throw SetupError(
+                .unavailable, "gotunnel-server is not running, so it cannot give up its vote; start it, or pass --force")
+        }
+        isLastController = status?.voters == [name]
+        guard !isLastController else {
+            confirmation = [Self.confirm("\(name) is the only voter. Leaving deletes the cluster with its enrolled workers.")]
+            return
+        }
+        if force {
+            confirmation = [
+                Self.confirm("\(name) may keep its vote. If no other controller is left, the enrolled workers are lost.")
+            ]
+        }
+        if status?.voters.contains(name) == true { beforeStop = [giveUpVote(name, force: force)] }
+        advice =
+            "Remove its address from the other machines' configuration, and run on another controller:\n\n"
+            + "  gotunnelctl cluster remove \(name)"
+    }
+
+    package func steps(with extra: ExtraSteps = ExtraSteps()) -> [Step] {
+        let (machine, role) = (existing.machine, existing.role)
+        // After an unfinished join, other files may be the operator's.
+        guard existing.record != nil else { return [.remove(machine.pendingJoin(of: role))] }
+        var steps = confirmation + extra.first + extra.before + beforeStop
+        if machine.usesSystemd {
+            steps.append(.disable([role.daemon]))
+        } else if existing.isRunning {
+            steps.append(stop)
+        }
+        steps += afterStop + extra.after
+        steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
+        steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
+        if existing.pendingJoin != nil { steps.append(.remove(machine.pendingJoin(of: role))) }
+        // Last, so that an interrupted run can be repeated.
+        return steps + [.remove(machine.record(of: role))]
+    }
+
+    private static func confirm(_ details: String) -> Step { .confirm(question: "Leave anyway?", details: details) }
+
+    private var admin: AdminClient { AdminClient(socket: existing.machine.adminSocket(of: existing.role)) }
+
+    private func giveUpVote(_ name: String, force: Bool) -> Step {
+        .task("remove \(name) from the voters") { [admin] in
+            do {
+                _ = try await admin.administer(.remove(voter: name))
+                return .done
+            } catch {
+                if force { return .skipped("\(error)") }
+                throw SetupError(.temporary, "\(name) cannot give up its vote: \(error); try again, or pass --force")
+            }
+        }
+    }
+
+    private var stop: Step {
+        .task("stop \(existing.role.daemon)") { [admin, state = existing.machine.stateDirectory(of: existing.role)] in
+            _ = try await admin.stop()
+            // The daemon bounds its drain, and holds the lock until it exits.
+            while try StateLock.acquire(directory: state) == nil { try await Task.sleep(for: .milliseconds(50)) }
+            return .done
+        }
+    }
+}

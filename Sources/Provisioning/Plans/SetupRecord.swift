@@ -1,0 +1,65 @@
+import FoundationEssentials
+import Identity
+import Settings
+
+/// What `init` or `join` has set up. It tells their files from the operator's, and lets a second run do without the servers.
+package struct SetupRecord: Codable, Sendable, Equatable {
+    /// The invitation that a machine joined with.
+    package struct Origin: Codable, Sendable, Equatable {
+        package var cluster: String
+        /// A digest that identifies the invitation. It is not secret.
+        package var invitation: String
+
+        package init(cluster: String, invitationText: String) {
+            self.cluster = cluster
+            invitation = SetupRecord.checksum(of: invitationText)
+        }
+    }
+
+    package var name: String
+    /// Nil after `init`.
+    package var origin: Origin?
+    /// A controller's peers, or a worker's servers.
+    package var addresses: [String]
+    package var controller: ControllerAddresses.Options?
+    package var kubernetes: Bool
+    /// The host name in the apiserver's URL.
+    package var apiserverHost: String?
+    /// Of the configuration as it was written, to detect edits.
+    package var checksum: String?
+
+    package init(name: String, origin: Origin? = nil, addresses: [String], kubernetes: Bool, apiserverHost: String? = nil) {
+        self.name = name
+        self.origin = origin
+        self.addresses = addresses
+        self.kubernetes = kubernetes
+        self.apiserverHost = apiserverHost
+    }
+
+    static func checksum(of text: String) -> String {
+        Digest.sha256(text.utf8).prefix(16).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    var text: String {
+        get throws {
+            let encoder = JSONEncoder()
+            encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+            return String(decoding: try encoder.encode(self), as: UTF8.self) + "\n"
+        }
+    }
+}
+
+extension Machine {
+    package func record(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).setup" }
+
+    /// Holds a join's token from before the request until the machine is set up.
+    func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).joining" }
+}
+
+extension Role {
+    /// The term for a machine with this daemon.
+    package var machine: String { self == .server ? "controller" : "worker" }
+
+    /// The daemon's credential, in the secrets directory.
+    package var secretName: String { self == .server ? "cluster-secret" : "worker-token" }
+}

@@ -1,0 +1,63 @@
+import AdminClient
+import AdminModel
+import ArgumentParser
+import Identity
+import KubernetesSetup
+import Provisioning
+
+/// `gotunnelctl init`.
+struct Init: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Set up the first controller.",
+        discussion: """
+            Writes the configuration and the cluster secret, starts gotunnel-server, waits until it works, and prints the \
+            command for further controllers. It is safe to repeat, and keeps files that you have edited.
+
+              gotunnelctl init --advertise 203.0.113.11
+            """)
+
+    /// With the first one, the usual three controllers.
+    private static let furtherControllers = 2
+
+    @OptionGroup var addresses: AddressOptions
+
+    @Flag(help: "Connect this machine's kube-apiserver to the tunnel. Shows the change and asks first.")
+    var kubernetes = false
+
+    @Option(help: ArgumentHelp("This controller's name; by default the host name.", valueName: "name"))
+    var name: String?
+
+    @OptionGroup var options: SetupOptions
+
+    func run() async throws {
+        let existing = try await options.inspect(.server)
+        let plan = try SetupPlan.initialise(
+            existing, name: existing.name(requested: name), addresses: addresses.addresses(for: existing),
+            kubernetes: kubernetes, newSecret: Token.newText())
+        let startCommand = try existing.startCommand()
+        let extra = plan.record.kubernetes ? try await ControllerSteps.setUp(existing.machine) : ExtraSteps()
+        let report = SetupReport(options)
+        let state = try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)
+        var controllers = "To add a controller:\n\n  \(existing.command("invite --controller"))"
+        if report.summary.running == true, let invitation = try await inviteControllers(existing) {
+            let command = Invite.joinCommand(invitation)
+            (report.summary.invitation, report.summary.command) = (invitation.string, command)
+            controllers = "To add up to two controllers within an hour, run this on each. Keep it secret.\n\n  \(command)"
+        }
+        try report.finish([state, controllers, "To add a worker:\n\n  \(existing.command("invite NAME"))"])
+    }
+
+    /// Nil once the cluster has grown: repeating `init` must not leave invitations that no machine needs.
+    private func inviteControllers(_ existing: Installation) async throws -> InviteResult? {
+        let admin = AdminClient(socket: existing.machine.adminSocket(of: .server))
+        guard case .server(let status) = try await admin.status(), status.voters.count == 1 else { return nil }
+        return try await admin.invite(InviteRequest(name: nil, controller: true, uses: Self.furtherControllers))
+    }
+}
+
+extension Token {
+    static func newText() -> String {
+        var random = SystemRandomNumberGenerator()
+        return generate(using: &random).reveal()
+    }
+}

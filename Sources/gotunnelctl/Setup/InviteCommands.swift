@@ -1,0 +1,100 @@
+import AdminModel
+import ArgumentParser
+import Settings
+import Support
+
+/// `gotunnelctl invite`.
+struct Invite: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Print the command with which a machine joins.",
+        discussion: """
+            Run it on any controller; it needs a quorum. The command goes to standard output. It is a secret until it is used \
+            or expires.
+
+              gotunnelctl invite w1
+              gotunnelctl invite 'edge-*' --uses 50 --ttl 24h
+              gotunnelctl invite --controller
+            """)
+
+    private struct Summary: Encodable {
+        let dryRun: Bool
+        let role: String
+        let names: String
+        let uses: Int
+        var id: String?
+        var expires: Timestamp?
+        var invitation: String?
+        var command: String?
+    }
+
+    @Argument(help: "The machine's host name, or a pattern such as 'edge-*'. Optional for controllers.")
+    var name: String?
+
+    @Flag(help: "Invite a controller. It gets the cluster secret and a vote.")
+    var controller = false
+
+    @Option(help: ArgumentHelp("How long the invitation is valid.", valueName: "duration"))
+    var ttl = "1h"
+
+    @Option(help: ArgumentHelp("How many machines may join with it; more than one needs a pattern.", valueName: "count"))
+    var uses = 1
+
+    @Flag(help: "Let it take over a name that has already joined, as for a reinstalled machine.")
+    var replace = false
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var options: ReportOptions
+
+    func run() async throws {
+        guard name != nil || controller else {
+            throw Failure("name the worker (gotunnelctl invite NAME), or pass --controller", exitCode: 64)
+        }
+        guard let lifetime = DurationText.parse(ttl) else {
+            throw Failure("--ttl \"\(PrintableText.clean(ttl, limit: 80))\" is not a duration such as 30m or 24h", exitCode: 64)
+        }
+        var summary = Summary(dryRun: options.dryRun, role: controller ? "controller" : "worker", names: name ?? "*", uses: uses)
+        let machines = "\(uses == 1 ? "one" : "up to \(uses)") \(summary.role)\(uses == 1 ? "" : "s")"
+        let terms = "\(machines)\(name.map { " named \(PrintableText.clean($0))" } ?? "") within \(DurationText.format(lifetime))"
+        let request = InviteRequest(
+            name: name, controller: controller, ttlSeconds: lifetime / .seconds(1), uses: uses, replace: replace,
+            dryRun: options.dryRun)
+        let result = try await connection.client.invite(request)
+        if !options.dryRun {
+            (summary.id, summary.expires) = (result.invitation.id, result.invitation.expires)
+            (summary.invitation, summary.command) = (result.string, Self.joinCommand(result))
+        }
+        if options.json { return try Console.write(json: summary) }
+        guard let command = summary.command else { return Console.write("Dry run: the invitation would admit \(terms).\n") }
+        Console.remark("This admits \(terms). Keep it secret, and run it there as root:")
+        Console.write(command + "\n")
+    }
+
+    static func joinCommand(_ result: InviteResult) -> String {
+        "gotunnelctl join \(result.string)"
+            + (result.invitation.role == "controller" ? " --advertise \(AddressOptions.placeholder)" : "")
+    }
+}
+
+/// `gotunnelctl revoke`.
+struct Revoke: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Revoke a worker's token, or cancel an invitation.",
+        discussion: "Run it on any controller; it needs a quorum. Every server ends the worker's connections and refuses it.")
+
+    private struct Summary: Encodable {
+        let dryRun: Bool
+        let messages: [String]
+    }
+
+    @Argument(help: "A worker's name, or the name or ID of an invitation; see gotunnelctl enrolment list.")
+    var name: String
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var options: ReportOptions
+
+    func run() async throws {
+        let result = try await connection.client.revoke(name, dryRun: options.dryRun)
+        if options.json { return try Console.write(json: Summary(dryRun: options.dryRun, messages: result.messages)) }
+        report(result)
+    }
+}

@@ -1,0 +1,158 @@
+import ArgumentParser
+import Enrolment
+import Glibc
+import Identity
+import KubernetesSetup
+import Provisioning
+import Settings
+import Support
+import TunnelTransport
+
+/// `gotunnelctl join`.
+struct Join: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Set up a worker or a further controller from an invitation.",
+        discussion: """
+            Exchanges the invitation for this machine's credential, writes the configuration, starts the daemon and waits \
+            until it works. It is safe to repeat, also after an interruption. A controller needs --advertise.
+
+              gotunnelctl join gtj1_...
+              ssh c1 gotunnelctl invite w1 | gotunnelctl join
+            """)
+
+    @Argument(
+        help: ArgumentHelp("What gotunnelctl invite printed; by default, or with -, from standard input.", valueName: "string"))
+    var string: String?
+
+    @Option(help: ArgumentHelp("This machine's name, if it is not the host name.", valueName: "name"))
+    var name: String?
+
+    @OptionGroup(title: "Controller options") var addresses: AddressOptions
+    @OptionGroup var options: SetupOptions
+
+    func run() async throws {
+        let invitation = try readInvitation()
+        let isController = invitation.terms.role == .controller
+        guard isController || addresses.isEmpty else {
+            throw SetupError(
+                .usage,
+                "the invitation is for a worker, which takes no --advertise, --peer-address or --listen; "
+                    + "for a controller, get one with gotunnelctl invite --controller")
+        }
+        let existing = try await options.inspect(isController ? .server : .client)
+        let request = try JoinRequest(
+            existing, name: name, invited: invitation.terms.names,
+            origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText())
+        let joining = Joining(
+            invitation: invitation, existing: existing, request: request,
+            addresses: isController ? try addresses.addresses(for: existing) : nil, startCommand: try existing.startCommand(),
+            report: SetupReport(options))
+        try await joining.run(isDryRun: options.report.dryRun)
+    }
+
+    private func readInvitation() throws -> Invitation {
+        if let string, string != "-" { return try Invitation(parsing: PastedInvitation.extract(from: string)) }
+        let isTerminal = isatty(STDIN_FILENO) == 1
+        if isTerminal { Console.remark("Paste the invitation and press Enter:") }
+        var bytes: [UInt8] = []
+        while bytes.count < PastedInvitation.maximumLength, case let byte = getchar(), byte != EOF {
+            bytes.append(UInt8(byte))
+            // A terminal sends no end of file. A wrapped invitation continues on the next line, and an empty line ends it.
+            guard isTerminal, byte == UInt8(ascii: "\n") else { continue }
+            if bytes.suffix(2) == [10, 10] || (try? Self.parse(bytes)) != nil { break }
+        }
+        return try Self.parse(bytes)
+    }
+
+    private static func parse(_ bytes: [UInt8]) throws -> Invitation {
+        try Invitation(parsing: PastedInvitation.extract(from: TextEncoding.decode(bytes) ?? ""))
+    }
+}
+
+/// A join whose input has been checked.
+private struct Joining {
+    let invitation: Invitation
+    let existing: Installation
+    let request: JoinRequest
+    /// Nil for a worker.
+    let addresses: ControllerAddresses?
+    let startCommand: String?
+    let report: SetupReport
+
+    func run(isDryRun: Bool) async throws {
+        if let (record, secret) = request.completed {
+            return try await setUp(existing, record, secret: secret, extra: kubernetesSteps(record, kubeconfig: nil))
+        }
+        // Checks and questions come before the invitation is used up, so they have to assume an answer.
+        let assumed = record(addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes)
+        var extra = try await kubernetesSteps(assumed, kubeconfig: "")
+        try await report.run(extra.first, on: existing.machine)
+        guard !isDryRun else {
+            report.report(summary, .planned)
+            extra.first = []
+            return try await setUp(
+                existing, assumed, secret: addresses == nil ? request.token : existing.secret ?? "", extra: extra)
+        }
+        let answer = try await ask()
+        var record = record(addresses: answer.controller?.peers ?? answer.addresses, kubernetes: answer.isKubernetes)
+        record.apiserverHost = answer.apiserver.flatMap(HostPort.init)?.host.description
+        extra = try await kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
+        if assumed.kubernetes { extra.first = [] }
+        report.summary.advice = answer.advice
+        try await setUp(request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, extra: extra)
+    }
+
+    private var summary: String { "join as the \(existing.role.machine) \(request.name)" }
+
+    private func record(addresses: [String], kubernetes: Bool) -> SetupRecord {
+        let valid = addresses.compactMap { HostPort($0)?.description }
+        return SetupRecord(name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes)
+    }
+
+    private func ask() async throws -> JoinAnswer {
+        var executor = Executor(machine: existing.machine, isDryRun: false, console: nil)
+        try await executor.run(request.steps)
+        report.begin(summary)
+        defer { report.eraseAnnouncement() }
+        do {
+            let answer = try await EnrolmentClient(tls: .dialer()).join(
+                invitation, name: request.name, credential: Token(request.token))
+            guard (answer.controller == nil) == (addresses == nil) else {
+                throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
+            }
+            report.report(summary, .done)
+            return answer
+        } catch let error as EnrolmentError where error.kind != .unanswered {
+            try executor.rollBack()
+            throw error
+        }
+    }
+
+    private func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps {
+        guard record.kubernetes else { return ExtraSteps() }
+        guard addresses != nil else { return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost) }
+        return try await ControllerSteps.join(existing.machine, kubeconfig: kubeconfig)
+    }
+
+    private func setUp(_ existing: Installation, _ record: SetupRecord, secret: String, extra: ExtraSteps) async throws {
+        let plan =
+            try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret) }
+            ?? SetupPlan.worker(existing, record: record, token: secret)
+        var paragraphs = [try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)]
+        if addresses == nil, record.kubernetes { paragraphs.append("To make it a node, run kubeadm join as usual.") }
+        try report.finish(paragraphs)
+    }
+}
+
+extension JoinAnswer {
+    /// What is left to do for the operator of a new controller.
+    fileprivate var advice: String? {
+        guard let controller else { return nil }
+        var lines: [String] = []
+        if !controller.settingsToCopy.isEmpty {
+            lines.append("Copy these settings from \(server), then reload: \(controller.settingsToCopy.joined(separator: ", ")).")
+        }
+        if controller.peers.count == 1 { lines.append("Add a third controller: two have no quorum while either is down.") }
+        return lines.isEmpty ? nil : lines.map { PrintableText.clean($0, limit: 500) }.joined(separator: "\n")
+    }
+}

@@ -1,0 +1,84 @@
+import AdminClient
+import AdminModel
+import ArgumentParser
+import Enrolment
+import Identity
+import KubernetesSetup
+import Provisioning
+import Settings
+import TunnelTransport
+import TunnelWire
+
+/// `gotunnelctl leave`.
+struct Leave: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Undo init or join on this machine.",
+        discussion: """
+            A worker has its token revoked, and a controller gives up its vote. The daemon is stopped, and its secret, state \
+            and configuration are removed; a configuration that you have edited is saved. Asks first if data could be lost.
+            """)
+
+    enum Side: EnumerableFlag {
+        case controller, worker
+    }
+
+    @Flag(help: "What to undo on a machine that is both.")
+    var side: Side?
+
+    @Flag(help: "Let a controller leave even though it cannot give up its vote.")
+    var force = false
+
+    @OptionGroup var options: SetupOptions
+
+    func run() async throws {
+        let report = SetupReport(options)
+        guard let existing = try await find(), try LeavePlan.isNeeded(existing) else {
+            return try report.finish(["There is nothing to leave: this machine was not set up by init or join."])
+        }
+        let plan: LeavePlan
+        let extra: ExtraSteps
+        if existing.role == .server {
+            plan = try LeavePlan(controller: existing, status: await status(of: existing), force: force)
+            extra = try await ControllerSteps.leave(existing.machine, isLast: plan.isLastController)
+        } else {
+            plan = LeavePlan(worker: existing) { try await Self.revoke(existing) }
+            extra = try WorkerSteps.leave(existing.machine)
+        }
+        try await report.run(plan.steps(with: extra), on: existing.machine)
+        (report.summary.role, report.summary.name, report.summary.advice) = (
+            existing.role.machine, existing.record?.name, plan.advice
+        )
+        try report.finish(["This machine is no longer a \(existing.role.machine)."])
+    }
+
+    /// What a setup command wrote, or else a configuration that was written by hand.
+    private func find() async throws -> Installation? {
+        if let side { return try await options.inspect(side == .controller ? .server : .client) }
+        let both = [try await options.inspect(.server), try await options.inspect(.client)]
+        let ours = both.filter { (try? LeavePlan.isNeeded($0)) == true }
+        guard ours.count < 2 else {
+            throw SetupError(.usage, "this machine is both a controller and a worker; pass --controller or --worker")
+        }
+        return ours.first ?? both.first { $0.configuration != nil }
+    }
+
+    private func status(of existing: Installation) async -> ServerStatus? {
+        let admin = AdminClient(socket: existing.machine.adminSocket(of: .server))
+        guard case .server(let status)? = try? await admin.status() else { return nil }
+        return status
+    }
+
+    /// A worker may leave because its servers are gone, so their absence does not stop it.
+    private static func revoke(_ existing: Installation) async throws -> Outcome {
+        guard let name = existing.record?.name, let token = try? Token(existing.secret ?? "") else { return .unchanged }
+        let addresses = existing.serverAddresses.map { PeerAddress(host: $0.host.description, port: UInt16($0.port)) }
+        let client = EnrolmentClient(tls: try .dialer())
+        do {
+            try await client.leave(name: name, credential: token, addresses: addresses)
+            return .done
+        } catch {
+            return error.kind == .refused
+                ? .unchanged : .skipped("no server confirmed it, so run gotunnelctl revoke \(name) on a controller")
+        }
+    }
+}

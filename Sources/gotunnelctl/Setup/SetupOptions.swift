@@ -1,0 +1,114 @@
+import ArgumentParser
+import Daemon
+import FoundationEssentials
+import Glibc
+import Provisioning
+import Settings
+import Support
+
+/// The options of every command that sets something up.
+struct ReportOptions: ParsableArguments {
+    @Flag(help: "Show what would be done, and change nothing.")
+    var dryRun = false
+
+    @Flag(help: "Print the result as JSON.")
+    var json = false
+}
+
+/// The options of the commands that change this machine.
+struct SetupOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp("Keep all files under this directory instead of /. Needs neither root nor systemd.", valueName: "dir"),
+        completion: .directory)
+    var root: String?
+
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
+    @OptionGroup var report: ReportOptions
+
+    func inspect(_ role: Role) async throws -> Installation {
+        guard root != "" else { throw SetupError(.usage, "--root is empty; name a directory") }
+        let path = root.map { URL(filePath: $0).absoluteURL.standardized.path } ?? "/"
+        let prefix = path.split(separator: "/").map { "/\($0)" }.joined()
+        guard !prefix.isEmpty || geteuid() == 0 else {
+            throw SetupError(
+                .denied, "only root can change \(PackageLayout.directory); use sudo, or --root DIR for a directory of yours")
+        }
+        let usesSystemd = prefix.isEmpty ? await Self.isLoaded(role.daemon) : false
+        let machine = Machine(root: prefix, hostName: MachineName.current, usesSystemd: usesSystemd)
+        guard machine.adminSocket(of: role).utf8.count <= UnixSocket.longestPath else {
+            throw SetupError(.usage, "--root is too long for the path of a Unix socket; choose a shorter one")
+        }
+        return try Installation.inspect(role, on: machine)
+    }
+
+    /// In a chroot or a container, systemctl is missing, fails or prints nothing.
+    private static func isLoaded(_ unit: String) async -> Bool {
+        let state = try? await Subprocess.output(of: ["systemctl", "show", "--property=LoadState", "--value", "\(unit).service"])
+        return !["", "not-found\n"].contains(state ?? "")
+    }
+}
+
+/// The options that say where a controller is.
+struct AddressOptions: ParsableArguments {
+    /// Stands for the joining controller's address in a printed command.
+    static let placeholder = "ADDRESS"
+
+    @Option(
+        help: ArgumentHelp(
+            "Where workers reach this controller; repeatable. The default port is 17000.", valueName: "host[:port]"))
+    var advertise: [String] = []
+
+    @Option(help: ArgumentHelp("Where other controllers reach it; by default the first --advertise.", valueName: "host[:port]"))
+    var peerAddress: String?
+
+    @Option(
+        help: ArgumentHelp("Where it listens; by default all addresses, at the peer address's port.", valueName: "host[:port]"))
+    var listen: String?
+
+    var isEmpty: Bool { advertise.isEmpty && peerAddress == nil && listen == nil }
+
+    func addresses(for existing: Installation) throws -> ControllerAddresses {
+        guard !advertise.contains(Self.placeholder) else {
+            throw SetupError(
+                .usage, "replace \(Self.placeholder) with the address or DNS name at which workers reach this machine")
+        }
+        let addresses = try ControllerAddresses(
+            .init(advertise: advertise, peer: peerAddress, listen: listen), earlier: existing.record?.controller)
+        // Otherwise the service would retry forever. Later runs find their own server or socket unit on the port.
+        guard existing.configuration == nil, !existing.isRunning else { return addresses }
+        do {
+            try ListenCheck.checkPort(("--listen", addresses.listen))
+        } catch {
+            throw SetupError(.unavailable, "\(error)")
+        }
+        return addresses
+    }
+}
+
+extension Installation {
+    /// The command that starts the daemon; nil under systemd. Throws if the program is not installed.
+    func startCommand() throws -> String? {
+        guard !machine.usesSystemd else { return nil }
+        let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
+        let searched = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)
+        let places = [URL(filePath: own).deletingLastPathComponent().path] + searched
+        guard let program = places.map({ "\($0)/\(role.daemon)" }).first(where: FileManager.default.isExecutableFile) else {
+            throw SetupError(.unavailable, "\(role.daemon) is not installed; install its package, then repeat this command")
+        }
+        return "\(program.shellWord) --config \(configurationPath.shellWord)"
+    }
+
+    /// A `gotunnelctl` command for this daemon.
+    func command(_ arguments: String) -> String {
+        "gotunnelctl \(arguments)" + (machine.root.isEmpty ? "" : " --socket \(machine.adminSocket(of: role).shellWord)")
+    }
+}
+
+extension String {
+    /// Quoted for a shell where necessary.
+    fileprivate var shellWord: String {
+        allSatisfy { $0.isLetter || $0.isNumber || "/.-_".contains($0) } ? self : "'\(replacing("'", with: "'\\''"))'"
+    }
+}

@@ -1,0 +1,125 @@
+import AdminModel
+import Glibc
+import Provisioning
+
+/// Shows the steps of a setup command as they happen, or collects them for `--json`, and asks the operator.
+final class SetupReport: SetupConsole {
+    /// The output of `--json`.
+    struct Summary: Encodable {
+        struct Step: Encodable {
+            let step: String
+            let result: String
+            let reason: String?
+        }
+
+        let dryRun: Bool
+        var steps: [Step] = []
+        var role: String?
+        var name: String?
+        var configuration: String?
+        /// Whether the daemon runs with this configuration.
+        var running: Bool?
+        var startCommand: String?
+        var invitation: String?
+        /// The `join` command with the invitation.
+        var command: String?
+        var advice: String?
+    }
+
+    var summary: Summary
+    private let options: SetupOptions
+    /// Whether the cursor is at the end of a line that announces a step.
+    private var isAnnouncing = false
+
+    init(_ options: SetupOptions) {
+        self.options = options
+        summary = Summary(dryRun: options.report.dryRun)
+    }
+
+    func run(_ steps: [Step], on machine: Machine) async throws {
+        defer { eraseAnnouncement() }
+        var executor = Executor(machine: machine, isDryRun: options.report.dryRun, console: self)
+        try await executor.run(steps)
+    }
+
+    /// Prints the JSON, or the closing paragraphs.
+    func finish(_ paragraphs: [String]) throws {
+        guard !options.report.json else { return try Console.write(json: summary) }
+        let text =
+            options.report.dryRun
+            ? "Dry run: nothing was changed." : (paragraphs + [summary.advice].compactMap(\.self)).joined(separator: "\n\n")
+        Console.write((summary.steps.isEmpty ? "" : "\n") + text + "\n")
+    }
+
+    func begin(_ step: String) {
+        guard !options.report.json, let width = Console.width else { return }
+        Console.write(String(Self.line("...", step).prefix(width - 1)))
+        isAnnouncing = true
+    }
+
+    func report(_ step: String, _ outcome: Outcome) {
+        let (result, reason): (String, String?) =
+            switch outcome {
+            case .done: ("done", nil)
+            case .unchanged: ("unchanged", nil)
+            case .planned: ("planned", nil)
+            case .skipped(let reason): ("skipped", reason)
+            }
+        summary.steps.append(Summary.Step(step: step, result: result, reason: reason))
+        eraseAnnouncement()
+        if !options.report.json { Console.write(Self.line(result, step) + (reason.map { ": \($0)" } ?? "") + "\n") }
+    }
+
+    func show(_ details: String) { Console.remark(details) }
+
+    /// Reads the terminal, because standard input may have carried the invitation.
+    func confirm(_ question: String) throws {
+        guard !options.yes else { return }
+        guard isatty(STDERR_FILENO) == 1, let terminal = fopen("/dev/tty", "r") else {
+            throw SetupError(.usage, "this needs confirmation, and there is no terminal to ask on; pass --yes")
+        }
+        defer { fclose(terminal) }
+        let prompt = Array("\(question) [y/N] ".utf8)
+        write(STDERR_FILENO, prompt, prompt.count)
+        var buffer = [CChar](repeating: 0, count: 64)
+        let answer = buffer.withUnsafeMutableBufferPointer { fgets($0.baseAddress, 64, terminal).map { String(cString: $0) } }
+        guard ["y", "yes"].contains(answer?.lowercased().filter { !$0.isWhitespace }) else {
+            throw SetupError(.temporary, "cancelled")
+        }
+    }
+
+    func eraseAnnouncement() {
+        if isAnnouncing { Console.write("\r\u{1b}[K") }
+        isAnnouncing = false
+    }
+
+    private static func line(_ result: String, _ step: String) -> String {
+        result + String(repeating: " ", count: 11 - result.count) + step
+    }
+}
+
+extension SetupReport {
+    /// Runs the plan of `init` or `join`.
+    /// - Returns: the paragraph that says how the daemon is doing, or how to start it.
+    func setUp(
+        _ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation, startCommand: String?
+    ) async throws -> String {
+        try await run(plan.steps(with: extra), on: existing.machine)
+        summary.role = existing.role.machine
+        summary.name = plan.record.name
+        summary.configuration = existing.configurationPath
+        summary.running = plan.leavesDaemonRunning && !options.report.dryRun
+        summary.startCommand = startCommand
+        let subject = "The \(existing.role.machine) \(plan.record.name)"
+        guard let startCommand, !plan.leavesDaemonRunning else {
+            return "\(subject) is ready. Its configuration is \(existing.configurationPath)."
+        }
+        let stop = existing.isRunning ? "  \(existing.command("stop"))\n" : ""
+        let verb = existing.isRunning ? "restart" : "start"
+        return "\(subject) is set up. systemd does not manage it, so \(verb) it yourself:\n\n\(stop)  \(startCommand)"
+    }
+}
+
+extension Console {
+    static func write(json value: some Encodable) throws { write(try AdminJSON.encode(value) + Array("\n".utf8)) }
+}

@@ -1,0 +1,102 @@
+import Provisioning
+import Settings
+import Testing
+
+@Suite struct SetupPlanTests {
+    private let extra = ExtraSteps(first: [.remove("first")], before: [.remove("before")], after: [.remove("after")])
+
+    @Test func writesThenStartsThenWaits() throws {
+        let steps = try initPlan(Installation(.server, on: managed)).steps(with: extra)
+        #expect(
+            steps.map(\.summary) == [
+                "remove first", "create /etc/gotunnel/secrets", "write /etc/gotunnel/secrets/cluster-secret",
+                "write /etc/gotunnel/server.yaml", "remove before", "write /etc/gotunnel/server.setup", "enable gotunnel-server",
+                "start gotunnel-server", "wait until c1 is a voter and has a leader", "remove after",
+            ])
+    }
+
+    @Test func withoutSystemdTheFilesAreTheSameAndNothingIsAwaited() throws {
+        let unmanaged = Machine(hostName: "c1", usesSystemd: false)
+        #expect(try initialised(on: unmanaged).configuration == initialised().configuration)
+        let plan = try initPlan(Installation(.server, on: unmanaged))
+        #expect(try plan.steps(with: extra).last?.summary == "write /etc/gotunnel/server.setup")
+
+        var running = try initialised(on: unmanaged)
+        running.isRunning = true
+        #expect(try initPlan(running).leavesDaemonRunning)
+        #expect(try !initPlan(running, advertise: "203.0.113.99").leavesDaemonRunning)
+    }
+
+    @Test func aSecondRunKeepsTheSecretAndKubernetes() throws {
+        var existing = try initialised(kubernetes: true)
+        existing.secret = "old-secret"
+        let again = try existing.after(initPlan(existing))
+        #expect(again.secret == "old-secret" && again.configuration == existing.configuration && again.record == existing.record)
+    }
+
+    @Test func anUneditedConfigurationFollowsTheOptions() throws {
+        let existing = try initialised()
+        let server = try #require(
+            existing.after(initPlan(existing, advertise: "gw.example.org:443", kubernetes: true)).settings.server)
+        #expect(server.advertise.map(\.description) == ["gw.example.org:443"])
+        #expect(server.cluster?.peers == server.advertise && server.kubernetes != nil && server.egress != nil)
+    }
+
+    @Test func anEditedConfigurationIsKeptByEveryLaterRun() throws {
+        var existing = try initialised()
+        existing.configuration? += "  log_level: debug\n"
+        let again = try existing.after(initPlan(existing))
+        #expect(try again.after(initPlan(again)).configuration == existing.configuration)
+        expectRefusal(.configuration, "server.advertise") { try initPlan(existing, advertise: "203.0.113.99") }
+        expectRefusal(.configuration, "server.kubernetes") { try initPlan(existing, kubernetes: true) }
+    }
+
+    @Test func aHandWrittenConfigurationIsRefusedButAnInterruptedRunContinues() throws {
+        var existing = try initialised()
+        let record = existing.record
+        existing.record = nil
+        #expect(try initPlan(existing).record == record)
+        existing.configuration = "server: {token_file: token}"
+        expectRefusal(.configuration, "was not written by gotunnelctl") { try initPlan(existing) }
+    }
+
+    @Test func aJoinedControllerDoesNotStartACluster() throws {
+        var existing = try initialised()
+        existing.record?.origin = origin
+        expectRefusal(.configuration, "has joined a cluster") { try initPlan(existing) }
+    }
+
+    @Test func theCommentedExamplesAreValid() throws {
+        let machine = Machine(root: "/srv/a \"b\" ${c}\\", hostName: "123", usesSystemd: false)
+        var (server, client) = (try initialised(on: machine, kubernetes: true), try joinedWorker(on: machine))
+        server.configuration?.replace(/(?m)^  # (\w+:|  )/) { "  \($0.1)" }
+        client.configuration?.replace(/(?m)^  # (\w+:|  )/) { "  \($0.1)" }
+        #expect(try server.settings.server?.services.map(\.name).contains("web") == true)
+        #expect(try server.settings.server?.stateDirectory == machine.stateDirectory(of: .server))
+        #expect(try client.settings.client?.forwards.map(\.service) == ["web"])
+        #expect(try client.settings.client?.exposures.map(\.name) == ["ssh"])
+    }
+
+    @Test(arguments: [
+        ("203.0.113.11", nil, "203.0.113.11:17000 203.0.113.11:17000 0.0.0.0:17000"),
+        ("Gw.example.org:7000", "10.0.0.11", "gw.example.org:7000 10.0.0.11:7000 0.0.0.0:7000"),
+        ("203.0.113.11:443", "10.0.0.11:17000", "203.0.113.11:443 10.0.0.11:17000 0.0.0.0:17000"),
+        ("2001:db8::1", "[fd00::1]", "[2001:db8::1]:17000 [fd00::1]:17000 [::]:17000"),
+    ])
+    func addressDefaults(advertise: String, peer: String?, expected: String) throws {
+        let addresses = try ControllerAddresses(.init(advertise: [advertise], peer: peer))
+        #expect("\(addresses.advertise[0]) \(addresses.peer) \(addresses.listen)" == expected)
+    }
+
+    @Test func omittedAddressesStayAsTheyWere() throws {
+        let earlier = ControllerAddresses.Options(advertise: ["a"], peer: "b", listen: "10.0.0.11")
+        #expect(try ControllerAddresses(.init(advertise: []), earlier: earlier) == ControllerAddresses(earlier))
+        #expect(try ControllerAddresses(.init(advertise: ["c"]), earlier: earlier).peer.description == "b:17000")
+        #expect(try initialised().record?.controller?.advertise == ["203.0.113.11"])
+    }
+
+    @Test(arguments: [[], [""], ["0.0.0.0"], [":17000"], ["10.0.0.256"], ["https://a.example.org"], ["a:70000"], ["a\"b"]])
+    func unusableAddresses(advertise: [String]) {
+        expectRefusal(.usage, "--advertise") { try ControllerAddresses(.init(advertise: advertise)) }
+    }
+}
