@@ -55,5 +55,6 @@ package enum StatusText {
         "up \(HumanText.duration(process.uptimeSeconds))   buffers \(HumanText.bytes(process.memoryBytes))"
             + " of \(HumanText.bytes(process.memoryBudgetBytes))   resident \(HumanText.bytes(process.residentBytes))"
             + "   fds \(process.openFds)" + (process.congestionControl.map { "   tcp \(PrintableText.clean($0))" } ?? "")
+            + (process.tls.map { "\ntls \(PrintableText.clean($0.provider)) (\(PrintableText.clean($0.version)))" } ?? "")
     }
 }

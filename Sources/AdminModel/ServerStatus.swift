@@ -156,15 +156,19 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     package var handoff: HandoffStatus?
     /// The TCP congestion control of the newest link.
     package var congestionControl: String?
+    /// Nil from a daemon of version 0.1.0.
+    package var tls: TLSStatus?
 
     private enum CodingKeys: String, CodingKey {
-        case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff, congestionControl
+        case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff, congestionControl,
+            tls
     }
 
     package init(
         pid: Int32, startedAt: Timestamp, uptimeSeconds: Double, memoryBytes: Int, memoryBudgetBytes: Int, residentBytes: Int,
-        openFds: Int, handoff: HandoffStatus? = nil, congestionControl: String? = nil
+        openFds: Int, handoff: HandoffStatus? = nil, congestionControl: String? = nil, tls: TLSStatus? = nil
     ) {
+        self.tls = tls
         self.congestionControl = congestionControl
         self.handoff = handoff
         self.pid = pid
@@ -174,6 +178,23 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
         self.memoryBudgetBytes = memoryBudgetBytes
         self.residentBytes = residentBytes
         self.openFds = openFds
+    }
+}
+
+/// The TLS library in use.
+package struct TLSStatus: Codable, Sendable, Equatable {
+    /// `tls.provider`.
+    package var provider: String
+    /// The name and version of the library that the process has loaded.
+    package var version: String
+
+    private enum CodingKeys: String, CodingKey {
+        case provider, version
+    }
+
+    package init(provider: String, version: String) {
+        self.provider = provider
+        self.version = version
     }
 }
 

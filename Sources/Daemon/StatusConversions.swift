@@ -1,6 +1,8 @@
 import AdminModel
 import Observability
+import Settings
 import Support
+import TLSProviders
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -11,12 +13,13 @@ import Glibc
 
 extension ProcessStatus {
     package static func current(
-        since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?
+        since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?, tls: TLSProviderName
     ) -> ProcessStatus {
         ProcessStatus(
             pid: getpid(), startedAt: startedAt, uptimeSeconds: Timestamp.now().seconds(since: startedAt),
             memoryBytes: budget.held, memoryBudgetBytes: budget.limit, residentBytes: ProcessUsage.residentBytes(),
-            openFds: ProcessUsage.openFds(), handoff: handoff?.outcome.status, congestionControl: CongestionControl.inUse)
+            openFds: ProcessUsage.openFds(), handoff: handoff?.outcome.status, congestionControl: CongestionControl.inUse,
+            tls: TLSStatus(provider: tls.rawValue, version: tls.library.version))
     }
 }
 

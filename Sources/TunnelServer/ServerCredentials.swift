@@ -2,6 +2,7 @@ import Daemon
 import Foundation
 import Identity
 import Settings
+import TLSProviders
 import TunnelTransport
 
 /// A server's secrets and certificates, loaded from the configured sources.
@@ -22,26 +23,32 @@ struct ServerCredentials {
     static func load(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date) throws -> ServerCredentials {
         let certificate = try Self.certificate(settings, configEnvironment, now: now)
         let secrets = try Secrets(settings, configEnvironment, own: certificate)
-        let tls = try TLSContext.acceptor(certificate, trust: secrets.trust, acceptsPeers: secrets.usesCertificates)
+        let provider = settings.tlsProvider
+        let tls = try StartupError.naming("server.tls") {
+            try TLSContext.acceptor(certificate, trust: secrets.trust, acceptsPeers: secrets.usesCertificates, provider: provider)
+        }
         let links = LinkCredentials(
             tls: tls, certificate: certificate.fingerprint,
             authenticator: Authenticator(tokens: secrets.ring, peers: secrets.peers, trust: secrets.trust?.version))
         return ServerCredentials(
             links: links, certificate: certificate, ring: secrets.ring, trust: secrets.trust, peer: secrets.peer,
             peerTLS: try TLSContext.dialer(
-                certificate: secrets.usesCertificates ? certificate : nil, trust: secrets.usesCertificates ? secrets.trust : nil),
+                certificate: secrets.usesCertificates ? certificate : nil, trust: secrets.usesCertificates ? secrets.trust : nil,
+                provider: provider),
             expiries: [certificate.expiry, secrets.trust?.expiry].compactMap(\.self))
     }
 
     /// Throws what `load` would throw, and writes nothing.
     static func validate(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
         _ = try Secrets(settings, configEnvironment, own: nil)
-        if settings.tls?.certificate != nil {
-            let certificate = try Self.certificate(settings, configEnvironment, now: Date())
-            // The TLS library is stricter about keys than the certificate parser.
-            _ = try StartupError.naming("server.tls") { try TLSContext.acceptor(certificate, trust: nil) }
-        } else {
-            _ = try ServerCertificate.loadOwn(directory: settings.stateDirectory)
+        let certificate =
+            settings.tls?.certificate == nil
+            ? try ServerCertificate.loadOwn(directory: settings.stateDirectory)
+            : try Self.certificate(settings, configEnvironment, now: Date())
+        // The TLS library is stricter about keys than the certificate parser, and has a configuration of its own.
+        _ = try StartupError.naming("server.tls") {
+            try certificate.map { try TLSContext.acceptor($0, trust: nil, provider: settings.tlsProvider) }
+                ?? TLSContext.dialer(provider: settings.tlsProvider)
         }
     }
 

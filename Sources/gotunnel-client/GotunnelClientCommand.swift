@@ -3,6 +3,7 @@ import Daemon
 import Foundation
 import Settings
 import Support
+import TLSProviders
 import TunnelClient
 import TunnelWire
 
@@ -18,7 +19,7 @@ struct GotunnelClientCommand: AsyncParsableCommand {
             SIGHUP reloads the configuration, SIGTERM stops.
             `gotunnelctl config example client` prints a configuration to start from.
             """,
-        version: Version.current)
+        version: "\(Version.current)\n\(TLSProviderName.versions)")
 
     @Option(name: .shortAndLong, help: ArgumentHelp("The configuration file.", valueName: "file"))
     var config: String?

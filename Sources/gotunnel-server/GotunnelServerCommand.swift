@@ -3,6 +3,7 @@ import Daemon
 import Foundation
 import Settings
 import Support
+import TLSProviders
 import TunnelServer
 import TunnelWire
 
@@ -18,7 +19,7 @@ struct GotunnelServerCommand: AsyncParsableCommand {
             SIGHUP reloads the configuration, SIGTERM drains and stops.
             `gotunnelctl config example server` prints a configuration to start from.
             """,
-        version: Version.current)
+        version: "\(Version.current)\n\(TLSProviderName.versions)")
 
     @Option(name: .shortAndLong, help: ArgumentHelp("The configuration file.", valueName: "file"))
     var config: String?

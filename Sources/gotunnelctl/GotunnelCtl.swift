@@ -1,5 +1,7 @@
 import ArgumentParser
+import Settings
 import Support
+import TLSProviders
 
 /// `gotunnelctl`: inspects and controls a running daemon, creates tokens and certificates, checks configurations.
 struct GotunnelCtl: AsyncParsableCommand {
@@ -13,7 +15,7 @@ struct GotunnelCtl: AsyncParsableCommand {
             Exit codes: 0 success, 64 usage error, 69 not running or not supported, 70 internal error, \
             74 output error, 75 try again later, 77 permission denied, 78 invalid configuration.
             """,
-        version: "gotunnelctl \(Version.current)",
+        version: "gotunnelctl \(Version.current)\n\(TLSProviderName.versions)",
         groupedSubcommands: [
             CommandGroup(
                 name: "Setup", subcommands: [Init.self, Invite.self, Join.self, Revoke.self, Leave.self, EnrolmentCommands.self]),

@@ -33,7 +33,9 @@ extension Transport {
                 try await peer.waitClosed()
                 #expect(try await bed.soleFailure() == .tls)
                 let detail = try #require(bed.observer.failures.entries.first).detail
-                #expect(detail.wholeMatch(of: /TLS handshake failed: [a-z ]+ \([A-Z_]+\)/) != nil, "\(detail)")
+                #expect(
+                    detail.wholeMatch(of: /TLS handshake failed: [a-z ]+ \(([A-Z_]+|OpenSSL error [0-9A-F]{8})\)/) != nil,
+                    "\(detail)")
                 try await self.serverIsWell(bed)
             }
         }

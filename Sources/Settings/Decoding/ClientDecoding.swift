@@ -16,7 +16,9 @@ struct ClientDecoder {
             name: section.processName(context), token: nil, servers: servers(), stateDirectory: section.stateDirectory(context),
             admin: admin)
         settings.allowWeakToken = section.value("allow_weak_token", .boolean) ?? false
-        settings.tls = section.section("tls").map(clientTLS)
+        let (provider, certificates) = section.tlsSection()
+        settings.tlsProvider = provider
+        settings.tls = certificates.map(clientTLS)
         settings.token = token(settings)
         settings.kubernetes = section.section("kubernetes").map(kubernetes)
         // With a link to each of the usual three controllers, no apiserver depends on another controller to reach this node.
@@ -80,9 +82,9 @@ struct ClientDecoder {
 
     /// The token; nil with a certificate. There is no fallback from one to the other, so both together are refused.
     private func token(_ settings: ClientSettings) -> SecretSource? {
-        let token = TokenDecoder(section, context).clientToken(
-            weakAllowed: settings.allowWeakToken, required: !section.has("tls"))
-        if token != nil, section.has("tls") {
+        let hasCertificate = settings.tls != nil
+        let token = TokenDecoder(section, context).clientToken(weakAllowed: settings.allowWeakToken, required: !hasCertificate)
+        if token != nil, hasCertificate {
             report.problem(
                 section.line(of: "tls"), section.keyPath("tls"),
                 "a token and a certificate are both given: a client authenticates by one of them",

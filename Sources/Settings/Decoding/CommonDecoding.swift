@@ -122,6 +122,13 @@ extension Section {
 
     // MARK: Files and secrets
 
+    /// `tls.provider`, and the `tls` section unless that is its only key: then it says nothing about certificates.
+    func tlsSection() -> (provider: TLSProviderName, certificates: Section?) {
+        guard let tls = section("tls") else { return (.default, nil) }
+        let provider = tls.value("provider", .word(TLSProviderName.self, example: "openssl")) ?? .default
+        return (provider, tls.keys == ["provider"] ? nil : tls)
+    }
+
     /// The keys of `tls` that restrict which of the CA's certificates are accepted.
     func certificateRules() -> CertificateRules {
         CertificateRules(

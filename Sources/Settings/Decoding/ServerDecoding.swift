@@ -14,7 +14,8 @@ struct ServerDecoder {
     /// The result is valid only if no problem was reported.
     func decode() -> ServerSettings {
         let (admin, adminAddress) = section.adminSettings(context)
-        let tls = section.section("tls").flatMap { tls in
+        let (provider, certificates) = section.tlsSection()
+        let tls = certificates.flatMap { tls in
             let rules = certificateRules(tls)
             var settings = serverTLS(tls)
             settings?.rules = rules
@@ -26,6 +27,7 @@ struct ServerDecoder {
         settings.tokens = TokenDecoder(section, context).serverTokens(
             weakAllowed: settings.allowWeakToken, required: tls?.clientCA == nil)
         settings.tls = tls
+        settings.tlsProvider = provider
         let address = section.found("addr", .listenAddress("0.0.0.0:17000"))
         settings.address = address?.value ?? settings.address
         settings.log = section.logSettings()

@@ -30,6 +30,7 @@ package struct ClientSettings: Sendable, Equatable {
     package var serverPins: [CertificatePin] = []
     /// A certificate instead of a token.
     package var tls: ClientTLSSettings?
+    package var tlsProvider = TLSProviderName.default
     /// Where the installation's id and other state are kept.
     package var stateDirectory: String
     package var log = LogSettings()

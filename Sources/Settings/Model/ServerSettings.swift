@@ -17,6 +17,7 @@ package struct ServerSettings: Sendable, Equatable {
     package var advertise: [HostPort] = []
     /// Nil: a self-signed certificate is made on first start.
     package var tls: ServerTLSSettings?
+    package var tlsProvider = TLSProviderName.default
     /// Access policies, most specific pattern first; nil allows every client everything within `exposures`.
     package var clients: [ClientPolicy]?
     /// Nil: a single server.

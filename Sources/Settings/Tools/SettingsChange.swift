@@ -63,6 +63,7 @@ package struct SettingsChange: Sendable, Equatable {
         let files = { (tls: ServerTLSSettings?) in tls.map { [$0.certificate, $0.key, $0.clientCA] } }
         change.add(files(old.tls), files(new.tls), "server.tls", .restart)
         change.addRules(old.tls?.rules, new.tls?.rules, "server.tls")
+        change.add(old.tlsProvider, new.tlsProvider, "server.tls.provider", .restart)
         change.add(old.clients, new.clients, "server.clients", .live)
         change.addCluster(old.cluster, new.cluster)
         change.add(old.services, new.services, "server.services", .live)
@@ -107,6 +108,7 @@ package struct SettingsChange: Sendable, Equatable {
         let files = { (tls: ClientTLSSettings?) in tls.map { [$0.certificate, $0.key, $0.ca] } }
         change.add(files(old.tls), files(new.tls), "client.tls", .restart)
         change.addRules(old.tls?.rules, new.tls?.rules, "client.tls")
+        change.add(old.tlsProvider, new.tlsProvider, "client.tls.provider", .restart)
         change.add(old.stateDirectory, new.stateDirectory, "client.state_dir", .restart)
         change.add(old.log.level, new.log.level, "client.log_level", .live)
         change.add(old.log.format, new.log.format, "client.log_format", .restart)

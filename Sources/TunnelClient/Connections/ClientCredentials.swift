@@ -3,6 +3,7 @@ import Identity
 import NIOCore
 import Settings
 import Support
+import TLSProviders
 import TunnelSession
 import TunnelTransport
 
@@ -43,7 +44,7 @@ enum ClientCredentials {
             }
             let trust = try CertificateTrust(authority, rules: files.rules, own: certificate)
             let expiries = [certificate.expiry, trust.expiry].compactMap(\.self)
-            return (try TLSContext.dialer(certificate: certificate, trust: trust), .certificate, expiries, trust)
+            return (try self.context(settings, certificate, trust), .certificate, expiries, trust)
         }
         guard let source = settings.token else {
             throw StartupError("client.token_file: no token is configured; write token_file or tls", .configuration)
@@ -51,6 +52,14 @@ enum ClientCredentials {
         let token = try StartupError.naming("client.\(source.key)") {
             try Token(try source.read(in: configEnvironment).reveal(), allowWeak: settings.allowWeakToken)
         }
-        return (try TLSContext.dialer(), .token(AuthenticationKey(token, for: .clientToken)), [], nil)
+        return (try self.context(settings, nil, nil), .token(AuthenticationKey(token, for: .clientToken)), [], nil)
+    }
+
+    private static func context(
+        _ settings: ClientSettings, _ certificate: ServerCertificate?, _ trust: CertificateTrust?
+    ) throws -> TLSContext {
+        try StartupError.naming("client.tls") {
+            try TLSContext.dialer(certificate: certificate, trust: trust, provider: settings.tlsProvider)
+        }
     }
 }

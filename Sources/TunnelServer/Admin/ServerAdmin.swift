@@ -34,7 +34,7 @@ struct ServerAdmin: AdminSource {
                 clients: rows.count, streams: await self.loops.streamCount(), services: self.services,
                 process: ProcessStatus.current(
                     since: self.server.startedAt, budget: self.shared.budget,
-                    handoff: self.shared.inherited?.handoff),
+                    handoff: self.shared.inherited?.handoff, tls: self.shared.settings.current.tlsProvider),
                 sessions: SessionTotals(
                     linked: rows.count(where: \.linked), waiting: rows.count { !$0.linked },
                     resumes: self.shared.metrics.totals.resumes,

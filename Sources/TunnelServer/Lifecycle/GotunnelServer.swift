@@ -41,7 +41,7 @@ package final class GotunnelServer: Service {
                 .temporary)
         }
         let credentials = try ServerCredentials.load(settings, configEnvironment, now: Date())
-        let egress = try EgressListeners(settings.egress, configEnvironment)
+        let egress = try EgressListeners(settings, configEnvironment)
         let routing = try KubernetesSync.table(for: settings, configEnvironment, logger: logger)
         var rng = SystemRandomNumberGenerator()
         let instance = inheritedState?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)

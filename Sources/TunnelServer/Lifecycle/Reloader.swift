@@ -51,7 +51,7 @@ final class Reloader: Sendable {
         try StartupCheck.files(loaded.settings, self.configEnvironment)
         let settings = loaded.settings.keeping(old)
         let credentials = try ServerCredentials.load(settings, self.configEnvironment, now: Date())
-        self.egress.useCertificates(of: try EgressListeners(settings.egress, self.configEnvironment))
+        self.egress.useCertificates(of: try EgressListeners(settings, self.configEnvironment))
 
         // Nothing throws from here on.
         self.shared.settings.replace(with: settings)

@@ -10,6 +10,7 @@ extension ServerSettings {
         merged.stateDirectory = running.stateDirectory
         merged.log.format = running.log.format
         merged.tls = running.tls
+        merged.tlsProvider = running.tlsProvider
         // While a change of CA waits for a restart, new denials apply at once and none is lifted.
         if let rules = self.tls?.rules, let old = running.tls?.rules {
             merged.tls?.rules = self.authenticates(like: running) ? rules : old.addingDenials(of: rules)

@@ -18,7 +18,7 @@ package enum StartupCheck {
     /// Reads every secret, certificate and state file that the settings name.
     package static func files(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
         try ServerCredentials.validate(settings, configEnvironment)
-        _ = try EgressListeners(settings.egress, configEnvironment)
+        _ = try EgressListeners(settings, configEnvironment)
         _ = try KubernetesSync.table(for: settings, configEnvironment, logger: Logger(label: "check"))
         var rng = SystemRandomNumberGenerator()
         // Without an id a start makes a new one, and an existing cluster state then belongs to another installation.

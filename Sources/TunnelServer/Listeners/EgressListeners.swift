@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import Settings
 import Synchronization
+import TLSProviders
 import TunnelTransport
 
 /// The listening sockets of `server.egress`, inherited or new.
@@ -22,7 +23,8 @@ final class EgressListeners: Sendable {
     private let listening = Mutex<[Listening]>([])
 
     /// Reads the certificates and throws if they are invalid. Nothing listens yet.
-    init(_ settings: EgressSettings?, _ configEnvironment: ConfigEnvironment) throws {
+    init(_ server: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
+        let settings = server.egress
         self.settings = settings?.listeners
         guard settings?.listeners.address != nil, let files = settings?.listeners.tls, let certificate = files.certificate,
             let key = files.key, let authority = files.clientCA
@@ -34,7 +36,7 @@ final class EgressListeners: Sendable {
             let credentials = configEnvironment.credentialsDirectory
             return try EgressTLS(
                 try ServerCertificate.load(certificate: certificate, key: key, credentials: credentials),
-                clientCA: try configEnvironment.files.read(authority, limit: 1 << 20).bytes)
+                clientCA: try configEnvironment.files.read(authority, limit: 1 << 20).bytes, library: server.tlsProvider.library)
         }
     }
 

@@ -1,5 +1,5 @@
 import NIOCore
-import NIOSSL
+import TLSAPI
 import TunnelWire
 
 /// Handles CONNECT requests. Bound to one event loop.
@@ -48,7 +48,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
         // The kernel accepts the first write to a socket in full, so the stream's direct writes cannot overtake it.
         context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: ConnectRequestParser.success)), promise: nil)
         let pipeline = context.pipeline.syncOperations
-        let socket = StreamSocket((try? pipeline.context(handlerType: NIOSSLServerHandler.self)).map { .tls($0) } ?? .socket)
+        let socket = StreamSocket(pipeline.tlsContext.map { .tls($0) } ?? .socket)
         guard context.channel.isActive, (try? pipeline.addHandler(socket)) != nil else { return nil }
         if early.readableBytes > 0 { context.fireChannelRead(NIOAny(early)) }
         if self.sawEnd { context.fireUserInboundEventTriggered(ChannelEvent.inputClosed) }
@@ -119,7 +119,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        if case NIOSSLError.handshakeFailed = error {
+        if (error as? TLSError)?.kind == .handshake {
             self.host.rejected(ConnectError(403, "TLS handshake failed: \(LinkError.text(error))"), source: self.source)
         }
         self.state = .done

@@ -33,7 +33,7 @@ package struct ConnectListener: Sendable {
             }
             try StreamOptions.apply(
                 to: channel, StreamReadAllocator(pool: host.environment.pool, sizing: host.environment.sizing))
-            if case .certificates(let tls, _) = access { try channel.pipeline.syncOperations.addHandler(tls.handler()) }
+            if case .certificates(let tls, _) = access { try tls.addHandlers(to: channel.pipeline.syncOperations) }
             try channel.pipeline.syncOperations.addHandler(ConnectHandler(source: source, access: access, host: host))
         }
         return ConnectListener(channel: try await bind(bootstrap).get())

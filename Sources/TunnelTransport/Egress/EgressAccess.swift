@@ -1,7 +1,7 @@
 import Glibc
 import Identity
 import NIOCore
-import NIOSSL
+import TLSAPI
 import TunnelWire
 
 /// Who may use the egress listener.
@@ -18,7 +18,7 @@ package enum EgressAccess: Sendable {
             guard let user = channel.peerCredentials?.uid else { throw ConnectError(403, "the caller's user id is unknown") }
             guard allowed.contains(user) else { throw ConnectError(403, "uid \(user) is not in server.egress.allow_uids") }
         case .certificates(_, let allowed):
-            let der = try? channel.pipeline.syncOperations.nioSSL_peerCertificate()?.toDERBytes()
+            let der = (channel.pipeline.syncOperations.tlsContext?.handler as? any TLSHandler)?.peerCertificateDER
             let names = der.map(CertificateNames.of) ?? []
             guard names.contains(where: allowed.contains) else {
                 throw ConnectError(403, "the certificate's name \(names.first ?? "(none)") is not in server.egress.client_names")

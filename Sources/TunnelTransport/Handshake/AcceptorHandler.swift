@@ -1,6 +1,5 @@
 import Identity
 import NIOCore
-import NIOSSL
 import NIOTLS
 import TunnelWire
 
@@ -213,7 +212,9 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let refusal = self.seen.value.refusal {
-            self.fail(context, HandshakeError(.authentication, refusal.description))
+            // The CLOSE is sent only by a provider that has completed the TLS handshake; the other has sent an alert.
+            let close = Close(.authenticationFailed, HandshakeError.certificateRejected)
+            self.fail(context, HandshakeError(.authentication, refusal.description, closeFrame: close))
         } else if self.handshake == nil {
             self.fail(context, HandshakeError(.tls, "TLS handshake failed: \(LinkError.text(error))"))
         } else {

@@ -1,6 +1,5 @@
 import Identity
 import NIOCore
-import NIOSSL
 import NIOTLS
 import TunnelWire
 
@@ -161,7 +160,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         if let refusal = self.seen.value.refusal {
             self.fail(context, HandshakeError(.authentication, refusal.description))
         } else if LinkError.refusesCertificate(error) {
-            var refusal = HandshakeError(.authentication, "the server rejected our certificate: see its log for the reason")
+            var refusal = HandshakeError(.authentication, HandshakeError.certificateRejected)
             refusal.isAlert = true
             self.fail(context, refusal)
         } else if self.handshake == nil {

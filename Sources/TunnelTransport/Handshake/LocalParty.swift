@@ -94,6 +94,9 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
 
     package var description: String { self.detail }
 
+    /// What a dialer reports, whether it was told by a TLS alert or by a CLOSE.
+    static let certificateRejected = "the server rejected our certificate: see its log for the reason"
+
     package static func malformed(_ error: WireError) -> HandshakeError {
         HandshakeError(.malformed, error.description, closeFrame: Close(.protocolViolation, error.description))
     }

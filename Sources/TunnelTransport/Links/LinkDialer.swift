@@ -86,7 +86,7 @@ package struct LinkDialer {
                 channel.eventLoop.makeCompletedFuture {
                     let seen = SeenCertificate()
                     let operations = channel.pipeline.syncOperations
-                    try operations.addHandler(tls.dialerHandler(hostName: hostName, seen: seen))
+                    try tls.addDialer(to: operations, hostName: hostName, seen: seen)
                     try operations.addHandler(DialerHandler(setup: setup, seen: seen))
                 }
             }

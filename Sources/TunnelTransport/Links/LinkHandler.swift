@@ -1,6 +1,6 @@
 import NIOCore
-import NIOSSL
 import Support
+import TLSAPI
 import TunnelSession
 import TunnelWire
 
@@ -190,11 +190,7 @@ final class LinkHandler: ChannelInboundHandler {
     func abandon() {
         self.owner = nil
         guard let context = self.context else { return }
-        if let tls = try? context.pipeline.syncOperations.context(handlerType: NIOSSLHandler.self) {
-            tls.close(promise: nil)
-        } else {
-            context.close(promise: nil)
-        }
+        (context.pipeline.syncOperations.tlsContext ?? context).close(promise: nil)
     }
 
     // MARK: Channel events

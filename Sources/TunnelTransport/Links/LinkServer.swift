@@ -116,7 +116,7 @@ package final class LinkServer: Sendable {
             certificate: credentials.certificate, place: self.place(home), observer: self.observer, metrics: self.metrics,
             enrolment: self.enrolment)
         let operations = channel.pipeline.syncOperations
-        try operations.addHandler(credentials.tls.acceptorHandler(seen: seen))
+        try credentials.tls.addAcceptor(to: operations, seen: seen)
         try operations.addHandler(AcceptorHandler(setup: setup, seen: seen, deadline: deadline))
     }
 

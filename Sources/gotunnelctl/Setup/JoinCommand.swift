@@ -6,6 +6,7 @@ import KubernetesSetup
 import Provisioning
 import Settings
 import Support
+import TLSProviders
 import TunnelTransport
 
 /// `gotunnelctl join`.

@@ -6,6 +6,7 @@ import Identity
 import KubernetesSetup
 import Provisioning
 import Settings
+import TLSProviders
 import TunnelTransport
 import TunnelWire
 

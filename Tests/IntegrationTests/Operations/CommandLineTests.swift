@@ -40,7 +40,7 @@ extension Integration {
         @Test(arguments: ["gotunnel-server", "gotunnel-client", "gotunnelctl"])
         func versionIsThatOfTheOthers(_ program: String) async throws {
             let text = try await Command.output(of: [Programs.ours(program), "--version"])
-            let version = text.split(whereSeparator: \.isWhitespace).last.map(String.init) ?? ""
+            let version = text.prefix { !$0.isNewline }.split(whereSeparator: \.isWhitespace).last.map(String.init) ?? ""
             #expect(version.split(separator: ".").count == 3, "expected a version such as 0.1.0, got \(text)")
             let server = try await Command.output(of: [Programs.server, "--version"])
             #expect(server.contains(version))

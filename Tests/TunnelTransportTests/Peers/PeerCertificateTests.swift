@@ -1,5 +1,6 @@
 import Foundation
 import Identity
+import TLSProviders
 import Testing
 import TunnelWire
 

@@ -4,6 +4,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import Support
+import TLSProviders
 import Testing
 import TunnelSession
 import TunnelWire

@@ -2,6 +2,7 @@ import Dispatch
 import Identity
 import NIOCore
 import NIOPosix
+import TLSProviders
 import TunnelSession
 import TunnelWire
 

@@ -4,6 +4,7 @@ import Identity
 import NIOCore
 import NIOPosix
 import Support
+import TLSProviders
 import Testing
 import TunnelSession
 import TunnelWire
