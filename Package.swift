@@ -73,6 +73,7 @@ let package = Package(
     ],
     targets: [
         .systemLibrary(name: "CMemory"),
+        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CSpawn"),
         .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
 
@@ -97,44 +98,55 @@ let package = Package(
             "Daemon",
             [
                 "AdminModel", "AdminServer", "CMemory", "Identity", "Observability", "Settings", "Support", "Systemd",
-                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore", "ServiceLifecycle",
-                "UnixSignals",
+                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore",
+                "ServiceLifecycle", "UnixSignals",
             ]),
+        library("Enrolment", ["ClusterAPI", "Identity", "Support", "TunnelTransport", "TunnelWire", "NIOCore"]),
         library("Identity", ["Support", "Crypto", "SwiftASN1", "X509"]),
         library("Intercept", ["Settings", "NIOCore"]),
         library("Kubernetes", ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
+        library("KubernetesSetup", ["AdminClient", "AdminModel", "Identity", "Provisioning", "Settings", "Support", "Yams"]),
         library("Observability", ["AdminModel", "Support", "CoreMetrics", "Logging"]),
+        library("Provisioning", ["AdminClient", "AdminModel", "Identity", "Settings", "Support"]),
         library("Settings", ["Support", "Yams"]),
         library("Support", ["CSpawn"]),
         library("Systemd", ["CSystemd", "Support", "Logging"]),
+        library("TLSAPI", ["NIOCore"]),
+        library("TLSBoringSSL", ["TLSAPI", "NIOCore", "NIOSSL"]),
+        library("TLSOpenSSL", ["COpenSSL", "TLSAPI", "NIOCore", "NIOTLS"]),
+        library("TLSProviders", ["Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport"]),
         library(
             "TunnelClient",
             [
                 "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd",
-                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
+                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
+                "ServiceLifecycle",
             ]),
         library(
             "TunnelServer",
             [
-                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Identity", "Kubernetes",
-                "Observability", "Settings", "Support", "Systemd", "TunnelSession", "TunnelTransport", "TunnelWire",
-                "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL", "ServiceLifecycle",
+                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Enrolment", "Identity",
+                "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession",
+                "TunnelTransport", "TunnelWire", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
+                "ServiceLifecycle",
             ]),
         library("TunnelSession", ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
             "TunnelTransport",
             [
-                "Identity", "Support", "TunnelSession", "TunnelWire", "CoreMetrics", "DequeModule", "NIOConcurrencyHelpers",
-                "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
+                "Identity", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics", "DequeModule",
+                "NIOConcurrencyHelpers", "NIOCore", "NIOPosix", "NIOTLS",
             ]),
         library("TunnelWire", ["NIOCore"]),
-        program("gotunnel-client", ["Daemon", "Settings", "Support", "TunnelClient", "TunnelWire", "ArgumentParser"]),
-        program("gotunnel-server", ["Daemon", "Settings", "Support", "TunnelServer", "TunnelWire", "ArgumentParser"]),
+        program(
+            "gotunnel-client", ["Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelWire", "ArgumentParser"]),
+        program(
+            "gotunnel-server", ["Daemon", "Settings", "Support", "TLSProviders", "TunnelServer", "TunnelWire", "ArgumentParser"]),
         program(
             "gotunnelctl",
             [
-                "AdminClient", "AdminModel", "Daemon", "Identity", "Settings", "Support", "TunnelClient", "TunnelServer",
-                "ArgumentParser",
+                "AdminClient", "AdminModel", "Daemon", "Enrolment", "Identity", "KubernetesSetup", "Provisioning", "Settings",
+                "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "ArgumentParser",
             ]),
 
         // The test harness.
@@ -173,15 +185,18 @@ let package = Package(
         // Tests.
         tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
         tests("ClusterCoreTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
+        tests("EnrolmentTests", ["ClusterAPI", "Enrolment", "Identity", "Support", "TunnelWire"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
             "IntegrationTests",
             [
-                "Identity", "Support", "TestKit", "TunnelTransport", "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL",
-                "NIOTLS",
+                "AdminClient", "AdminModel", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit", "TunnelTransport",
+                "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests("InterceptTests", ["Intercept", "Settings"]),
+        tests("KubernetesSetupTests", ["KubernetesSetup", "Provisioning"]),
         tests("KubernetesTests", ["Kubernetes", "Settings"]),
+        tests("ProvisioningTests", ["AdminModel", "Provisioning", "Settings", "Support", "TestKit"]),
         tests(
             "ScenariosTests", ["AdminModel", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "NIOCore", "NIOPosix"]),
         tests("SettingsTests", ["Settings", "Support"]),
@@ -205,8 +220,8 @@ let package = Package(
         tests(
             "TunnelTransportTests",
             [
-                "Identity", "Support", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto", "NIOConcurrencyHelpers",
-                "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
+                "Identity", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto",
+                "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests("TunnelWireTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
