@@ -56,7 +56,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         Memory.tune()
         OpenFileLimit.raise()
         // Read now: an upgrade replaces the file, and must execute the same path.
-        let program = Self.ownProgram
+        let program = self.ownProgram
         let inheritedState: InheritedState
         do throws(SystemdError) {
             inheritedState = try InheritedState.receive(program: self.name, known: self.handoffKinds)
@@ -106,9 +106,13 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     }
 
     /// The path to execute on upgrade. Prefers `argv[0]`, because a symlink may point to a newer version by then.
-    private static var ownProgram: String {
+    private var ownProgram: String {
         if let called = CommandLine.arguments.first, called.hasPrefix("/") { return called }
-        return (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments.first ?? ""
+        guard let file = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") else {
+            return CommandLine.arguments.first ?? ""
+        }
+        // An installed daemon is a link to the gotunnelctl beside it, which acts as the daemon only under the link's name.
+        return file.hasSuffix("/gotunnelctl") ? file.dropLast("gotunnelctl".count) + self.name : file
     }
 
     private func serve(

@@ -1,4 +1,5 @@
 import ArgumentParser
+import DaemonCommands
 
 #if canImport(Glibc)
 import Glibc
@@ -8,7 +9,16 @@ import Musl
 
 @main
 enum Main {
+    /// gotunnelctl contains the code of both daemons anyway, so an installation has them as symbolic links to it.
     static func main() async {
+        switch CommandLine.arguments.first?.split(separator: "/").last ?? "" {
+        case let name where name.hasPrefix("gotunnel-server"): await GotunnelServerCommand.main()
+        case let name where name.hasPrefix("gotunnel-client"): await GotunnelClientCommand.main()
+        default: await self.control()
+        }
+    }
+
+    private static func control() async {
         // Exit quietly when the reader closes the pipe (`gotunnelctl streams | head`).
         signal(SIGPIPE, SIG_DFL)
         do {

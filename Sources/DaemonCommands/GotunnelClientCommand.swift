@@ -7,9 +7,8 @@ import TLSProviders
 import TunnelClient
 import TunnelWire
 
-@main
-struct GotunnelClientCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct GotunnelClientCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "gotunnel-client",
         abstract: "Connects to tunnel servers, forwards to their services, exposes local ports.",
         discussion: """
@@ -34,7 +33,9 @@ struct GotunnelClientCommand: AsyncParsableCommand {
     @Flag(help: .hidden)
     var handoffFormats = false
 
-    func run() async throws {
+    package init() {}
+
+    package func run() async throws {
         guard !self.handoffFormats else { return print(Faults.isOn(.otherFormat) ? "" : HandoffFormat.range) }
         let program = DaemonProgram<ClientSettings>(name: "gotunnel-client", handoffKinds: GotunnelClient.handoffKinds) {
             path, configEnvironment throws(SettingsError) in

@@ -7,9 +7,8 @@ import TLSProviders
 import TunnelServer
 import TunnelWire
 
-@main
-struct GotunnelServerCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct GotunnelServerCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "gotunnel-server",
         abstract: "Accepts tunnel clients and offers them services on this network.",
         discussion: """
@@ -34,7 +33,9 @@ struct GotunnelServerCommand: AsyncParsableCommand {
     @Flag(help: .hidden)
     var handoffFormats = false
 
-    func run() async throws {
+    package init() {}
+
+    package func run() async throws {
         guard !self.handoffFormats else { return print(Faults.isOn(.otherFormat) ? "" : HandoffFormat.range) }
         let program = DaemonProgram<ServerSettings>(name: "gotunnel-server", handoffKinds: GotunnelServer.handoffKinds) {
             path, configEnvironment throws(SettingsError) in

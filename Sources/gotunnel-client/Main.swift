@@ -1,0 +1,7 @@
+import ArgumentParser
+import DaemonCommands
+
+@main
+enum Main {
+    static func main() async { await GotunnelClientCommand.main() }
+}
