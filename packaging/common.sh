@@ -24,8 +24,7 @@ select_components() {
 package_version() {
     local version=${VERSION:-} described
     if [[ -z $version ]]; then
-        version=$("$programs/gotunnelctl" --version) || fail 69 "$programs/gotunnelctl does not run"
-        version=${version##* }
+        version=$("$programs/gotunnelctl" --version | awk 'NR == 1 { print $NF }') || fail 69 "$programs/gotunnelctl does not run"
         if git rev-parse --git-dir >/dev/null 2>&1; then
             described=$(git describe --tags --long --dirty=.dirty 2>/dev/null) \
                 || described="-$(git rev-list --count HEAD)-g$(git describe --always --dirty=.dirty)"
@@ -37,4 +36,11 @@ package_version() {
     fi
     [[ $version =~ ^[0-9][A-Za-z0-9.+~-]*$ ]] || fail 64 "VERSION: '$version' is not a version such as 0.2.1"
     printf '%s\n' "$version"
+}
+
+# least_version LIBRARY PROGRAM...: the newest symbol version of GLIBC or GLIBCXX that the programs require.
+least_version() {
+    # Packed relocations have a version without a number; glibc 2.36 introduced them.
+    readelf --version-info --wide "${@:2}" | sed -n -e 's/GLIBC_ABI_DT_RELR/GLIBC_2.36/' -e "s/.*Name: $1_\([0-9.]*\) .*/\1/p" \
+        | sort --version-sort | tail -n 1
 }
