@@ -10,7 +10,8 @@ export SOURCE_DATE_EPOCH
 select_components() {
     local component
     for component in "$@"; do
-        [[ $component =~ ^(common|server|client|chaos)$ ]] || fail 64 "unknown component '$component'; use server, client or chaos"
+        [[ $component =~ ^(common|server|client|chaos)$ ]] \
+            || fail 64 "unknown component '$component'; use server, client or chaos"
     done
     components=(common)
     for component in server client chaos; do
