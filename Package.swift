@@ -39,7 +39,10 @@ func library(_ name: String, in folder: String = "Sources", _ modules: [String])
 }
 
 func program(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
-    .executableTarget(name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: strict)
+    .executableTarget(
+        name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: strict,
+        // scripts/build asks for packed relocations, which the default linker, gold, does not support.
+        linkerSettings: [.unsafeFlags(["-use-ld=lld"], .when(configuration: .release))])
 }
 
 func tests(_ name: String, _ modules: [String]) -> Target {
