@@ -3,7 +3,7 @@
 PREFIX ?= /usr/local
 DESTDIR ?=
 
-.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb deb-upgrade
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb tarball deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -29,7 +29,7 @@ test:  ## runs the fast tier: one debug build and the suites on it (docs/testing
 	@scripts/test
 
 test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the full lab, test-compat
-	@scripts/setup test
+	@scripts/setup test packages
 	@scripts/test all
 
 test-compat:  ## runs this version beside the released one, and upgrades from it under traffic
@@ -111,11 +111,14 @@ install:  ## installs programs, units and documentation below PREFIX (/usr/local
 uninstall:  ## removes what install has installed; configuration and state stay
 	@DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" scripts/install-files uninstall
 
-deb: build  ## makes a Debian package in ./dist (VERSION=0.1.1)
+deb: build  ## makes the Debian packages in ./dist (VERSION=0.2.1)
 	@scripts/setup deb
 	@VERSION="$(VERSION)" scripts/make-deb
 
-deb-upgrade: build  ## upgrades the package under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
+tarball: build  ## makes a tarball with an installer in ./dist, for other distributions
+	@VERSION="$(VERSION)" scripts/make-tarball
+
+deb-upgrade: build  ## upgrades the packages under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
 	@scripts/setup deb-upgrade
 	@scripts/rehearse-deb-upgrade $(DEB_UPGRADE)
 
