@@ -94,6 +94,7 @@ package struct AdminClient: Sendable {
         case .bootstrap: try await post("/v1/cluster/init")
         case .add(let name): try await post("/v1/cluster/add", ServerRequest(server: name), timeout: timeout)
         case .remove(let name): try await post("/v1/cluster/remove", ServerRequest(server: name), timeout: timeout)
+        case .migrate(let engine): try await post("/v1/cluster/migrate", MigrateRequest(engine: engine), timeout: timeout)
         case .transfer(let name): try await post("/v1/cluster/transfer", ServerRequest(server: name), timeout: timeout)
         }
     }

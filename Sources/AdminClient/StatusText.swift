@@ -19,8 +19,13 @@ package enum StatusText {
             process(status.process),
         ]
         if status.role != .single {
-            lines.append("leader \(status.leader.map { PrintableText.clean($0) } ?? "none")   term \(status.term)")
+            let etcd = status.engine == "etcd" || status.etcdEndpoint != nil
+            lines.append(
+                "leader \(status.leader.map { PrintableText.clean($0) } ?? "none")   term \(status.term)"
+                    + (etcd ? "   etcd \(PrintableText.clean(status.etcdEndpoint ?? "not connected"))" : ""))
         }
+        if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
+        if let warning = status.engineWarning { lines.append("WARNING: \(PrintableText.clean(warning))") }
         var text = lines.joined(separator: "\n") + "\n"
         if !status.peers.isEmpty { text += "\n" + Tables.peers(status.peers).render(width: width) }
         if !status.services.isEmpty { text += "\n" + Tables.services(status.services).render(width: width) }

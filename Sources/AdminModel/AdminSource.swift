@@ -26,7 +26,7 @@ package protocol AdminSource: Sendable {
     func release(port: UInt16) async throws -> ActionResult
     /// Asks a client to open new streams through another server.
     func move(client: String, to peer: String) async throws -> ActionResult
-    /// Bootstraps the cluster, or changes its voters or leader. Returns when done; throws 504 if no leader answers.
+    /// Bootstraps the cluster, or changes its voters, leader or engine. Returns when done; throws 504 if no leader answers.
     func administer(_ change: ClusterChange) async throws -> ActionResult
     func enrolment() throws -> any AdminEnrolment
 }
@@ -39,6 +39,7 @@ package enum ClusterChange: Sendable, Equatable {
     case remove(voter: String)
     /// Transfer leadership; nil for any voter.
     case transfer(to: String?)
+    case migrate(to: MigrateRequest.Engine)
 }
 
 extension AdminSource {

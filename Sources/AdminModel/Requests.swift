@@ -19,6 +19,17 @@ package struct ServerRequest: Codable {
     package init(server: String? = nil) { self.server = server }
 }
 
+/// Body of `POST /v1/cluster/migrate`.
+package struct MigrateRequest: Codable {
+    package enum Engine: String, Sendable, CaseIterable {
+        case embedded, etcd
+    }
+
+    package var engine: String?
+
+    package init(engine: Engine) { self.engine = engine.rawValue }
+}
+
 /// Body of `POST /v1/open-test`.
 package struct OpenTestRequest: Codable {
     package var target: String?

@@ -16,14 +16,22 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var name: String
     package var version: String
     package var role: Role
-    /// The Raft term; 0 on a single server.
+    /// The leader's term; 0 on a single server.
     package var term: UInt64
     /// Name of the leader; `null` while there is none, and on a single server.
     @OrNull package var leader: String?
     /// The cluster id in hex; `null` before bootstrap, and on a single server.
     @OrNull package var cluster: String?
-    /// Names of the voters, sorted; empty on a single server.
+    /// Names of the voters, sorted; empty on a single server, and with etcd.
     package var voters: [String]
+    /// The engine that runs, `embedded` or `etcd`; absent on a single server.
+    package var engine: String?
+    /// Present if the configuration names the other engine.
+    package var engineWarning: String?
+    /// The endpoint of etcd that is in use.
+    package var etcdEndpoint: String?
+    /// What the cluster cannot do at the moment, and why.
+    package var waiting: String?
     package var ready: Bool
     /// Why `ready` is false.
     package var reason: String?
@@ -39,12 +47,13 @@ package struct ServerStatus: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
-        case services, process, sessions
+        case services, process, sessions, engine, engineWarning, etcdEndpoint, waiting
     }
 
     package init(
         name: String, version: String = Version.current, role: Role = .single, term: UInt64 = 0, leader: String? = nil,
-        cluster: String? = nil, voters: [String] = [], ready: Bool, reason: String? = nil, draining: Bool,
+        cluster: String? = nil, voters: [String] = [], engine: String? = nil, engineWarning: String? = nil,
+        etcdEndpoint: String? = nil, waiting: String? = nil, ready: Bool, reason: String? = nil, draining: Bool,
         peers: [PeerStatus] = [], clients: Int, streams: Int,
         services: [ServiceStatus], process: ProcessStatus, sessions: SessionTotals = SessionTotals()
     ) {
@@ -55,6 +64,10 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         self._leader = OrNull(wrappedValue: leader)
         self._cluster = OrNull(wrappedValue: cluster)
         self.voters = voters
+        self.engine = engine
+        self.engineWarning = engineWarning
+        self.etcdEndpoint = etcdEndpoint
+        self.waiting = waiting
         self.ready = ready
         self.reason = reason
         self.draining = draining

@@ -123,6 +123,12 @@ struct AdminRoutes {
         post("/v1/cluster/remove", router) { request, _ in
             try await source.administer(.remove(voter: try await serverName(in: request)))
         }
+        post("/v1/cluster/migrate", router) { request, _ in
+            guard let engine = try await body(MigrateRequest.self, of: request)?.engine.flatMap(MigrateRequest.Engine.init) else {
+                throw AdminError(400, "expected a body of the form {\"engine\": \"etcd\"} or {\"engine\": \"embedded\"}")
+            }
+            return try await source.administer(.migrate(to: engine))
+        }
         post("/v1/cluster/transfer", router) { request, _ in
             let name = try await body(ServerRequest.self, of: request)?.server
             return try await source.administer(.transfer(to: try name.map { try Self.name($0, of: "server") }))

@@ -56,13 +56,13 @@ package enum ClusterUpdate: Sendable {
 
 package enum ClusterError: Error, CustomStringConvertible {
     case stopped
-    case noLeader
+    /// - Parameter waiting: what waits and why, if this server knows.
+    case noLeader(waiting: String?)
 
     package var description: String {
         switch self {
         case .stopped: "the server is stopping"
-        case .noLeader:
-            "no leader has answered within 15 s; a majority of the voters must be up and linked (see gotunnelctl peers)"
+        case .noLeader(let waiting): "no leader has answered within 15 s; \(waiting ?? "try again") (see gotunnelctl peers)"
         }
     }
 }

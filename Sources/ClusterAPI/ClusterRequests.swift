@@ -79,7 +79,7 @@ package struct MappedPort: Hashable, Sendable {
     }
 }
 
-/// A change to the voter set, the leadership or the records.
+/// A change to the voter set, the leadership, the records or the engine.
 package enum ClusterCommand: Equatable, Sendable {
     /// Bootstraps the cluster with the members that are linked now, without waiting for all configured peers. Only on a server
     /// that belongs to no cluster yet, and only once for each cluster.
@@ -94,6 +94,8 @@ package enum ClusterCommand: Equatable, Sendable {
     /// Applies all writes if every record is as expected, and none otherwise. Also succeeds if every record already has the new
     /// value, so that it can be retransmitted.
     case write([RecordWrite])
+    /// Moves the cluster to this engine. Done when that has a leader.
+    case migrate(EngineKind)
 }
 
 /// The outcome of a request to the leader.

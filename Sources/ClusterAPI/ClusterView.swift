@@ -8,6 +8,10 @@ package struct ClusterView: Sendable {
     package var leadership: Leadership?
     /// Configured addresses at which no peer has answered yet, and why.
     package var unanswered: [(address: PeerAddress, problem: String)] = []
+    /// What cannot be done at the moment, and why.
+    package var waiting: String?
+    /// The endpoint of etcd that is in use.
+    package var etcdEndpoint: String?
 
     package init() {}
 }

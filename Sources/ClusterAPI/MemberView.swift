@@ -38,9 +38,11 @@ package struct Leadership: Equatable, Sendable {
     package var voters: VoterSet
     /// As leader: it has committed in its term and serves requests.
     package var isServing: Bool
+    /// With etcd there are no votes, and `voters` lists the servers that may listen on ports.
+    package var engine: EngineKind
 
     package init(
-        role: Role, term: UInt64, leader: ServerName?, cluster: WireID?, voters: VoterSet, isServing: Bool
+        role: Role, term: UInt64, leader: ServerName?, cluster: WireID?, voters: VoterSet, isServing: Bool, engine: EngineKind
     ) {
         self.role = role
         self.term = term
@@ -48,5 +50,6 @@ package struct Leadership: Equatable, Sendable {
         self.cluster = cluster
         self.voters = voters
         self.isServing = isServing
+        self.engine = engine
     }
 }

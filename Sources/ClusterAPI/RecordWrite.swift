@@ -16,6 +16,10 @@ package enum RecordLimits {
     package static let transaction = 32
     /// Bytes of all keys and values together, which must fit one message between peers.
     package static let total = 4 << 20
+
+    package static func isValid(key: String) -> Bool {
+        (1...Self.key).contains(key.utf8.count) && key.utf8.allSatisfy { (0x21...0x7E).contains($0) }
+    }
 }
 
 /// One part of an atomic compare-and-swap. Nil stands for no record. With `value` equal to `expected` it only compares.
@@ -64,10 +68,9 @@ extension ByteBuffer {
 
     package mutating func readRecordKey() throws(WireError) -> String {
         let bytes = try self.readWireBytes(Int(try self.readWire(UInt16.self, "record key")), "record key")
-        guard (1...RecordLimits.key).contains(bytes.count), bytes.allSatisfy({ (0x21...0x7E).contains($0) }) else {
-            throw WireError(.malformed, "invalid record key")
-        }
-        return String(decoding: bytes, as: UTF8.self)
+        let key = String(decoding: bytes, as: UTF8.self)
+        guard RecordLimits.isValid(key: key) else { throw WireError(.malformed, "invalid record key") }
+        return key
     }
 
     package mutating func writeRecordValue(_ value: [UInt8]?) {

@@ -1,7 +1,7 @@
 import ClusterAPI
 import TunnelWire
 
-/// A server's cluster settings. All but `peers` are fixed for the lifetime of the process.
+/// A server's cluster settings. All but `peers` and `engine` are fixed for the lifetime of the process.
 package struct ClusterConfiguration: Sendable {
     package var name: ServerName
     /// The voter id, which is tied to the state directory.
@@ -24,11 +24,13 @@ package struct ClusterConfiguration: Sendable {
     package var registry: RegistryConfiguration
     package var membership: MembershipConfiguration
     package var mutation: Mutation
+    /// The engine of a new cluster. An existing one keeps its own until it is migrated.
+    package var engine: EngineKind
 
     package init(
         name: ServerName, id: WireID, instance: WireID, addresses: [PeerAddress], peers: [PeerAddress], isAlone: Bool = false,
         electionTimeout: Duration = .seconds(1), ports: [ClosedRange<UInt16>], portRetention: Duration = .seconds(24 * 3_600),
-        software: String = "", registry: RegistryConfiguration = RegistryConfiguration(),
+        software: String = "", engine: EngineKind = .embedded, registry: RegistryConfiguration = RegistryConfiguration(),
         membership: MembershipConfiguration = MembershipConfiguration(), mutation: Mutation = Mutation(nil)
     ) {
         self.name = name
@@ -41,6 +43,7 @@ package struct ClusterConfiguration: Sendable {
         self.ports = ports
         self.portRetention = portRetention
         self.software = software
+        self.engine = engine
         self.registry = registry
         self.membership = membership
         self.mutation = mutation

@@ -60,6 +60,9 @@ package enum ClusterEvent: Sendable {
     case requestDrain(id: UInt64)
     /// The configured bootstrap peers, including this server.
     case configured(peers: [PeerAddress])
+    case configuredEngine(EngineKind)
+    /// What this server sees in etcd has changed; nil if none is configured.
+    case etcd(EtcdView?)
     /// This server is shutting down.
     case leave
     /// A new process of this server takes over within this time.
@@ -72,6 +75,8 @@ package enum ClusterAction: Sendable {
     case send(ClusterMessage, to: ServerName)
     /// Write this to disk atomically and durably, then report the ticket. A newer state may replace a queued one.
     case store(StoredState, ticket: UInt64)
+    /// What this server wants from etcd has changed; nil if it needs no connection.
+    case etcd(EtcdGoal?)
     /// Dial the peer now, skipping the backoff.
     case dial(ServerName)
     /// A member is new or has changed state.

@@ -12,12 +12,7 @@ extension ClusterNode {
         _ id: UInt64, to name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         guard self.assignments.isServing, self.drains.take(name, draining: self.draining, now: now) else { return }
-        let answer = AssignmentsMessage.answer(id: id, .done)
-        if name == self.configuration.name {
-            self.receive(answer, from: name, now, &rng)
-        } else if self.isReachable(name) {
-            self.actions.append(.send(.assignments(answer), to: name))
-        }
+        self.answer(id, .done, to: name, now, &rng)
     }
 
     /// The live servers that report that they are draining.
@@ -31,15 +26,15 @@ extension ClusterNode {
     /// A draining leader hands over: whatever the operator's hooks tie to the leader is useless on a server that refuses new
     /// streams.
     mutating func yieldLeadership(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        guard self.election.isLeading, self.draining.contains(self.configuration.name), let successor = self.successor(nil) else {
+        guard self.isLeading, self.draining.contains(self.configuration.name), let successor = self.successor(nil) else {
             return
         }
-        self.perform(self.election.transfer(to: successor), now, &rng)
+        self.handOver(to: successor, now, &rng)
     }
 
     /// Asks an overloaded server to send clients to the least loaded one. This is only a hint to the clients.
     mutating func spread(_ now: Instant) {
-        guard self.election.isLeading, now >= self.spreadAt else { return }
+        guard self.isLeading, now >= self.spreadAt else { return }
         self.spreadAt = now + Self.spreadInterval
         let draining = self.draining
         var clients: [ServerName: Int] = [:]

@@ -21,13 +21,17 @@ extension ClusterNode {
             }
             self.perform(self.registry.received(message, from: name, peers: self.registryPeers, now: now))
         case .election(let message):
+            guard self.sharesRaft(with: name) else { return }
             self.perform(self.election.received(message, from: name, self.electorate, now: now, rng: &rng), now, &rng)
             if case .heartbeat(let heartbeat) = message { self.follow(heartbeat, now, &rng) }
-        case .assignments(let message): self.receive(message, from: name, now, &rng)
+        case .assignments(let message):
+            guard !message.isRaft || self.sharesRaft(with: name) else { return }
+            self.receive(message, from: name, now, &rng)
+        case .engine(let message): self.receive(message, from: name, now, &rng)
         case .duty(.challenge(let client, let instance)):
             self.actions.append(.challenge(client: client, instance: instance))
         case .duty(.spread(let count, let target)):
-            guard name == self.election.leader else { return }
+            guard name == self.leader else { return }
             self.actions.append(.spread(Int(clamping: count), to: target))
         }
     }
@@ -63,6 +67,8 @@ extension ClusterNode {
             if self.requests.remove(id) { self.actions.append(.answered(id: id, outcome)) }
             return
         case .request(let id, .command(.transfer(let target))): return self.transfer(id, target, askedBy: name, now, &rng)
+        case .request(let id, .command(.migrate(.etcd))) where self.engine == .embedded:
+            return self.prepareMigration(id, askedBy: name, now, &rng)
         case .request(let id, .drain): return self.grantDrain(id, to: name, now, &rng)
         case .request, .unbound: break
         }
@@ -75,6 +81,12 @@ extension ClusterNode {
     ) {
         guard name == self.configuration.name else { return self.send(.assignments(message), to: name) }
         self.receive(message, from: name, now, &rng)
+    }
+
+    mutating func answer(
+        _ id: UInt64, _ outcome: RequestOutcome, to name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
+    ) {
+        self.send(.answer(id: id, outcome), to: name, now, &rng)
     }
 
     func isReachable(_ name: ServerName) -> Bool { self.linked[name] != nil }
@@ -181,6 +193,7 @@ extension ClusterNode {
             case .keep: self.save()
             case .ownStored(let ballot):
                 self.perform(self.assignments.ownStored(ballot, self.context, now: now), now, &rng)
+            case .wantRound where self.engine == .etcd: self.etcd.round += 1
             case .wantRound: _ = self.election.wantRound(now: now)
             case .settled: self.settled()
             case .serving: break
@@ -197,6 +210,8 @@ extension ClusterNode {
 
     private mutating func settled() {
         guard let bootstrap = self.bootstrap, self.assignments.settled.cluster != nil else { return }
+        // With etcd the cluster may have existed before, and the request is to write it there again.
+        guard self.engine == .embedded || self.isLeading else { return }
         self.bootstrap = nil
         self.actions.append(.answered(id: bootstrap.id, .done))
     }

@@ -9,6 +9,8 @@ extension ClusterNode {
         _ peer: PeerIdentity, hasMissedMessages: Bool = false, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
         self.linked[peer.name] = peer
+        if peer.storesRecords { self.upgraded.insert(peer.name) } else { self.upgraded.remove(peer.name) }
+        self.reporting.lastSent = nil
         self.unsync(peer.name)
         self.perform(self.membership.linked(peer, hasMissedMessages: hasMissedMessages, now: now, rng: &rng), now, &rng)
     }
@@ -25,12 +27,13 @@ extension ClusterNode {
     private mutating func unsync(_ name: ServerName) {
         self.synced.remove(name)
         self.earlyDigests[name] = nil
+        self.etcd.reports.remove(name)
     }
 
     /// Hands over the leadership and tells the members that this server is leaving.
     mutating func leave(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        if self.election.isLeading, let successor = self.successor(nil) {
-            self.perform(self.election.transfer(to: successor), now, &rng)
+        if self.isLeading, let successor = self.successor(nil) {
+            self.handOver(to: successor, now, &rng)
         }
         self.perform(self.membership.leave(now: now), now, &rng)
         self.hasLeft = true
@@ -39,8 +42,8 @@ extension ClusterNode {
 
     /// Hands over the leadership and announces that a new process of this server will take over.
     mutating func restart(within span: Duration, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        if self.election.isLeading, let successor = self.successor(nil) {
-            self.perform(self.election.transfer(to: successor), now, &rng)
+        if self.isLeading, let successor = self.successor(nil) {
+            self.handOver(to: successor, now, &rng)
         }
         self.perform(self.membership.restarting(until: now + span, now: now), now, &rng)
         self.hasLeft = true
@@ -58,8 +61,8 @@ extension ClusterNode {
 
     /// Sends the unanswered requests that are due to the current leader.
     mutating func repeatRequests(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        guard let leader = self.election.leader else { return self.requests.postpone(now) }
-        for (id, request) in self.requests.due(leader: leader, term: self.election.term, now: now) {
+        guard let leader = self.leader else { return self.requests.postpone(now) }
+        for (id, request) in self.requests.due(leader: leader, term: self.term, now: now) {
             if leader == self.configuration.name {
                 self.receive(.request(id: id, request), from: leader, now, &rng)
             } else if self.isReachable(leader) {
@@ -74,20 +77,26 @@ extension ClusterNode {
         if case .write = command, let obstacle = self.obstacleToRecords {
             return self.actions.append(.answered(id: id, .refused(obstacle)))
         }
+        // The leader may be too old to understand the request.
+        if case .migrate = command, let name = self.linked.values.filter({ !$0.storesRecords }).map(\.name).min() {
+            return self.actions.append(.answered(id: id, .refused("the server \(name) runs version 0.1.0: upgrade it first")))
+        }
         guard command == .bootstrap else { return self.request(id, .command(self.meant(by: command)), now, &rng) }
-        guard self.assignments.state.voters.epoch == 0 else {
-            return self.actions.append(.answered(id: id, .refused("this server already belongs to a cluster")))
+        let existing = self.assignments.state.voters.epoch == 0 ? nil : "this server already belongs to a cluster"
+        if let obstacle = self.engine == .etcd ? self.obstacleToSeeding : existing {
+            return self.actions.append(.answered(id: id, .refused(obstacle)))
         }
         self.bootstrap = (Electorate.BootstrapPeers(count: self.linked.count + 1, digest: 0), id, now + .seconds(10))
+        guard self.engine == .embedded else { return }
         self.perform(self.election.campaignNow(self.electorate, now: now, rng: &rng), now, &rng)
     }
 
     /// Why the first record cannot be written yet: a server of version 0.1.0 could not read the state any more.
-    private var obstacleToRecords: String? {
+    var obstacleToRecords: String? {
         guard self.assignments.state.records == nil else { return nil }
         let present = self.members.filter { $0.state != .dead && $0.state != .left }.map(\.name)
         let others = Set(present + self.assignments.state.voters.voters.map(\.name)).subtracting([self.configuration.name])
-        guard let name = others.sorted().first(where: { self.linked[$0]?.storesRecords != true }) else { return nil }
+        guard let name = others.sorted().first(where: { !self.upgraded.contains($0) }) else { return nil }
         return self.isReachable(name)
             ? "the server \(name) runs version 0.1.0, which has no enrolment: upgrade it first"
             : "the server \(name) is not connected, so its version is unknown: start it, or run gotunnelctl cluster remove \(name)"
@@ -101,12 +110,13 @@ extension ClusterNode {
         return .forgetVoter(name)
     }
 
-    /// A voter that could take over as leader: linked, alive and not draining.
+    /// A voter that could take over as leader: linked, alive, not draining, and able to use etcd if that is the engine.
     func successor(_ wanted: ServerName?) -> ServerName? {
         let draining = self.draining
         let candidates = self.assignments.state.voters.voters.filter { voter in
             voter != self.configuration.voter && self.isReachable(voter.name) && !draining.contains(voter.name)
                 && self.members.contains { $0.name == voter.name && $0.id == voter.id && $0.state == .alive }
+                && (self.engine == .embedded || self.etcd.reports.fresh[voter.name].map { $0.etcdProblem == nil } ?? false)
         }
         return candidates.map(\.name).first { wanted == nil || $0 == wanted }
     }
@@ -114,12 +124,12 @@ extension ClusterNode {
     mutating func transfer(
         _ id: UInt64, _ target: ServerName?, askedBy name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
-        guard self.election.isLeading else { return }
+        guard self.isLeading else { return }
         let outcome: RequestOutcome
         if target == self.configuration.name {
             outcome = .done
         } else if let successor = self.successor(target) {
-            self.perform(self.election.transfer(to: successor), now, &rng)
+            self.handOver(to: successor, now, &rng)
             outcome = .done
         } else {
             let problem = target.map { name in
@@ -127,11 +137,6 @@ extension ClusterNode {
             }
             outcome = .refused(problem ?? "every other voter is unreachable from the leader or draining")
         }
-        let answer = AssignmentsMessage.answer(id: id, outcome)
-        if name == self.configuration.name {
-            self.receive(answer, from: name, now, &rng)
-        } else if self.isReachable(name) {
-            self.actions.append(.send(.assignments(answer), to: name))
-        }
+        self.answer(id, outcome, to: name, now, &rng)
     }
 }

@@ -2,8 +2,8 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// One server's cluster logic. It combines membership, registry, election and assignments, which do not know of each other, and
-/// passes information between them.
+/// One server's cluster logic. It combines gossip (membership and registry) with consensus (the assignments, and the election
+/// of one of the two engines). These do not know of each other; it passes information between them.
 ///
 /// Sans-IO: it takes an event, the time and a source of randomness, and returns actions. The same inputs give the same actions,
 /// which makes whole clusters reproducible from one seed.
@@ -13,12 +13,18 @@ package struct ClusterNode: Sendable {
     package internal(set) var registry: Registry
     var election: Election
     /// Cached, because it is costly to compute.
-    private var configuredBootstrapPeers: Electorate.BootstrapPeers
+    private(set) var configuredBootstrapPeers: Electorate.BootstrapPeers
+    var etcd: EtcdElection
+    var reporting: ReportSchedule
+    /// The request to migrate to etcd for which the leader is checking the servers.
+    var migration: (id: UInt64, until: Instant)?
     var assignments: Assignments
     var generation: UInt64
     var store = StoreQueue()
     /// The peers with a control link.
     var linked: [ServerName: PeerIdentity] = [:]
+    /// The peers that did not run version 0.1.0 when they were last linked.
+    var upgraded: Set<ServerName> = []
     /// The linked peers with which members have been exchanged; only they take part in registry exchanges.
     var synced: Set<ServerName> = []
     /// Digests that arrived before the member exchange, which uses another connection.
@@ -34,8 +40,9 @@ package struct ClusterNode: Sendable {
     var isStarted = false
     var hasLeft = false
     private var announced: Leadership?
-    private var announcedPorts: (settled: Ballot, isCurrent: Bool)?
+    private var announcedPorts: (position: StatePosition, isCurrent: Bool)?
     private var announcedRecords = Records()
+    private var announcedGoal: EtcdGoal?
     var actions: [ClusterAction] = []
 
     /// - Parameter stored: the state of the previous run; nil for an empty disk.
@@ -47,6 +54,9 @@ package struct ClusterNode: Sendable {
         self.configuredBootstrapPeers = configuration.bootstrapPeers
         self.spreadAt = now + Self.spreadInterval
         self.drains = DrainTurn(from: now)
+        self.etcd = EtcdElection(timing: EtcdTiming(electionTimeout: configuration.electionTimeout), now: now)
+        self.etcd.highestTerm = stored.term
+        self.reporting = ReportSchedule(nextAt: now)
         self.generation = stored.generation + 1
         self.membership = Membership(
             own: configuration.name, addresses: configuration.addresses, id: configuration.id, instance: configuration.instance,
@@ -71,12 +81,17 @@ package struct ClusterNode: Sendable {
     package var deadline: Instant? {
         guard self.isStarted else { return self.store.last == 0 ? Instant(nanoseconds: .min) : nil }
         var deadline = Instant.earlier(self.membership.deadline, self.registry.deadline)
-        deadline = Instant.earlier(deadline, self.hasLeft ? nil : self.election.deadline)
+        deadline = Instant.earlier(deadline, self.electionDeadline)
+        if self.involvesEtcd {
+            deadline = Instant.earlier(deadline, Instant.earlier(self.reporting.nextAt, self.etcd.lease?.until))
+        }
         deadline = Instant.earlier(deadline, self.assignments.deadline)
         deadline = Instant.earlier(deadline, self.bootstrap?.until)
-        deadline = Instant.earlier(deadline, self.election.isLeading ? self.spreadAt : nil)
+        deadline = Instant.earlier(deadline, self.isLeading ? self.spreadAt : nil)
         return Instant.earlier(deadline, self.requests.deadline)
     }
+
+    private var electionDeadline: Instant? { self.runsRaft && !self.hasLeft ? self.election.deadline : nil }
 
     /// By name, this server included.
     package var members: [MemberView] { self.membership.members }
@@ -91,34 +106,23 @@ package struct ClusterNode: Sendable {
             state: self.assignments.state, ballot: self.assignments.ballot, settled: self.assignments.settledBallot)
     }
 
-    package var leadership: Leadership {
-        let role: Leadership.Role =
-            if self.election.isLeading {
-                .leader
-            } else if self.election.isCandidate {
-                .candidate
-            } else {
-                self.electorate.includes(self.configuration.voter) ? .follower : .learner
-            }
-        return Leadership(
-            role: role, term: self.election.term, leader: self.election.leader, cluster: self.assignments.state.cluster,
-            voters: self.assignments.state.voters, isServing: self.assignments.isServing)
-    }
+    package var etcdEndpoint: String? { self.announcedGoal == nil ? nil : self.etcd.view?.endpoint }
 
     /// The end of the leader's lease; nil without one.
     package var leaseEnds: Instant? { self.election.leaseEnds }
 
     var electorate: Electorate {
-        Electorate(
+        let bootstrapPeers = self.bootstrap?.bootstrapPeers ?? self.configuredBootstrapPeers
+        return Electorate(
             voters: self.assignments.state.voters, settledEpoch: self.assignments.settled.voters.epoch,
             cluster: self.assignments.state.cluster, ballot: self.assignments.ballot,
-            bootstrapPeers: self.bootstrap?.bootstrapPeers ?? self.configuredBootstrapPeers, mutation: self.configuration.mutation
+            bootstrapPeers: self.configuration.engine == .embedded ? bootstrapPeers : nil, mutation: self.configuration.mutation
         )
     }
 
     var context: AssignmentsContext {
         var context = AssignmentsContext(
-            term: self.election.term, nextRound: self.election.nextRound,
+            term: self.term, nextRound: self.engine == .etcd ? self.etcd.round + 1 : self.election.nextRound,
             servers: Dictionary(
                 self.members.map { ($0.name, self.isMet($0.name) ? $0.id : nil) }, uniquingKeysWith: { first, _ in first }),
             claimed: self.claims.ports, registered: self.claims.picked,
@@ -145,13 +149,17 @@ package struct ClusterNode: Sendable {
             self.handleBeforeStart(event, now, &rng)
         } else {
             // After a pause the lease may have expired, so the election timer runs before the event.
-            let isElectionDue = self.election.deadline <= now && !self.hasLeft
+            self.followEtcd(now, &rng)
+            let isElectionDue = self.electionDeadline.map { $0 <= now } ?? false
             if isElectionDue { self.electionTimer(now, &rng) }
             self.handle(event, now, &rng)
             // The timer would have done this too, and without heartbeats it does not fire again for a long time.
             if isElectionDue, self.configuration.isAlone { self.repeatRequests(now, &rng) }
+            self.followEtcd(now, &rng)
+            if self.engine == .etcd, self.leadership != self.announced { self.repeatRequests(now, &rng) }
         }
         self.announce()
+        if self.isStarted { self.announceToEtcd(now) }
         defer { self.actions = [] }
         return self.actions
     }
@@ -171,7 +179,7 @@ package struct ClusterNode: Sendable {
         case .request(let id, let request): self.request(id, .port(request), now, &rng)
         case .withdraw(let id): self.requests.remove(id)
         case .unbound(let port, let token):
-            self.perform(self.assignments.left(port, token: token, leader: self.election.leader, now: now), now, &rng)
+            self.perform(self.assignments.left(port, token: token, leader: self.leader, now: now), now, &rng)
         case .administer(let id, let command): self.administer(id, command, now, &rng)
         case .staleSession(let client, let instance, let owner):
             if self.isReachable(owner) {
@@ -181,6 +189,8 @@ package struct ClusterNode: Sendable {
         case .leave: self.leave(now, &rng)
         case .restart(let span): self.restart(within: span, now, &rng)
         case .configured(let peers): self.configure(peers)
+        case .configuredEngine(let engine): self.configuration.engine = engine
+        case .etcd(let view): self.etcd.view = view
         }
     }
 
@@ -192,12 +202,14 @@ package struct ClusterNode: Sendable {
         case .unlinked(let name, _): self.linked[name] = nil
         case .set(let key, let record): self.set(key, record, now)
         case .request(let id, let request): self.requests.add(id, .port(request), now)
-        case .administer(let id, .bootstrap), .administer(let id, .write):
+        case .administer(let id, .bootstrap), .administer(let id, .write), .administer(let id, .migrate):
             self.actions.append(.answered(id: id, .refused("this server is still starting: try again")))
         case .administer(let id, let command): self.requests.add(id, .command(self.meant(by: command)), now)
         case .requestDrain(let id): self.requests.add(id, .drain, now)
         case .withdraw(let id): self.requests.remove(id)
         case .configured(let peers): self.configure(peers)
+        case .configuredEngine(let engine): self.configuration.engine = engine
+        case .etcd(let view): self.etcd.view = view
         case .stored(let ticket):
             self.store.stored(ticket)
             self.isStarted = true
@@ -223,13 +235,14 @@ package struct ClusterNode: Sendable {
             self.perform(self.registry.onTimer(peers: self.registryPeers, now: now, rng: &rng))
         }
         if let due = self.assignments.deadline, due <= now {
-            self.perform(self.assignments.onTimer(self.context, leader: self.election.leader, now: now), now, &rng)
+            self.perform(self.assignments.onTimer(self.context, leader: self.leader, now: now), now, &rng)
         }
         if let bootstrap = self.bootstrap, bootstrap.until <= now {
             self.bootstrap = nil
-            self.actions.append(
-                .answered(id: bootstrap.id, .refused("not all linked servers agreed to the bootstrap: see their logs")))
+            let reason = "not all linked servers agreed to the bootstrap: see their logs"
+            self.actions.append(.answered(id: bootstrap.id, .refused(self.engine == .etcd ? self.reasonForNoEtcdLeader : reason)))
         }
+        self.reportTimer(now, &rng)
         self.spread(now)
         self.repeatRequests(now, &rng)
     }
@@ -243,7 +256,7 @@ package struct ClusterNode: Sendable {
             self.announced = leadership
             self.actions.append(.leadershipChanged(leadership))
         }
-        let ports = (settled: self.assignments.settledBallot, isCurrent: self.assignments.isCurrent)
+        let ports = (position: self.assignments.position, isCurrent: self.assignments.isCurrent)
         if self.announcedPorts.map({ $0 != ports }) ?? true {
             self.announcedPorts = ports
             self.actions.append(.portsChanged(self.assignments.ports))
@@ -255,12 +268,20 @@ package struct ClusterNode: Sendable {
         }
     }
 
+    /// Comes after `announce`, so that a leader has stepped down here before its key is deleted.
+    private mutating func announceToEtcd(_ now: Instant) {
+        self.reportIfChanged()
+        let goal = self.etcdGoal(now)
+        if goal != self.announcedGoal { self.actions.append(.etcd(goal)) }
+        self.announcedGoal = goal
+    }
+
     /// Requests a write of the current state, and returns the ticket that will confirm it.
     @discardableResult
     mutating func save() -> UInt64 {
         let mark = StoreQueue.Mark(
             generation: self.generation, term: self.election.term, votedFor: self.election.votedFor,
-            ballot: self.assignments.ballot, settled: self.assignments.settledBallot)
+            ballot: self.assignments.ballot, settled: self.assignments.settledBallot, era: self.assignments.state.era)
         let (ticket, isNew) = self.store.ticket(mark)
         if isNew { self.actions.append(.store(self.stored, ticket: ticket)) }
         return ticket

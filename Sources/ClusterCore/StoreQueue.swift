@@ -18,6 +18,7 @@ struct StoreQueue: Sendable {
         var votedFor: Voter?
         var ballot: Ballot
         var settled: Ballot
+        var era: Era
     }
 
     private(set) var last: UInt64 = 0

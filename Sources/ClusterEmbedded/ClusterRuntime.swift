@@ -8,7 +8,7 @@ import Support
 import Systemd
 import TunnelWire
 
-/// The driver of `ClusterNode`: its control links, disk and timer. Bound to the control plane's event loop, which carries no
+/// The driver of `ClusterNode`: its control links, connection with etcd, disk and timer. Bound to the control plane's event loop, which carries no
 /// traffic.
 final class ClusterRuntime {
     var onUpdate: (ClusterUpdate) -> Void = { _ in }
@@ -20,6 +20,8 @@ final class ClusterRuntime {
     private let logger: Logger
     private var node: ClusterNode
     private var disk: ClusterDisk?
+    private var etcd: (any EtcdConnection)?
+    private var etcdGoal: EtcdGoal?
     private var rng = SystemRandomNumberGenerator()
     private var pending: Deque<ClusterEvent> = []
     private var isHandling = false
@@ -29,7 +31,7 @@ final class ClusterRuntime {
     /// Pending requests for cluster commands and drain turns.
     private var requests: [UInt64: EventLoopPromise<RequestOutcome>] = [:]
     /// What the admin API shows.
-    private(set) var currentView = ClusterView()
+    private var currentView = ClusterView()
     private var statistics = ClusterStatistics()
     private var isDiskLate = false
     private var isStopped = false
@@ -76,14 +78,33 @@ final class ClusterRuntime {
         self.refreshView()
     }
 
+    /// Replaces the connection with etcd. A leader steps down, because its lease ends with the old one.
+    func use(_ connection: (any EtcdConnection)?) {
+        let old = exchange(&self.etcd, with: nil)
+        self.handle(.etcd(connection.map { _ in EtcdView() }))
+        old?.close {}
+        guard !self.isStopped else { return connection?.close {} ?? () }
+        self.etcd = connection
+        connection?.onView = { [weak self] in self?.handle(.etcd($0)) }
+        connection?.pursue(self.etcdGoal)
+    }
+
     /// Tells the peers that this server leaves.
-    func stop() { self.halt(after: .leave) }
+    func stop(done: @escaping @Sendable () -> Void) {
+        self.halt(after: .leave)
+        self.closeEtcd(done)
+    }
+
+    private func closeEtcd(_ done: @escaping @Sendable () -> Void) {
+        guard let etcd = exchange(&self.etcd, with: nil) else { return done() }
+        etcd.close(done: done)
+    }
 
     /// Tells the peers to expect a new process within `span`. Calls `done` when no write is in progress.
     func pause(within span: Duration, done: @escaping @Sendable () -> Void) {
         guard !self.isStopped else { return done() }
         self.halt(after: .restart(within: span))
-        self.whenDiskIsIdle(done)
+        self.closeEtcd { [disk] in disk?.whenIdle(done) ?? done() }
     }
 
     private func halt(after event: ClusterEvent) {
@@ -131,6 +152,9 @@ final class ClusterRuntime {
         case .store(let state, let ticket):
             self.disk?.write(state, ticket: ticket)
             self.links.requiresRecords = state.state.records != nil
+        case .etcd(let goal):
+            self.etcdGoal = goal
+            self.etcd?.pursue(goal)
         case .dial(let name): self.links.dialNow(name)
         case .memberChanged(let member):
             self.note(member)
@@ -201,6 +225,12 @@ final class ClusterRuntime {
 
     // MARK: Operators
 
+    var view: ClusterView {
+        var view = self.currentView
+        (view.waiting, view.etcdEndpoint) = (self.node.waiting, self.node.etcdEndpoint)
+        return view
+    }
+
     /// Sends a request to the current leader; fails if no leader answers in time.
     func ask(_ event: (_ id: UInt64) -> ClusterEvent) -> EventLoopFuture<RequestOutcome> {
         let promise = self.eventLoop.makePromise(of: RequestOutcome.self)
@@ -215,7 +245,7 @@ final class ClusterRuntime {
         self.eventLoop.assumeIsolated().scheduleTask(in: Self.requestTimeout) { [weak self] in
             guard let self, let promise = self.requests.removeValue(forKey: id) else { return }
             self.handle(.withdraw(id: id))
-            promise.fail(ClusterError.noLeader)
+            promise.fail(ClusterError.noLeader(waiting: self.node.waiting))
         }
         return promise.futureResult
     }
@@ -237,6 +267,9 @@ final class ClusterRuntime {
     private func note(_ leadership: Leadership) {
         let before = self.currentView.leadership
         self.currentView.leadership = leadership
+        if let before, before.engine != leadership.engine {
+            self.logger.notice("cluster engine changed", metadata: ["engine": "\(leadership.engine.rawValue)"])
+        }
         if before?.leader != leadership.leader { self.statistics.leaderChanges += 1 }
         guard before?.leader != leadership.leader || before?.role != leadership.role else { return }
         // A single server is always its own leader, which is not worth a notice.

@@ -7,7 +7,8 @@ import Synchronization
 import TunnelTransport
 import TunnelWire
 
-/// The built-in engine: gossip, election and port assignment among the servers themselves, on a thread of its own.
+/// The control plane, on a thread of its own: gossip among the servers, and consensus by Raft among them or through etcd. One
+/// object runs both engines, because a running cluster can migrate between them.
 package final class EmbeddedCluster: ClusterEngine {
     /// Accepts the control links that peers dial.
     package let controlHost: NIOLoopBound<any ControlHost>
@@ -54,13 +55,20 @@ package final class EmbeddedCluster: ClusterEngine {
         }
     }
 
+    package func configure(engine: EngineKind) { self.run { $0.handle(.configuredEngine(engine)) } }
+
+    /// - Parameter connect: makes the connection that replaces the current one; runs on `eventLoop`.
+    package func useEtcd(_ connect: @escaping @Sendable () -> (any EtcdConnection)?) { self.run { $0.use(connect()) } }
+
     /// Tells the peers to expect a new process within `span`. The state is on disk when this returns.
     package func pause(within span: Duration) async {
         await withCheckedContinuation { continuation in self.run { $0.pause(within: span) { continuation.resume() } } }
     }
 
     /// Tells the peers that this server leaves.
-    package func stop() async { try? await self.eventLoop.submit { self.runtime.value.stop() }.get() }
+    package func stop() async {
+        await withCheckedContinuation { continuation in self.run { $0.stop { continuation.resume() } } }
+    }
 
     /// Ends the thread. Call it after the data plane has ended: closing sessions still post inputs.
     package func shutDown() async { try? await self.group.shutdownGracefully() }
@@ -85,7 +93,7 @@ package final class EmbeddedCluster: ClusterEngine {
     }
 
     package func view() async -> ClusterView {
-        (try? await self.eventLoop.submit { self.runtime.value.currentView }.get()) ?? ClusterView()
+        (try? await self.eventLoop.submit { self.runtime.value.view }.get()) ?? ClusterView()
     }
 
     package var statistics: ClusterStatistics { self.latest.withLock { $0 } }

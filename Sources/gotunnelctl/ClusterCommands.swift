@@ -1,3 +1,4 @@
+import AdminModel
 import ArgumentParser
 
 /// `gotunnelctl cluster`.
@@ -8,7 +9,7 @@ struct ClusterCommands: AsyncParsableCommand {
             Servers with the same list of peers bootstrap their cluster automatically once all of them are up. \
             Voters are changed one at a time; a majority of them has to be up.
             """,
-        subcommands: [Initialise.self, Add.self, Remove.self, Transfer.self])
+        subcommands: [Initialise.self, Add.self, Remove.self, Transfer.self, Migrate.self])
 
     /// `gotunnelctl cluster init`.
     struct Initialise: AsyncParsableCommand {
@@ -17,6 +18,8 @@ struct ClusterCommands: AsyncParsableCommand {
             discussion: """
                 Needed only if some configured peers are not up yet. Run it once, on one server: two clusters that were \
                 bootstrapped separately cannot be merged. The other peers are added when they connect.
+
+                With etcd, this also writes this server's copy of the cluster to a prefix that has lost its data.
                 """)
 
         @OptionGroup var connection: Connection
@@ -75,4 +78,25 @@ struct ClusterCommands: AsyncParsableCommand {
             report(try await connection.client.administer(.transfer(to: server)))
         }
     }
+
+    /// `gotunnelctl cluster migrate`.
+    struct Migrate: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Move the running cluster to the other engine.",
+            discussion: """
+                Streams go on, and every port and enrolled worker is kept. Run it once, on any server; it is safe to repeat. \
+                Before moving to etcd, set server.cluster.engine: etcd and server.cluster.etcd on every server, and reload.
+                """)
+
+        @OptionGroup var connection: Connection
+
+        @Argument(help: "The engine to move to.")
+        var engine: MigrateRequest.Engine
+
+        func run() async throws {
+            report(try await connection.client.administer(.migrate(to: engine)))
+        }
+    }
 }
+
+extension MigrateRequest.Engine: ExpressibleByArgument {}

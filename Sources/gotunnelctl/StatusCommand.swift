@@ -79,8 +79,8 @@ struct Leader: AsyncParsableCommand {
         } else {
             let voters =
                 status.voters.isEmpty ? "none yet" : status.voters.map { PrintableText.clean($0) }.joined(separator: ", ")
-            Console.write(
-                "\(status.leader.map { PrintableText.clean($0) } ?? "none") (term \(status.term); voters: \(voters))\n")
+            let electors = status.engine == "etcd" ? "elected through etcd" : "voters: \(voters)"
+            Console.write("\(status.leader.map { PrintableText.clean($0) } ?? "none") (term \(status.term); \(electors))\n")
         }
     }
 }

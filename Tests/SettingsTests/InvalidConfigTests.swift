@@ -219,10 +219,8 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
         InvalidLine(
             "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
-            "3: server.cluster.engine: not implemented; write engine: embedded"),
-        InvalidLine(
-            "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: {etcd: {endpoints: []}}}",
-            "3: server.cluster.engine: not implemented; write engine: embedded"),
+            "3: server.cluster.etcd: engine: etcd needs the address of an etcd; write etcd: {endpoints: [\"https://10.0.0.21:2379\"], ca: …, certificate: …, key: …}"
+        ),
         InvalidLine(
             "cluster: {peers: [\"a:1\"]}",
             "3: server.cluster.secret_file: peers need a secret to authenticate each other; write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)"

@@ -22,6 +22,9 @@ extension AssignmentState {
         case .record(let key, let value):
             if self.records == nil { self.records = [:] }
             self.records?[key] = value
+        case .era(let era):
+            if self.records == nil { self.records = [:] }
+            self.era = era
         case .bootstrap(let cluster, let voters):
             self.cluster = cluster
             self.voters = voters

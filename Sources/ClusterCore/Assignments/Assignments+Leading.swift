@@ -39,7 +39,7 @@ extension Assignments {
         _ ballot: Ballot, _ state: AssignmentState, from name: ServerName, _ context: AssignmentsContext, _ now: Instant
     ) -> [AssignmentsAction] {
         guard case .fetching(let wanted, let holders, _, _) = self.leading?.phase, ballot >= wanted,
-            holders.contains(where: { $0.name == name })
+            holders.contains(where: { $0.name == name }), state.era.cycle >= self.state.era.cycle
         else { return [] }
         self.state = state
         self.ballot = ballot
@@ -56,6 +56,10 @@ extension Assignments {
     ) -> [AssignmentsAction] {
         let write = LeadingAssignments.Write(
             base: self.ballot, ballot: ballot, changes: changes, answers: answers.map { (to: $0.0, id: $0.1, $0.2) })
+        guard self.leading?.engine != .etcd else {
+            self.propose(write)
+            return []
+        }
         for change in changes { self.state.apply(change, ballot: ballot, mutation: self.mutation) }
         self.ballot = ballot
         self.leading?.phase = .writing(write)
@@ -104,7 +108,7 @@ extension Assignments {
         return actions + self.proceed(context, now)
     }
 
-    private func answers(of write: LeadingAssignments.Write) -> [AssignmentsAction] {
+    func answers(of write: LeadingAssignments.Write) -> [AssignmentsAction] {
         write.answers.map { .send(.answer(id: $0.id, $0.2), to: $0.to) }
     }
 
@@ -141,8 +145,8 @@ extension Assignments {
     mutating func leaderTimer(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
         guard let leading = self.leading else { return [] }
         if let end = leading.givesUpAt, now >= end {
-            // No other server could take over from the only voter, so it keeps waiting for its disk.
-            guard self.state.voters.voters == [self.own] else { return [.stepDown] }
+            // No other server could take over from the only voter, so it keeps waiting for its disk. With etcd, the lease decides.
+            guard self.state.voters.voters == [self.own] || leading.engine == .etcd else { return [.stepDown] }
             self.leading?.givesUpAt = now + self.configuration.commitTimeout
         }
         if case .fetching(let ballot, let holders, let turn, let at) = leading.phase, now >= at {

@@ -26,7 +26,7 @@ extension Assignments {
     mutating func proceed(_ context: AssignmentsContext, _ now: Instant) -> [AssignmentsAction] {
         // A server that has returned no longer counts as gone, even if its link breaks later.
         self.leading?.gone.subtract(context.reachable ?? [])
-        guard var leading = self.leading, leading.isServing, case .idle = leading.phase,
+        guard var leading = self.leading, leading.isServing, case .idle = leading.phase, !self.isHandingOver,
             !leading.waiters.isEmpty || !leading.cleanups.isEmpty
         else { return [] }
         var work = Batch(state: self.state, ballot: Ballot(term: leading.term, sequence: self.ballot.sequence + 1))
@@ -154,7 +154,7 @@ extension Assignments {
             }
             let rest = VoterSet(epoch: voters.epoch + 1, voters: voters.voters.filter { $0 != known })
             let up = rest.voters.count { context.voter(at: $0.name) == $0.id }
-            guard up >= rest.quorum else {
+            guard up >= rest.quorum || self.state.era.engine == .etcd else {
                 let reason =
                     "without \(name) only \(up) of \(rest.voters.count) voters would be up: start or remove the others first"
                 return self.tell(.refused(reason), &waiter, confirmed, context, &work)
@@ -163,6 +163,7 @@ extension Assignments {
             work.answerLater(waiter, .done)
         case .forgetVoter(let name): return self.forget(name, &waiter, confirmed, context, &work)
         case .write(let writes): return self.write(writes, &waiter, confirmed, context, &work)
+        case .migrate(let engine): return self.migrate(to: engine, &waiter, confirmed, context, &work)
         case .bootstrap: work.answer(waiter, .refused("this server already belongs to a cluster"))
         case .transfer: work.answer(waiter, .refused("a leadership transfer is not an assignment change"))
         }
@@ -270,7 +271,7 @@ struct Batch {
             self.touched.insert(port)
             self.ports[GrantHolder(grant)] = port
         case .end(let port, _), .free(let port, _): self.touched.insert(port)
-        case .voters, .bootstrap: self.changesVoters = true
+        case .voters, .bootstrap, .era: self.changesVoters = true
         case .record(let key, _): self.touchedRecords.insert(key)
         case .forget: break
         }

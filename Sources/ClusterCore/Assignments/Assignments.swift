@@ -99,7 +99,7 @@ package struct Assignments: Sendable {
     private mutating func install(
         _ ballot: Ballot, _ state: AssignmentState, from name: ServerName, _ context: AssignmentsContext
     ) -> [AssignmentsAction] {
-        guard ballot.term == context.term else { return self.report(to: name, context) }
+        guard ballot.term == context.term, state.era.cycle >= self.state.era.cycle else { return self.report(to: name, context) }
         guard ballot > self.ballot || self.mutation(.installOlder) else { return self.report(to: name, context) }
         self.state = state
         self.ballot = ballot

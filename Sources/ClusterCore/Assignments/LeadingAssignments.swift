@@ -40,6 +40,9 @@ struct LeadingAssignments: Sendable {
     static let waiterLimit = 4_096
 
     let term: UInt64
+    var engine = EngineKind.embedded
+    /// With etcd, the state that the write in flight leads to.
+    var proposal: EtcdGoal.Write?
     /// The voters that elected this leader.
     var electors: [Voter] = []
     var phase: Phase

@@ -15,6 +15,8 @@ package struct AssignmentState: Equatable, Sendable {
     package var rested: [UInt16: Ballot]
     /// Nil until the first is written, and never again. Until then the encoding is the one that version 0.1.0 reads.
     package var records: Records?
+    /// Says which engine runs. Encoded with the records, which are never nil after the first era.
+    package var era = Era.first
 
     package init() {
         self.cluster = nil
@@ -46,6 +48,7 @@ package struct AssignmentState: Equatable, Sendable {
             buffer.writeRecordKey(key)
             buffer.writeRecordValue(value)
         }
+        self.era.write(into: &buffer)
     }
 
     package init(reading buffer: inout ByteBuffer, hasRecords: Bool = false) throws(WireError) {
@@ -72,6 +75,7 @@ package struct AssignmentState: Equatable, Sendable {
             records[key] = try buffer.readRecordValue()
         }
         self.records = records
+        self.era = try Era(reading: &buffer)
     }
 }
 
@@ -98,7 +102,7 @@ package struct PortGrant: Equatable, Sendable {
             port: port, client: self.client, installation: self.installation, exposure: self.exposure, token: self.token)
     }
 
-    func write(into buffer: inout ByteBuffer) {
+    package func write(into buffer: inout ByteBuffer) {
         buffer.writeWireName(self.client)
         self.installation.write(into: &buffer)
         buffer.writeWireName(self.exposure)
@@ -106,7 +110,7 @@ package struct PortGrant: Equatable, Sendable {
         buffer.writeInteger(UInt8(self.isEnding ? 1 : 0))
     }
 
-    init(reading buffer: inout ByteBuffer) throws(WireError) {
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
         self.client = try buffer.readWireName("client")
         self.installation = try WireID(reading: &buffer)
         self.exposure = try buffer.readWireName("exposure")
@@ -128,6 +132,8 @@ package enum AssignmentChange: Equatable, Sendable {
     case forget(ServerName)
     /// Nil deletes it.
     case record(String, [UInt8]?)
+    /// A step of a migration.
+    case era(Era)
 
     package func write(into buffer: inout ByteBuffer) {
         switch self {
@@ -157,6 +163,9 @@ package enum AssignmentChange: Equatable, Sendable {
             buffer.writeInteger(UInt8(7))
             buffer.writeRecordKey(key)
             buffer.writeRecordValue(value)
+        case .era(let era):
+            buffer.writeInteger(UInt8(8))
+            era.write(into: &buffer)
         }
     }
 
@@ -169,6 +178,7 @@ package enum AssignmentChange: Equatable, Sendable {
         case 5: self = .bootstrap(try WireID(reading: &buffer), try VoterSet(reading: &buffer))
         case 6: self = .forget(try buffer.readWireName("server"))
         case 7: self = .record(try buffer.readRecordKey(), try buffer.readRecordValue())
+        case 8: self = .era(try Era(reading: &buffer))
         case let kind: throw WireError(.malformed, "unknown kind of change \(kind)")
         }
     }

@@ -23,6 +23,14 @@ package enum AssignmentsMessage: Equatable, Sendable {
     /// The maximum number of changes in one `write`.
     package static let changeLimit = 64
 
+    /// Whether it replicates the state, which only the embedded engine does. The others go to and from the leader of any engine.
+    var isRaft: Bool {
+        switch self {
+        case .fetch, .fetched, .write, .install, .written: true
+        case .request, .answer, .unbound: false
+        }
+    }
+
     /// Whole states are large and can wait behind other data; the rest is small and urgent.
     package var channel: ClusterChannel {
         switch self {

@@ -8,12 +8,14 @@ package enum ClusterMessage: Equatable, Sendable {
     case election(ElectionMessage)
     case assignments(AssignmentsMessage)
     case duty(DutyMessage)
+    case engine(EngineMessage)
 
     package var channel: ClusterChannel {
         switch self {
         case .membership, .election, .duty: .control
         case .registry: .data
         case .assignments(let message): message.channel
+        case .engine(let message): message.channel
         }
     }
 
@@ -34,6 +36,9 @@ package enum ClusterMessage: Equatable, Sendable {
         case .duty(let message):
             buffer.writeInteger(UInt8(5))
             message.write(into: &buffer)
+        case .engine(let message):
+            buffer.writeInteger(UInt8(6))
+            message.write(into: &buffer)
         }
     }
 
@@ -44,6 +49,7 @@ package enum ClusterMessage: Equatable, Sendable {
         case 3: self = .election(try ElectionMessage(reading: &buffer))
         case 4: self = .assignments(try AssignmentsMessage(reading: &buffer))
         case 5: self = .duty(try DutyMessage(reading: &buffer))
+        case 6: self = .engine(try EngineMessage(reading: &buffer))
         case let kind: throw WireError(.malformed, "unknown kind of cluster message \(kind)")
         }
     }

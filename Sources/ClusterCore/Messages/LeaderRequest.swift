@@ -33,6 +33,7 @@ package enum LeaderRequest: Equatable, Sendable {
             buffer.writeInteger(UInt8(9))
             buffer.writeInteger(UInt8(clamping: writes.count))
             for write in writes { write.write(into: &buffer) }
+        case .command(.migrate(let engine)): buffer.writeInteger(UInt8(engine == .embedded ? 10 : 11))
         }
     }
 
@@ -52,6 +53,8 @@ package enum LeaderRequest: Equatable, Sendable {
             var writes: [RecordWrite] = []
             for _ in 0..<count { writes.append(try RecordWrite(reading: &buffer)) }
             self = .command(.write(writes))
+        case 10: self = .command(.migrate(.embedded))
+        case 11: self = .command(.migrate(.etcd))
         case let kind: throw WireError(.malformed, "unknown kind of request \(kind)")
         }
     }

@@ -11,6 +11,7 @@ package struct ClusterSettings: Sendable, Equatable {
     package var peers: [HostPort]
     /// The secrets that authenticate peers: the first is used, the others are still accepted.
     package var secrets: [SecretSource]
+    /// For a new cluster. An existing one changes its engine only by a migration.
     package var engine = Engine.embedded
     /// For `engine: etcd`.
     package var etcd: EtcdSettings?
@@ -30,7 +31,7 @@ package struct ClusterSettings: Sendable, Equatable {
 
 /// How to reach an etcd.
 package struct EtcdSettings: Sendable, Equatable {
-    /// URLs.
+    /// URLs without a path.
     package var endpoints: [String]
     /// PEM files.
     package var ca: String?
@@ -38,6 +39,9 @@ package struct EtcdSettings: Sendable, Equatable {
     package var certificate: String?
     /// Its private key.
     package var key: String?
-    /// The key prefix.
+    /// The key prefix; it ends with a slash.
     package var prefix: String
+    /// For an etcd with authentication, whose JSON gateway takes no user name from the certificate.
+    package var user: String?
+    package var password: SecretSource?
 }

@@ -28,7 +28,7 @@ package struct SettingsChange: Sendable, Equatable {
         }
     }
 
-    /// Cluster peers and secrets apply from the next link on. Any other change to `cluster` needs a restart.
+    /// Cluster peers and secrets apply from the next link on, and the engine's settings at once. Any other change to `cluster` needs a restart.
     private mutating func addCluster(_ old: ClusterSettings?, _ new: ClusterSettings?) {
         var old = old
         if let before = old?.peers, let after = new?.peers {
@@ -38,6 +38,12 @@ package struct SettingsChange: Sendable, Equatable {
         if let before = old?.secrets, let after = new?.secrets {
             add(before, after, "server.cluster.secrets", .live)
             old?.secrets = after
+        }
+        if let before = old, let after = new {
+            add(before.engine, after.engine, "server.cluster.engine", .live)
+            add(before.etcd, after.etcd, "server.cluster.etcd", .live)
+            old?.engine = after.engine
+            old?.etcd = after.etcd
         }
         add(old, new, "server.cluster", .restart)
     }

@@ -13,6 +13,8 @@ extension ClusterView {
         }
     }
 
+    var voters: [ServerName] { self.leadership?.engine == .embedded ? self.leadership?.voters.voters.map(\.name) ?? [] : [] }
+
     /// The other servers sorted by name, followed by the configured addresses that have not answered yet.
     func peers(besides own: ServerName, _ directory: ClusterDirectory) -> [PeerStatus] {
         let software = Dictionary(
@@ -37,6 +39,7 @@ extension ClusterChange {
         case .add(let name): .addVoter(name)
         case .remove(let name): .removeVoter(name)
         case .transfer(let name): .transfer(name)
+        case .migrate(let engine): .migrate(engine == .etcd ? .etcd : .embedded)
         }
     }
 
@@ -46,6 +49,7 @@ extension ClusterChange {
         case .add(let name): "\(name) is a voter"
         case .remove(let name): "\(name) is no longer a voter"
         case .transfer(let name): "\(name ?? "another voter") was asked to take over as leader; see gotunnelctl leader"
+        case .migrate(let engine): "the cluster runs on \(engine); server.cluster.engine should say so on every server"
         }
     }
 }

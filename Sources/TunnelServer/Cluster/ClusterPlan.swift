@@ -1,6 +1,7 @@
 import ClusterAPI
 import ClusterCore
 import ClusterEmbedded
+import ClusterEtcd
 import Daemon
 import Identity
 import Logging
@@ -12,6 +13,7 @@ struct ClusterPlan {
     let configuration: ClusterConfiguration
     let stored: StoredState?
     let file: ClusterFile
+    let etcd: EtcdAccess?
     /// By client.
     let reservations: [String: ReservationRecord]
     /// The server was standalone until now, and has dropped its cluster of one to bootstrap or join one with its peers.
@@ -19,7 +21,7 @@ struct ClusterPlan {
 
     /// Reads the state, and checks that it is writable before the server casts votes that it could not persist.
     static func load(
-        _ settings: ServerSettings, installation: WireID, instance: WireID, software: String,
+        _ settings: ServerSettings, installation: WireID, instance: WireID, software: String, etcd: EtcdAccess?,
         using rng: inout some RandomNumberGenerator
     ) throws -> ClusterPlan {
         let file = ClusterFile(directory: settings.stateDirectory, name: settings.name, installation: installation)
@@ -51,9 +53,9 @@ struct ClusterPlan {
                 name: settings.name, id: id, instance: instance, addresses: settings.clusterAddresses,
                 peers: settings.cluster?.peers.map(\.peerAddress) ?? [], isAlone: settings.cluster == nil,
                 electionTimeout: settings.cluster?.electionTimeout ?? .milliseconds(100),
-                ports: ranges ?? AccessPolicy.defaultPickedPorts, software: software,
+                ports: ranges ?? AccessPolicy.defaultPickedPorts, software: software, engine: settings.engine,
                 mutation: Mutation(Faults.isOn(.twoLeaders) ? .leadAlone : nil)),
-            stored: stored, file: file, reservations: reservations, hasLeftStandalone: hasLeftStandalone)
+            stored: stored, file: file, etcd: etcd, reservations: reservations, hasLeftStandalone: hasLeftStandalone)
     }
 
     /// Turns dynamic ports into reservations, which need no consensus and tell the next leader which ports to assign.
@@ -76,6 +78,10 @@ struct ClusterPlan {
                 metadata: metadata.merging([
                     "mend": "start all peers; if they have a cluster already, gotunnelctl cluster add \(self.configuration.name)"
                 ]) { $1 })
+        }
+        // With etcd, the number of servers does not matter.
+        guard (self.stored?.cluster == nil ? self.configuration.engine : self.stored?.state.era.engine) == .embedded else {
+            return
         }
         switch self.configuration.peers.count {
         case 0: break
@@ -106,6 +112,15 @@ struct ClusterPlan {
 }
 
 extension ServerSettings {
+    var engine: EngineKind { self.cluster?.engine == .etcd ? .etcd : .embedded }
+
+    /// Nil if `cluster.engine` names the engine that runs.
+    func engineWarning(running: EngineKind) -> String? {
+        guard running != self.engine else { return nil }
+        return "the cluster runs on \(running), but server.cluster.engine is \(self.engine): "
+            + "run gotunnelctl cluster migrate \(self.engine), or write engine: \(running)"
+    }
+
     /// Where peers dial this server; empty if `cluster.advertise` is unset and `addr` is not among the peers.
     var clusterAddresses: [PeerAddress] {
         guard let cluster = self.cluster else { return [] }

@@ -1,9 +1,11 @@
 import ClusterAPI
 import ClusterEmbedded
+import ClusterEtcd
 import Logging
 import NIOCore
 import Settings
 import Support
+import Synchronization
 import TunnelTransport
 import TunnelWire
 
@@ -17,6 +19,7 @@ final class ServerCluster: Sendable {
     private let directory: ClusterDirectory
     private let loops: PerLoop<ServerLoop>
     private let logger: Logger
+    private let etcd: Mutex<EtcdAccess?>
 
     init(
         _ engine: EmbeddedCluster, plan: ClusterPlan, shared: SharedState, loops: PerLoop<ServerLoop>, links: LinkServer,
@@ -52,6 +55,7 @@ final class ServerCluster: Sendable {
                 routes: { [routing = shared.routing] in routing.set($0, of: $1, at: $2) },
                 reservations: { writer.schedule() }))
         for (client, record) in plan.reservations { directory.merge(record, of: client) }
+        self.etcd = Mutex(plan.etcd)
         (self.engine, self.hooks, self.effects, self.reservations) = (engine, hooks, effects, writer)
         (self.rules, self.directory, self.loops, self.logger) = (shared.rules, directory, loops, logger)
     }
@@ -66,15 +70,36 @@ final class ServerCluster: Sendable {
             directory.sweepReservations()
         }
         self.hooks.run(.follower, term: 0)
+        self.connect(to: self.etcd.withLock { $0 }, settings)
         try await self.engine.start()
         self.configure(settings)
     }
 
+    /// Keeps the connection, and with it the leadership, unless the settings or the contents of their files have changed.
+    /// - Returns: whether they have.
+    func use(_ etcd: EtcdAccess?, _ settings: ServerSettings) -> Bool {
+        guard self.etcd.withLock({ exchange(&$0, with: etcd) }) != etcd else { return false }
+        self.connect(to: etcd, settings)
+        return true
+    }
+
+    private func connect(to etcd: EtcdAccess?, _ settings: ServerSettings) {
+        self.engine.useEtcd { [loop = self.engine.eventLoop, logger] in
+            guard let etcd, let timeout = settings.cluster?.electionTimeout else { return nil }
+            return EtcdDriver(etcd, name: settings.name, electionTimeout: timeout, eventLoop: loop, logger: logger)
+        }
+    }
+
     /// Dials the configured peers and checks the mapped ports against the rules. Called at the start and after each reload.
     func configure(_ settings: ServerSettings) {
+        self.engine.configure(engine: settings.engine)
         self.engine.configure(peers: settings.cluster?.peers.map(\.peerAddress) ?? [], others: settings.otherPeers)
         // Queued after the call above, which may bootstrap the cluster.
-        self.engine.eventLoop.execute { self.warnIfOnlyVoter(settings) }
+        self.engine.eventLoop.execute {
+            self.warnIfOnlyVoter(settings)
+            guard let warning = self.directory.leadership.flatMap({ settings.engineWarning(running: $0.engine) }) else { return }
+            self.logger.warning("\(warning)")
+        }
         self.loops.post { $0.ports.reviewAll() }
         if self.rules.current.policy.hasUnboundedPorts {
             self.logger.warning(
@@ -84,9 +109,9 @@ final class ServerCluster: Sendable {
     }
 
     private func warnIfOnlyVoter(_ settings: ServerSettings) {
-        guard self.directory.leadership?.voters.voters.map(\.name) == [settings.name], !settings.otherPeers.isEmpty else {
-            return
-        }
+        guard let leadership = self.directory.leadership, leadership.engine == .embedded,
+            leadership.voters.voters.map(\.name) == [settings.name], !settings.otherPeers.isEmpty
+        else { return }
         self.logger.warning(
             "this server is the only voter of its cluster: configuring peers does not make them voters",
             metadata: [

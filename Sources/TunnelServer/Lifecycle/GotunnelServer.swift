@@ -1,4 +1,5 @@
 import ClusterEmbedded
+import ClusterEtcd
 import Daemon
 import Foundation
 import Identity
@@ -50,7 +51,8 @@ package final class GotunnelServer: Service {
             role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
             software: "gotunnel/\(Version.current)")
         let plan = try ClusterPlan.load(
-            settings, installation: party.installation, instance: instance, software: party.software, using: &rng)
+            settings, installation: party.installation, instance: instance, software: party.software,
+            etcd: try EtcdAccess.load(settings.cluster, in: configEnvironment), using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
         let proof = PeerProof(party: party, tls: credentials.peerTLS, credential: credentials.peer)
         let engine = try await EmbeddedCluster(

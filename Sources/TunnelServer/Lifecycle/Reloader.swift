@@ -1,3 +1,4 @@
+import ClusterEtcd
 import Daemon
 import Enrolment
 import Foundation
@@ -51,6 +52,7 @@ final class Reloader: Sendable {
         try StartupCheck.files(loaded.settings, self.configEnvironment)
         let settings = loaded.settings.keeping(old)
         let credentials = try ServerCredentials.load(settings, self.configEnvironment, now: Date())
+        let etcd = try EtcdAccess.load(settings.cluster, in: self.configEnvironment)
         self.egress.useCertificates(of: try EgressListeners(settings, self.configEnvironment))
 
         // Nothing throws from here on.
@@ -65,6 +67,7 @@ final class Reloader: Sendable {
         let replaced = Set(self.tokens.current.removedIDs(by: credentials.ring))
         self.tokens.replace(with: credentials.ring)
         self.shared.proof.replace(tls: credentials.peerTLS, credential: credentials.peer)
+        if self.cluster.use(etcd, settings) { change.addContents(of: ["server.cluster.etcd"]) }
         self.cluster.configure(settings)
         self.links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
         self.announcer.publishServer()

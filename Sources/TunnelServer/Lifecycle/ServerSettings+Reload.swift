@@ -24,6 +24,8 @@ extension ServerSettings {
         if let cluster = self.cluster {
             merged.cluster?.peers = cluster.peers
             merged.cluster?.secrets = cluster.secrets
+            merged.cluster?.engine = cluster.engine
+            merged.cluster?.etcd = cluster.etcd
         }
         merged.exposures.bind = running.exposures.bind
         merged.kubernetes = running.kubernetes

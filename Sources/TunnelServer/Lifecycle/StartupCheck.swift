@@ -1,4 +1,5 @@
 import ClusterEmbedded
+import ClusterEtcd
 import Identity
 import Logging
 import Settings
@@ -20,6 +21,7 @@ package enum StartupCheck {
         try ServerCredentials.validate(settings, configEnvironment)
         _ = try EgressListeners(settings, configEnvironment)
         _ = try KubernetesSync.table(for: settings, configEnvironment, logger: Logger(label: "check"))
+        _ = try EtcdAccess.load(settings.cluster, in: configEnvironment)
         var rng = SystemRandomNumberGenerator()
         // Without an id a start makes a new one, and an existing cluster state then belongs to another installation.
         let id = try InstallationID.load(directory: settings.stateDirectory)

@@ -12,6 +12,7 @@ extension ClusterMessage {
         case .membership: "membership"
         case .registry: "registry"
         case .duty: "duty"
+        case .engine: "engine"
         }
     }
 }
@@ -55,6 +56,7 @@ extension AssignmentChange {
         case .end(let port, let token): "end \(port) #\(token.inWords)"
         case .free(let port, let token): "free \(port) #\(token.inWords)"
         case .voters(let voters): "voters \(voters.inWords)"
+        case .era(let era): "era \(era.number)"
         case .forget(let name): "forget \(name)"
         case .record(let key, let value): "\(value == nil ? "delete" : "set") \(key)"
         case .bootstrap(_, let voters): "found \(voters.inWords)"
@@ -72,6 +74,7 @@ extension LeaderRequest {
         case .command(.transfer(let name)): "transfer \(name ?? "to any")"
         case .command(.bootstrap): "found"
         case .command(.write(let writes)): "write \(writes.map(\.key))"
+        case .command(.migrate(let engine)): "migrate \(engine)"
         case .drain: "drain"
         }
     }

@@ -265,7 +265,7 @@ struct AgreementWorld {
             self.places[name]?.answers[id] = outcome
             if self.keepsLog { self.log.append("\(name) answered \(id): \(outcome.inWords)") }
         case .recordsChanged(let changes): for (key, value) in changes { self.places[name]?.records[key] = value }
-        case .dial, .memberChanged, .memberForgotten, .entryChanged, .challenge, .spread: break
+        case .dial, .memberChanged, .memberForgotten, .entryChanged, .challenge, .spread, .etcd: break
         }
     }
 
@@ -275,7 +275,7 @@ struct AgreementWorld {
     ) {
         switch message {
         case .membership, .registry: self.instant.append((name, receiver, message))
-        case .duty: break
+        case .duty, .engine: break
         case .election, .assignments:
             self.envelopes.append(
                 Envelope(from: name, to: receiver, message: message, incarnations: self.incarnations(name, receiver)))

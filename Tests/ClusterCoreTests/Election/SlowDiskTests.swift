@@ -49,7 +49,7 @@ import TunnelWire
     /// While a disk hangs, the steps that wait for it are repeated every second.
     @Test func whatIsSaidAgainWaitsOnce() {
         var queue = StoreQueue()
-        let mark = StoreQueue.Mark(generation: 1, term: 1, votedFor: nil, ballot: .zero, settled: .zero)
+        let mark = StoreQueue.Mark(generation: 1, term: 1, votedFor: nil, ballot: .zero, settled: .zero, era: .first)
         let ticket = queue.ticket(mark).number
         for _ in 0..<1_000 { queue.wait(for: ticket, term: 1, .assignments([.wantRound])) }
         queue.wait(for: ticket, term: 1, .assignments([.settled]))

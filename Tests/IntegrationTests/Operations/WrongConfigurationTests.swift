@@ -66,8 +66,8 @@ extension Integration {
                 "egress: {}",
                 "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
             .init(
-                "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
-                "3: server.cluster.engine: not implemented; write engine: embedded"),
+                "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd, etcd: {endpoints: []}}",
+                "3: server.cluster.etcd.endpoints: there is no endpoint; write endpoints: [\"https://10.0.0.21:2379\"]"),
             .init(
                 "limits: {clients: 0}",
                 "3: server.limits.clients: expected a whole number from 1 to 1000000, found 0; write clients: 10000"),

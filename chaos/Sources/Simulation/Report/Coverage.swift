@@ -53,7 +53,7 @@ package struct Coverage: Sendable, Equatable {
         case .assignments(.install): self.installs += 1
         case .election(.timeoutNow): self.transfers += 1
         case .registry(.delta(let delta)): if delta.parts.contains(where: \.isReset) { self.registryResets += 1 }
-        case .membership, .registry, .election, .assignments, .duty: break
+        case .membership, .registry, .election, .assignments, .duty, .engine: break
         }
     }
 

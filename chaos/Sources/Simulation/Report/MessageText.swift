@@ -11,6 +11,7 @@ extension ClusterMessage {
         case .election(let message): 0x30 | message.kind
         case .assignments(let message): 0x40 | message.kind
         case .duty: 0x50
+        case .engine: 0x60
         }
     }
 
@@ -24,6 +25,7 @@ extension ClusterMessage {
         case .election(let message): message.text
         case .assignments(let message): message.text
         case .duty(let message): "\(message)"
+        case .engine(let message): "\(message)"
         }
     }
 }
@@ -133,6 +135,7 @@ extension AssignmentChange {
         case .free(let port, let token): "free \(port) of \(token.text)"
         case .voters(let voters): voters.text
         case .bootstrap(_, let voters): "bootstrap with \(voters.text)"
+        case .era(let era): "era \(era.number)"
         case .forget(let name): "forget \(name)"
         case .record(let key, let value): "\(value == nil ? "delete" : "set") \(key)"
         }

@@ -1,0 +1,71 @@
+import ClusterAPI
+import Support
+import TunnelWire
+
+/// When a server reports to its peers, and fetches their state.
+struct ReportSchedule: Sendable {
+    var nextAt: Instant
+    var lastSent: EngineReport?
+    /// Where a peer was at the previous report. Its state is fetched only if etcd has not delivered it since.
+    var awaited: StatePosition?
+}
+
+/// The servers tell each other who leads and how far their copies are. That is how a server learns of a migration that it has
+/// missed, stays current while it is cut off from etcd, and gets what a restored snapshot lacks.
+extension ClusterNode {
+    var involvesEtcd: Bool {
+        self.configuration.engine == .etcd || self.assignments.state.era > .first || !self.etcd.reports.isEmpty
+    }
+
+    /// Nil on a server that has nothing to do with etcd, whatever its peers are configured for.
+    private var ownReport: EngineReport? {
+        guard self.configuration.engine == .etcd || self.assignments.state.era > .first else { return nil }
+        let isLeader = self.engine == .etcd && self.isLeading
+        return EngineReport(
+            position: self.assignments.position,
+            role: isLeader ? .leader : self.etcd.successor.map { .yielding(to: $0) } ?? .follower,
+            etcdProblem: self.engine == .etcd || self.configuration.engine == .etcd ? self.etcdProblem : Self.notConfiguredForEtcd
+        )
+    }
+
+    mutating func reportIfChanged() {
+        guard let report = self.ownReport, report != self.reporting.lastSent else { return }
+        self.reporting.lastSent = report
+        for name in self.linked.keys.sorted() where self.linked[name]?.storesRecords == true {
+            self.actions.append(.send(.engine(.report(report)), to: name))
+        }
+    }
+
+    mutating func reportTimer(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
+        guard self.involvesEtcd, now >= self.reporting.nextAt else { return }
+        self.reporting.nextAt = now + self.etcd.timing.interval
+        self.reporting.lastSent = nil
+        if self.engine == .etcd { self.perform(self.assignments.enlistServers(self.context, now: now), now, &rng) }
+        // A peer may see the leader's own write before the leader does.
+        let position = self.assignments.leading?.proposal?.position ?? self.assignments.position
+        let ahead = self.etcd.reports.ahead(of: position)
+        if let ahead, self.reporting.awaited?.supersedes(position) == true {
+            self.reporting.awaited = nil
+            self.actions.append(.send(.engine(.fetch), to: ahead.name))
+        } else {
+            self.reporting.awaited = ahead?.position
+        }
+    }
+
+    mutating func receive(
+        _ message: EngineMessage, from name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
+    ) {
+        let own = self.assignments
+        switch message {
+        case .report(let report): self.etcd.reports.set(report, of: name, expires: now + self.etcd.timing.reportLifetime)
+        case .fetch:
+            guard own.state.era > .first else { return }
+            self.actions.append(.send(.engine(.copy(own.state, ballot: own.ballot, settled: own.settledBallot)), to: name))
+        case .copy(let state, let ballot, let settled):
+            guard state.cluster != nil, own.state.cluster == nil || own.state.cluster == state.cluster,
+                StatePosition(of: state, ballot: ballot, settled: settled).supersedes(own.position)
+            else { return }
+            self.replaced(self.assignments.adopt(copy: state, ballot: ballot, settled: settled, now: now), now, &rng)
+        }
+    }
+}

@@ -1,0 +1,117 @@
+import ClusterAPI
+import ClusterCore
+import NIOCore
+import TunnelWire
+
+/// A key under the prefix. Values have the encoding of `cluster.state`, so that the same limits apply when they are read.
+enum EtcdKey: Hashable, Sendable {
+    /// Which state the other keys make up, with the cluster id and the servers. Every transaction of a leader writes it.
+    case head
+    /// The leader's name, bound to its lease.
+    case leader
+    case port(UInt16)
+    /// When a port was last freed.
+    case freed(UInt16)
+    case record(String)
+
+    var name: String {
+        switch self {
+        case .head: "head"
+        case .leader: "leader"
+        case .port(let port): "ports/\(port)"
+        case .freed(let port): "freed/\(port)"
+        case .record(let key): "records/\(key)"
+        }
+    }
+
+    /// Nil for a key that gotunnel would not write.
+    init?(name: String) {
+        let parts = name.split(separator: "/", maxSplits: 1)
+        let rest = parts.count == 2 ? String(parts[1]) : ""
+        switch (parts.first, UInt16(rest)) {
+        case ("head", _): self = .head
+        case ("leader", _): self = .leader
+        case ("ports", let port?) where port > 0: self = .port(port)
+        case ("freed", let port?): self = .freed(port)
+        case ("records", _) where RecordLimits.isValid(key: rest): self = .record(rest)
+        default: return nil
+        }
+        guard self.name == name else { return nil }
+    }
+}
+
+/// A new value for a key; nil deletes it.
+struct KeyChange: Equatable, Sendable {
+    var key: EtcdKey
+    var value: ByteBuffer?
+    /// The lease that the key is bound to; 0 for none.
+    var lease: Int64 = 0
+    /// The revision that made the change; 0 for one that is yet to be made.
+    var revision: Int64 = 0
+}
+
+/// The value of the head key.
+struct HeadValue: Equatable, Sendable {
+    private static let format: UInt8 = 1
+    private static let incomplete = UInt32.max
+
+    var ballot: Ballot
+    /// Without the ports and records.
+    var state: AssignmentState
+    /// How many other keys belong to the state, so that a deleted or damaged one is noticed. Nil while they are being replaced.
+    var keyCount: Int?
+
+    init(_ state: AssignmentState, at ballot: Ballot) {
+        (self.ballot, self.state, self.keyCount) = (ballot, state, state.keyCount)
+        (self.state.grants, self.state.rested, self.state.records) = ([:], [:], [:])
+    }
+
+    init(incomplete cluster: WireID?, at position: StatePosition) {
+        var state = AssignmentState()
+        (state.cluster, state.era) = (cluster, position.era)
+        self.init(state, at: position.ballot)
+        self.keyCount = nil
+    }
+
+    init?(decoding value: ByteBuffer) {
+        var value = value
+        guard value.readInteger() == Self.format, let count = value.readInteger(as: UInt32.self),
+            let ballot = try? Ballot(readingBounded: &value), let state = try? AssignmentState(reading: &value, hasRecords: true),
+            state.cluster != nil
+        else { return nil }
+        self.init(state, at: ballot)
+        self.keyCount = count == Self.incomplete ? nil : Int(count)
+    }
+
+    var change: KeyChange {
+        var value = ByteBuffer(integer: Self.format)
+        value.writeInteger(self.keyCount.map { UInt32(clamping: $0) } ?? Self.incomplete)
+        self.ballot.write(into: &value)
+        self.state.write(into: &value)
+        return KeyChange(key: .head, value: value)
+    }
+}
+
+extension AssignmentState {
+    var keyCount: Int { self.grants.count + self.rested.count + (self.records?.count ?? 0) }
+
+    /// What turns the ports and records of `old` into these.
+    func keyChanges(since old: AssignmentState) -> [KeyChange] {
+        Self.changes(from: old.grants, to: self.grants, EtcdKey.port) { $0.write(into: &$1) }
+            + Self.changes(from: old.rested, to: self.rested, EtcdKey.freed) { $0.write(into: &$1) }
+            + Self.changes(from: old.records ?? [:], to: self.records ?? [:], EtcdKey.record) { $1.writeBytes($0) }
+    }
+
+    private static func changes<Key: Comparable, Value: Equatable>(
+        from old: [Key: Value], to new: [Key: Value], _ name: (Key) -> EtcdKey, encode: (Value, inout ByteBuffer) -> Void
+    ) -> [KeyChange] {
+        guard old != new else { return [] }
+        let changed = new.keys.filter { old[$0] != new[$0] } + old.keys.filter { new[$0] == nil }
+        return changed.sorted().map { key in
+            guard let value = new[key] else { return KeyChange(key: name(key)) }
+            var buffer = ByteBuffer()
+            encode(value, &buffer)
+            return KeyChange(key: name(key), value: buffer)
+        }
+    }
+}

@@ -1,0 +1,63 @@
+/// Decodes `cluster.etcd`.
+struct EtcdDecoder {
+    let section: Section
+    let context: DecodingContext
+    private var report: Report { section.report }
+
+    init(_ section: Section, _ context: DecodingContext) {
+        self.section = section
+        self.context = context
+    }
+
+    /// - Parameter isSelected: `engine` is `etcd`. Otherwise the section is not validated, because version 0.1.0 ignored it.
+    func decode(isSelected: Bool) -> EtcdSettings {
+        let endpoints = section.list("endpoints", isSelected ? .etcdEndpoint : .argument, most: isSelected ? 16 : 1_000) ?? []
+        let etcd = EtcdSettings(
+            endpoints: endpoints.compactMap { Rule.normalEndpoint($0.value) },
+            ca: section.file("ca", "/etc/gotunnel/etcd-ca.crt", context),
+            certificate: section.file("certificate", "/etc/gotunnel/etcd.crt", context),
+            key: section.file("key", "/etc/gotunnel/etcd.key", isPrivate: true, context),
+            prefix: section.value("prefix", isSelected ? .etcdPrefix : .argument) ?? "/gotunnel/",
+            user: section.value("user", .argument), password: section.secretSource("password", "password_file", context)?.value)
+        if isSelected { validate(endpoints) }
+        section.finish()
+        return etcd
+    }
+
+    private func validate(_ endpoints: [Found<String>]) {
+        if endpoints.isEmpty, !section.hasItems("endpoints") {
+            report.problem(
+                section.line(of: "endpoints"), section.keyPath("endpoints"), "there is no endpoint",
+                "write endpoints: [\(Rule.etcdEndpoint.example)]")
+        }
+        report.duplicates(endpoints, what: "the endpoint", hint: "remove one of the two", same: ==)
+        for endpoint in endpoints where endpoint.value.hasPrefix("http://") {
+            report.notice(endpoint.line, endpoint.path, "the workers' credentials go to etcd unencrypted; use https://")
+        }
+        let hasPassword = section.has("password") || section.has("password_file")
+        require("key", section.has("key"), with: "certificate", section.has("certificate"))
+        require("password_file", hasPassword, with: "user", section.has("user"))
+    }
+
+    private func require(_ one: String, _ hasOne: Bool, with other: String, _ hasOther: Bool) {
+        guard hasOne != hasOther else { return }
+        let (missing, given) = hasOne ? (other, one) : (one, other)
+        report.problem(section.line(of: given), section.keyPath(missing), "it is needed with \(given)", "write both or neither")
+    }
+}
+
+extension Rule where Value == String {
+    static let etcdEndpoint = Rule(
+        "a URL with a port and no path", example: "\"https://10.0.0.21:2379\"", reading: normalEndpoint)
+
+    /// Without the slash, `/gotunnel` would also cover the keys of `/gotunnel-test`.
+    static let etcdPrefix = Rule("a prefix that ends with /", example: "/gotunnel/") { text in
+        text.hasSuffix("/") && (2...200).contains(text.utf8.count) ? text : nil
+    }
+
+    fileprivate static func normalEndpoint(_ text: String) -> String? {
+        guard let scheme = ["https://", "http://"].first(where: text.hasPrefix) else { return nil }
+        let authority = text.dropFirst(scheme.count).dropLast(text.hasSuffix("/") ? 1 : 0)
+        return HostPort(String(authority)).map { "\(scheme)\($0)" }
+    }
+}
