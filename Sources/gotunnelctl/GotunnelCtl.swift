@@ -18,7 +18,10 @@ struct GotunnelCtl: AsyncParsableCommand {
         version: "gotunnelctl \(Version.current)\n\(TLSProviderName.versions)",
         groupedSubcommands: [
             CommandGroup(
-                name: "Setup", subcommands: [Init.self, Invite.self, Join.self, Revoke.self, Leave.self, EnrolmentCommands.self]),
+                name: "Setup",
+                subcommands: [
+                    Init.self, Invite.self, Join.self, Revoke.self, Leave.self, KubernetesSync.self, EnrolmentCommands.self,
+                ]),
             CommandGroup(
                 name: "Inspection",
                 subcommands: [

@@ -30,7 +30,7 @@ struct ServerCredential: Sendable {
         try StateFile.makeDirectory(self.machine.secretsDirectory)
         try StateFile.write(Array(new.utf8), to: path, mode: 0o600)
         // systemd copies the secrets when the service starts. Without it, the server reads this file before each request.
-        if old != nil, self.machine.usesSystemd {
+        if self.machine.usesSystemd {
             try await Subprocess.output(of: ["systemctl", "try-restart", Role.server.daemon])
         }
         return .done
