@@ -3,8 +3,8 @@
 import shlex
 import sys
 
-from . import manual, probes, tunnel
-from .lab import CheckError, Lab, exclusive_use, kubectl, take_down
+from . import manual, packages, probes, tunnel
+from .lab import CheckError, Lab, Result, exclusive_use, kubectl, take_down
 from .service_checks import user_of
 
 
@@ -16,22 +16,26 @@ def _show(prompt: str, output: str) -> None:
     print(f"{prompt}\n{output.rstrip()}", flush=True)
 
 
+def _show_result(result: Result) -> None:
+    _show(result.command, result.stderr.lstrip("y\n").replace("[y/N] ", "[y/N] y\n") + result.stdout)
+
+
 def _show_kubectl(*arguments: str) -> None:
-    _show(f"c1$ kubectl {shlex.join(arguments)}", kubectl(*arguments))
+    _show(f"c1# kubectl {shlex.join(arguments)}", kubectl(*arguments))
 
 
 def _show_gotunnelctl(host: str, *arguments: str) -> None:
-    _show(f"{host}$ gotunnelctl {shlex.join(arguments)}", tunnel.control(host, *arguments).output())
+    _show(f"{host}# gotunnelctl {shlex.join(arguments)}", tunnel.control(host, *arguments).output())
 
 
 def _demonstrate() -> None:
     lab = Lab("demo", ("c1",))
     probe = probes.Probe("w1")
-    _say("kubeadm init on c1 (10.0.0.11), and gotunnel-server beside it. This takes about a minute.")
+    _say("The packages are installed and kubeadm init runs on c1 (10.0.0.11). This takes about a minute.")
     lab.boot()
-    manual.set_up_controllers(lab)
-    _say("w1 is behind NAT and can dial only port 17000 of c1. It starts gotunnel-client, then kubeadm join 10.0.0.11:6443.")
-    manual.add_worker(lab, "w1")
+    manual.set_up_controllers(lab, _show_result)
+    _say("w1 is behind NAT and can dial only port 17000 of c1. It joins the tunnel, then runs kubeadm join 10.0.0.11:6443.")
+    manual.add_worker("w1", _show_result)
     _show_kubectl("get", "nodes")
     _say("The apiserver reaches a pod on w1 through the tunnel.")
     probes.start([probe])
@@ -46,7 +50,7 @@ def _demonstrate() -> None:
 def main() -> None:
     with exclusive_use("cluster/lab/demo"):
         try:
-            manual.programs_directory()
+            packages.programs_directory()
             take_down()  # what an earlier run has left
             _demonstrate()
         except CheckError as error:

@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import json
 import os
+import pty
 import shlex
 import shutil
 import signal
@@ -101,6 +102,25 @@ def shell(host: str, script: str, timeout: float = TIMEOUT) -> str:
     return kubelab("exec", host, "bash", "-ec", prologue + script, timeout=timeout).output()
 
 
+def at_terminal(host: str, command: str, typed: str, timeout: float) -> Result:
+    """Runs `command` with a terminal at which `typed` is entered. What the terminal shows is the result's `stderr`."""
+    keyboard, terminal = pty.openpty()
+    os.set_blocking(keyboard, False)
+    arguments = [KUBELAB, "exec", host, "setsid", "--ctty", "--wait", "bash", "-ec", command]
+    try:
+        with spawn(arguments, stdin=terminal, stdout=subprocess.PIPE, stderr=terminal) as process:
+            os.write(keyboard, typed.encode())
+            stdout, _ = process.communicate(timeout=timeout)
+        shown = b""
+        with contextlib.suppress(BlockingIOError):
+            while chunk := os.read(keyboard, 1 << 16):
+                shown += chunk
+        return Result(f"{host}# {command}", process.returncode, stdout, shown.decode(errors="replace").replace("\r", ""))
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+
+
 def kubectl(*arguments: str, via: str = "c1", stdin: str = "") -> str:
     return kubelab("kubectl", f"@{via}", *arguments, stdin=stdin).output()
 
@@ -137,7 +157,7 @@ class Lab:
     endpoint: str = "10.0.0.11"
     proxy_mode: str = "iptables"
     existing_cluster: bool = False
-    """Whether the cluster is made without the egress selector, and gets it afterwards."""
+    """Whether the further controllers run `kubeadm join` before `gotunnelctl join`, or else after it."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -147,6 +167,7 @@ class Lab:
         os.environ["KUBELAB_CONTROLLERS"] = str(len(self.controllers))
         os.environ["KUBELAB_ENDPOINT"] = self.endpoint
         os.environ["KUBELAB_PROXY_MODE"] = self.proxy_mode
+        os.environ["KUBELAB_HIDE"] = str(SOURCES)
         kubelab("boot", timeout=600).output()
 
 

@@ -1,11 +1,14 @@
-"""Changes over a cluster's life: upgrades, controllers that come and go, restarts, and removal."""
+"""Changes over a cluster's life: upgrades, controllers that come and go, restarts, and new credentials."""
 
+import base64
 from functools import partial
 
 from . import manual, probes, tunnel
 from .kubelet_checks import read_log
 from .lab import WORKERS, Lab, expect, host_path, kubectl, kubelab, run, shell, wait_for
 from .probes import Probe
+
+KUBECONFIG = "/etc/gotunnel/secrets/kubeconfig"
 
 
 def _expect_apiserver_at(worker: str, address: str) -> None:
@@ -35,8 +38,8 @@ def wait_until_settled(lab: Lab) -> None:
 def kubeadm_upgrade(lab: Lab) -> None:
     host = lab.controllers[-1]
     # kubeadm keeps a manifest that would not change. In an upgrade the image changes, here a harmless flag.
-    manual.set_apiserver_settings(manual.apiserver_settings(selector=True, flags={"event-ttl": "2h"}))
-    manual.rewrite_apiserver_manifest(host)
+    manual.add_apiserver_flag("event-ttl", "2h")
+    manual.upgrade_control_plane(host)
     arguments = manual.apiserver_command_line(host)
     for part in ("--event-ttl=2h", "--egress-selector-config-file=", "address-types=Hostname,InternalIP "):
         expect(part in arguments, f"the new apiserver of {host} lacks {part}")
@@ -55,7 +58,7 @@ def kubeadm_upgrade(lab: Lab) -> None:
 
 
 def controller_change(lab: Lab) -> None:
-    manifest, parked = "/etc/kubernetes/manifests/kube-apiserver.yaml", "/etc/kubernetes/kube-apiserver.yaml"
+    manifest, parked = manual.MANIFEST, "/etc/kubernetes/kube-apiserver.yaml"
     expect("10.0.0.13" in _rules("w1"), "10.0.0.13 is not intercepted to begin with")
     # An apiserver that ends takes its address out of the endpoints of default/kubernetes.
     run("c3", "mv", manifest, parked)
@@ -94,7 +97,7 @@ def _is_offline(target: str) -> bool:
 
 def offline_worker(lab: Lab) -> None:
     target = f"{probes.pod_address(Probe('w2'))}:8080"
-    manual.step("w2", "remove-client")
+    run("w2", "systemctl", "stop", "gotunnel-client")
     try:
         expect(not _rules("w2"), "the rules are still there after a stop")
         expect("17000" not in run("w2", "ip", "rule"), "the routing rule is still there after a stop")
@@ -106,31 +109,37 @@ def offline_worker(lab: Lab) -> None:
         tunnel.wait_for_route("c1", "c1:10250", "directly")
         _is_offline(target)
     finally:
-        manual.step("w2", "client")
+        run("w2", "systemctl", "start", "gotunnel-client")
+    wait_until_settled(lab)
+
+
+def _wait_for_cluster_view(host: str) -> None:
+    # Only the cluster can tell the server of this address.
+    tunnel.wait_for_route(host, f"{probes.cluster_address(Probe('w1'))}:80", "client w1")
+
+
+def credential_rotation(lab: Lab) -> None:
+    """The token is revoked and the CA bundle grows, as in the first half of a CA rotation."""
+    kubectl("-n", "kube-system", "delete", "secret", "gotunnel-token")
+    authorities = host_path("c1", "/etc/kubernetes/pki/ca.crt").read_text() + probes.certificate()
+    bundle = base64.b64encode(authorities.encode()).decode()
+    for host in lab.controllers:
+        old_token = host_path(host, KUBECONFIG).read_text().split()[-1]
+        server, apiserver = tunnel.pid(host), manual.apiserver_command_line(host)
+        shell(host, f"kubectl config set clusters.kubernetes.certificate-authority-data {bundle}")
+        run(host, "gotunnelctl", "kubernetes-sync", "--yes")
+        kubeconfig = host_path(host, KUBECONFIG).read_text()
+        expect(bundle in kubeconfig and old_token not in kubeconfig, f"{host} has kept the old CA or token")
+        expect(tunnel.pid(host) != server, f"the server of {host} was not restarted")
+        expect(manual.apiserver_command_line(host) == apiserver, f"the apiserver of {host} was restarted")
+        _wait_for_cluster_view(host)
     wait_until_settled(lab)
 
 
 def kubeconfig_certificate(lab: Lab) -> None:
-    file = "/etc/gotunnel/secrets/kubeconfig"
-    shell("c1", f"/usr/share/doc/gotunnel/cluster/kubernetes/make-kubeconfig --certificate {file}")
-    expect("token:" not in host_path("c1", file).read_text(), "the kubeconfig still has a token")
-    crashed = tunnel.pid("c1")
-    tunnel.crash("c1")
-    wait_for("the server runs again", lambda: tunnel.pid("c1") != crashed)
-    # Only the cluster can tell the server of this address.
-    tunnel.wait_for_route("c1", f"{probes.cluster_address(Probe('w1'))}:80", "client w1")
+    """The operator's own kubeconfig works, and is not replaced."""
+    shell("c1", f"kubeadm kubeconfig user --client-name gotunnel > {KUBECONFIG}; systemctl restart gotunnel-server")
+    run("c1", "gotunnelctl", "kubernetes-sync", "--yes")
+    expect("token:" not in host_path("c1", KUBECONFIG).read_text(), "the kubeconfig has a token again")
+    _wait_for_cluster_view("c1")
     wait_until_settled(lab)
-
-
-def removal(lab: Lab) -> None:
-    """The way back, on one controller. It leaves the lab unfit for other checks."""
-    host = lab.controllers[-1]
-    # The flag makes the manifest a new one: the kubelet is slow to report a static pod identical to an earlier one.
-    manual.set_apiserver_settings(manual.apiserver_settings(selector=False, flags={"event-ttl": "3h"}))
-    manual.rewrite_apiserver_manifest(host)
-    expect("egress" not in manual.apiserver_command_line(host), f"the apiserver of {host} still has the selector")
-    manual.step(host, "remove-server")
-    manual.step(host, "remove-rbac")
-    expect(tunnel.control(host, "status").code != 0, f"the server of {host} still runs")
-    for node in lab.controllers:
-        read_log(Probe(node).name, host)

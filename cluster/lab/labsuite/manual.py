@@ -1,79 +1,88 @@
-"""Does what docs/kubernetes.md tells an operator to do. Its commands are read from the page, so they cannot go stale."""
+"""Does what an operator does. The setup commands are read from the README's quick start, so they cannot go stale."""
 
 import json
-import os
 import re
-import shutil
-from pathlib import Path
+from collections.abc import Callable
 
-from . import tunnel
-from .lab import DIRECTORY, HOME, SOURCES, Lab, expect, get, host_path, kubectl, kubelab, run, shell, wait_for
+from . import packages
+from .lab import DIRECTORY, SOURCES, Lab, Result, at_terminal, expect, get, kubectl, kubelab, run, shell, wait_for
 
-PROGRAMS = ("gotunnel-server", "gotunnel-client", "gotunnelctl")
 KUBEADM_TIMEOUT = 900
+MANIFEST = "/etc/kubernetes/manifests/kube-apiserver.yaml"
+
+Observer = Callable[[Result], None]
+"""Is shown each command of the quick start once it has run."""
 
 
-def commands(name: str) -> str:
-    """The code block that follows `<!-- step: NAME -->`."""
-    page = (SOURCES / "docs/kubernetes.md").read_text()
-    blocks: list[str] = re.findall(rf"<!-- step: {name} -->\n```sh\n(.*?)```", page, re.DOTALL)
-    expect(len(blocks) == 1, f"docs/kubernetes.md has {len(blocks)} steps called {name}")
-    return blocks[0]
+def quick_start(host: str, start: str, marker: str = "quick start") -> str:
+    """The command that the README gives after the prompt `HOST#` and that begins with `start`."""
+    blocks: list[str] = re.findall(rf"(?s)<!-- {marker} -->\n```\w*\n(.*?)```", (SOURCES / "README.md").read_text())
+    commands: list[str] = re.findall(rf"(?m)^{host}# ({start}.*?)(?: +# .*)?$", "".join(blocks))
+    expect(len(commands) == 1, f"the README's quick start has {len(commands)} commands '{start}' on {host}")
+    return commands[0]
 
 
-def step(host: str, name: str) -> None:
-    shell(host, commands(name), timeout=KUBEADM_TIMEOUT)
+def init_command() -> str:
+    return quick_start("c1", "gotunnelctl init")
 
 
-def programs_directory() -> Path:
-    directory = Path(os.environ.get("GOTUNNEL_PROGRAMS", SOURCES / "bin"))
-    for program in PROGRAMS:
-        expect((directory / program).is_file(), f"{directory / program} is missing; run: make build")
-    return directory
+def enter(host: str, command: str, answer: str = "y") -> Result:
+    """Runs a command at a terminal, and answers its questions."""
+    return at_terminal(host, command, f"{answer}\n" * 2, KUBEADM_TIMEOUT)
 
 
-def install_package(lab: Lab) -> None:
-    """Puts programs and examples where the hosts find them; they cannot see every directory of the machine."""
-    for program in PROGRAMS:
-        shutil.copy(programs_directory() / program, DIRECTORY / "bin")
+def _succeed(host: str, command: str, observer: Observer | None) -> str:
+    result = enter(host, command)
+    if observer:
+        observer(result)
+    return result.output()
+
+
+def _invitation(output: str) -> str:
+    strings: list[str] = re.findall(r"(?m)^ *gotunnelctl join (\S+)", output)
+    expect(len(strings) == 1, f"no single join command in {output!r}")
+    return strings[0]
+
+
+def _install_packages(lab: Lab) -> None:
+    directory = packages.build()
     for host in lab.nodes:
-        host_path(host, "/etc/gotunnel/secrets").mkdir(mode=0o700, parents=True)
-        for directory in ("cluster/kubernetes", "systemd"):
-            target = host_path(host, f"/usr/share/doc/gotunnel/{directory}")
-            shutil.copytree(SOURCES / directory, target, dirs_exist_ok=True)
+        expect(not shell(host, f"ls -A '{SOURCES}' 2> /dev/null || true"), f"{host} can see the checkout")
+        shell(host, f"cd '{directory}'; " + quick_start(f"{host[0]}1", "apt install", marker="quick start: tunnel"))
 
 
-def copy_from_admin(host: str, *names: str) -> None:
-    for name in names:
-        shutil.copy(host_path("admin", f"{HOME}/pki/{name}"), host_path(host, HOME))
-
-
-def edit(host: str, path: str, pattern: str, replacement: str) -> None:
-    file = host_path(host, path)
-    text, count = re.subn(pattern, replacement, file.read_text())
-    expect(count > 0, f"{path} on {host} has nothing like {pattern}")
-    file.write_text(text)
-
-
-def apiserver_settings(*, selector: bool, flags: dict[str, str] | None = None) -> str:
-    """The section apiServer of kubeadm's configuration: the lab's own flags, merged with the shipped file if asked."""
-    # Otherwise every restart waits 30 s for the watches, until the kubelet kills the apiserver.
-    own = {"shutdown-watch-termination-grace-period": "1s"} | (flags or {})
-    lines = "".join(f"    - {{name: {name}, value: {value}}}\n" for name, value in own.items())
-    shipped = (SOURCES / "cluster/kubernetes/kubeadm-apiserver.yaml").read_text()
-    return (shipped if selector else "apiServer:\n  extraArgs:\n").replace("extraArgs:\n", "extraArgs:\n" + lines)
-
-
-def _make_cluster(*, selector: bool) -> None:
+def set_up_controllers(lab: Lab, observer: Observer | None = None) -> None:
+    _install_packages(lab)
     additions = DIRECTORY / "apiserver.yaml"
-    additions.write_text(apiserver_settings(selector=selector))
-    kubelab("init", str(additions), timeout=KUBEADM_TIMEOUT).output()
+    # Otherwise every restart waits 30 s for the watches, until the kubelet kills the apiserver.
+    additions.write_text("apiServer: {extraArgs: [{name: shutdown-watch-termination-grace-period, value: 1s}]}\n")
+    kubelab("init" if lab.existing_cluster else "init-first", str(additions), timeout=KUBEADM_TIMEOUT).output()
+    invitation = _invitation(_succeed("c1", init_command(), observer))
+    for host in lab.controllers[1:]:
+        # kubeadm would give the flag to a controller that does not have the file.
+        expect(("egress" in cluster_configuration()) != lab.existing_cluster, f"kubeadm-config is wrong before {host} joins")
+        _succeed(host, quick_start(host, "gotunnelctl join").replace("STRING", invitation), observer)
+    if not lab.existing_cluster:
+        kubelab("init-others", timeout=KUBEADM_TIMEOUT).output()
 
 
-def set_apiserver_settings(settings: str) -> None:
-    """Replaces the section apiServer in kubeadm-config, as `kubectl edit` would."""
-    old = get("-n", "kube-system", "configmap", "kubeadm-config")["data"]["ClusterConfiguration"]
-    new = re.sub(r"(?m)^(#.*\n)*apiServer:.*\n( .*\n)*", "", old) + settings
+def add_worker(worker: str, observer: Observer | None = None) -> None:
+    """Returns when the Node is Ready."""
+    invitation = _invitation(_succeed("c1", quick_start("c1", "gotunnelctl invite").replace("w1", worker), observer))
+    _succeed(worker, quick_start("w1", "gotunnelctl join").replace("STRING", invitation), observer)
+    # The README stands for the command that kubeadm prints.
+    quick_start("w1", "kubeadm join")
+    shell(worker, kubelab("join-command").output(), timeout=KUBEADM_TIMEOUT)
+    wait_for(f"{worker} is Ready", lambda: ready_condition(worker)["status"] == "True")
+
+
+def cluster_configuration() -> str:
+    return str(get("-n", "kube-system", "configmap", "kubeadm-config")["data"]["ClusterConfiguration"])
+
+
+def add_apiserver_flag(name: str, value: str) -> None:
+    """In kubeadm-config, as `kubectl edit` would."""
+    new = cluster_configuration().replace("  extraArgs:\n", f"  extraArgs:\n  - name: {name}\n    value: {value}\n", 1)
     patch = json.dumps({"data": {"ClusterConfiguration": new}})
     kubectl("-n", "kube-system", "patch", "configmap", "kubeadm-config", "-p", patch)
 
@@ -82,50 +91,11 @@ def wait_for_apiserver(host: str) -> None:
     wait_for(f"the apiserver of {host} is ready", lambda: kubectl("get", "--raw", "/readyz", via=host))
 
 
-def rewrite_apiserver_manifest(host: str) -> None:
-    step(host, "apiserver-manifest")
+def upgrade_control_plane(host: str) -> None:
+    """The phase of `kubeadm upgrade` that regenerates the manifests from kubeadm-config."""
+    command = "kubeadm upgrade node phase control-plane --certificate-renewal=false --etcd-upgrade=false"
+    shell(host, command, timeout=KUBEADM_TIMEOUT)
     wait_for_apiserver(host)
-
-
-def set_up_controllers(lab: Lab) -> None:
-    """The section "Set up the controllers", for a new or an existing cluster."""
-    install_package(lab)
-    if lab.existing_cluster:
-        _make_cluster(selector=False)
-    step("admin", "authority")
-    for host in lab.controllers:
-        copy_from_admin(host, "ca.crt", "cluster-secret", f"server-{host}.crt", f"server-{host}.key")
-        step(host, "controller-files")
-        edit(host, "/etc/gotunnel/server.yaml", r"(advertise: \S+)1:17000", rf"\g<1>{host[1]}:17000")
-        if len(lab.controllers) == 1:
-            edit(host, "/etc/gotunnel/server.yaml", r"  cluster:\n(    .*\n)+", "")
-    if not lab.existing_cluster:
-        _make_cluster(selector=True)
-    for host in lab.controllers:
-        step(host, "server")
-    for host in lab.controllers:
-        tunnel.wait_for_route(host, "c1:10250", "directly")
-    if lab.existing_cluster:
-        set_apiserver_settings(apiserver_settings(selector=True))
-        for host in lab.controllers:
-            rewrite_apiserver_manifest(host)
-    step("c1", "coredns")
-
-
-def add_worker(lab: Lab, worker: str) -> None:
-    """The section "Add a worker". Returns when the Node is Ready."""
-    shell("admin", commands("worker-certificate").replace("w1", worker))
-    copy_from_admin(worker, "ca.crt", f"client-{worker}.crt", f"client-{worker}.key")
-    step(worker, "worker-files")
-    if len(lab.controllers) == 1:
-        edit(worker, "/etc/gotunnel/client.yaml", r', "203\.0\.113\.1[23]:17000"', "")
-    step(worker, "client")
-    if lab.endpoint != "10.0.0.11":
-        step(worker, "endpoint-name")
-    # kubeadm would wait for the interception too, but for five minutes, and then not say what is missing.
-    tunnel.wait_for_interception(worker, "10.0.0.11")
-    shell(worker, kubelab("join-command").output(), timeout=KUBEADM_TIMEOUT)
-    wait_for(f"{worker} is Ready", lambda: ready_condition(worker)["status"] == "True")
 
 
 def ready_condition(node: str, via: str = "c1") -> dict[str, str]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from . import fault_checks, kubelet_checks, lifecycle_checks, routing_checks, service_checks, setup_checks
+from . import fault_checks, kubelet_checks, lifecycle_checks, removal_checks, routing_checks, service_checks, setup_checks
 from .lab import Lab
 
 Check = Callable[[Lab], list[str] | None]
@@ -30,6 +30,7 @@ _BASICS: tuple[Check, ...] = (
     kubelet_checks.port_forward,
     service_checks.proxy,
     kubelet_checks.kubelet_log,
+    setup_checks.doctor,
     routing_checks.routes,
     routing_checks.refusals,
     routing_checks.least_privilege,
@@ -47,11 +48,15 @@ CHECKS: dict[Lab, tuple[Check, ...]] = {
     ADDRESS: (*_BASICS, fault_checks.server_crash, fault_checks.controller_cut, lifecycle_checks.kubeadm_upgrade),
     NAME: (
         *_EVERYWHERE,
+        setup_checks.doctor,
         lifecycle_checks.controller_change,
         lifecycle_checks.interception_rules,
         lifecycle_checks.offline_worker,
+        lifecycle_checks.credential_rotation,
         lifecycle_checks.kubeconfig_certificate,
-        lifecycle_checks.removal,
+        removal_checks.leave,
+        removal_checks.declined_setup,
+        removal_checks.rollback,
     ),
 }
 

@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from . import manual
+from . import packages
 from .lab import DIRECTORY, SOURCES, CheckError, Lab, exclusive_use, save_logs, take_down
 from .plan import ADDRESS, CHECKS, NAME, QUICK, SETUP, Check, name_of
 
@@ -92,7 +92,7 @@ def main() -> None:
     run = Run(keep)
     with exclusive_use("cluster/lab/test"):
         try:
-            manual.programs_directory()
+            packages.programs_directory()
             for lab, checks in plan.items():
                 run.lab(lab, checks)
         except CheckError as error:

@@ -11,14 +11,15 @@ def controllers(lab: Lab) -> None:
     manual.set_up_controllers(lab)
     for host in lab.controllers:
         expect("--egress-selector-config-file" in manual.apiserver_command_line(host), f"{host} has no selector")
+    expect("egress-selector-config-file" in manual.cluster_configuration(), "kubeadm-config has no selector")
 
 
-def first_worker(lab: Lab) -> None:
+def first_worker(_: Lab) -> None:
     # Without this, everything that follows could pass with no tunnel at all.
     for address in ("10.0.0.11", "203.0.113.11"):
         direct = kubelab("exec", "w1", "curl", "-sk", "--connect-timeout", "1", f"https://{address}:6443/livez")
         expect(direct.code != 0, f"w1 reaches {address}:6443 without the tunnel")
-    manual.add_worker(lab, "w1")
+    manual.add_worker("w1")
 
 
 def _controller_state(host: str) -> set[str]:
@@ -36,7 +37,7 @@ def _controller_state(host: str) -> set[str]:
 
 def second_worker(lab: Lab) -> None:
     before = {host: _controller_state(host) for host in lab.controllers}
-    manual.add_worker(lab, "w2")
+    manual.add_worker("w2")
     for host in lab.controllers:
         changes = before[host] ^ _controller_state(host)
         expect(not changes, f"adding w2 changed {sorted(changes)}")
@@ -54,3 +55,8 @@ def pods(lab: Lab) -> None:
         target = f"{probes.cluster_address(probe)}:80"
         for host in lab.controllers:
             tunnel.wait_for_route(host, target, f"client {probe.node}" if probe.node in WORKERS else "directly")
+
+
+def doctor(lab: Lab) -> None:
+    for host in lab.nodes:
+        kubelab("exec", host, "gotunnelctl", "doctor").output()
