@@ -1,6 +1,7 @@
 import Daemon
 import Identity
 import Settings
+import TunnelTransport
 
 extension GotunnelClient {
     package var heldAddresses: [String] { self.settings.withLock { $0.listeners.map(\.address.description) } }
@@ -16,7 +17,15 @@ extension GotunnelClient {
         try StateFile.tryWriting(into: settings.stateDirectory)
     }
 
-    /// The same without writing anything.
+    /// For tools that reach servers as this client, and the expiry of its certificates.
+    package static func credentials(
+        _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment
+    ) throws -> (link: RequestLink, expiries: [CertificateExpiry]) {
+        let proof = try ClientCredentials.Proof(settings, configEnvironment)
+        return (proof.requestLink(name: settings.name), proof.expiries)
+    }
+
+    /// `checkStart` without writing anything.
     package static func checkFiles(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
         _ = try ClientCredentials.Proof(settings, configEnvironment)
         _ = try InstallationID.load(directory: settings.stateDirectory)

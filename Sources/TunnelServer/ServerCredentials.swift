@@ -52,7 +52,7 @@ struct ServerCredentials {
         }
     }
 
-    private static func certificate(
+    fileprivate static func certificate(
         _ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date
     ) throws -> ServerCertificate {
         guard let path = settings.tls?.certificate, let key = settings.tls?.key else {
@@ -60,6 +60,23 @@ struct ServerCredentials {
         }
         return try ServerCertificate.load(
             certificate: path, key: key, credentials: configEnvironment.credentialsDirectory)
+    }
+}
+
+extension ServerSettings {
+    /// For tools that reach peers as this server (nil without a cluster), and the expiry of its certificates. Writes nothing.
+    package func credentials(
+        in configEnvironment: ConfigEnvironment
+    ) throws -> (link: RequestLink?, expiries: [CertificateExpiry]) {
+        let own = self.tls?.certificate == nil ? nil : try ServerCredentials.certificate(self, configEnvironment, now: Date())
+        let secrets = try Secrets(self, configEnvironment, own: own)
+        let tls = try TLSContext.dialer(
+            certificate: secrets.usesCertificates ? own : nil, trust: secrets.usesCertificates ? secrets.trust : nil,
+            provider: self.tlsProvider)
+        return (
+            secrets.peer.map { RequestLink(name: self.name, role: .server, credential: $0, tls: tls) },
+            [own?.expiry, secrets.trust?.expiry].compactMap(\.self)
+        )
     }
 }
 

@@ -24,6 +24,10 @@ enum ClientCredentials {
             (self.tls, self.credential, self.expiries, self.trust) = try ClientCredentials.load(settings, configEnvironment)
         }
 
+        func requestLink(name: String) -> RequestLink {
+            RequestLink(name: name, credential: self.credential, tls: self.tls, pins: self.pins)
+        }
+
         func dialer(
             _ settings: ClientSettings, party: LocalParty, eventLoop: any EventLoop, localAddress: SocketAddress? = nil
         ) -> LinkDialer {
