@@ -120,6 +120,10 @@ class FakeAPI:
         with self._changed:
             self._publish(path, "DELETED", self._objects[path].pop(name))
 
+    def names(self, path: str) -> set[str]:
+        with self._changed:
+            return set(self._objects[path])
+
     def bookmark(self, path: str) -> str:
         with self._changed:
             self._publish(path, "BOOKMARK", {"metadata": {}})

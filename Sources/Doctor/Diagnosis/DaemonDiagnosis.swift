@@ -1,0 +1,98 @@
+import AdminModel
+import Settings
+import Support
+
+/// The checks `configuration`, `daemon` and `services`.
+enum DaemonDiagnosis {
+    static func configuration(problems: [String], notices: [String], isDecoded: Bool, isRoot: Bool) -> [Finding] {
+        let errors = problems.map { problem in
+            guard !isRoot, problem.lowercased().contains("permission denied") else {
+                return Finding(.configuration, .fault, problem)
+            }
+            // The service's user may well be able to read it. But a run that checked nothing must not look like a success.
+            return isDecoded
+                ? Finding(.configuration, .skipped, "this user cannot read the secrets", remedy: "run as root")
+                : Finding(.configuration, .fault, "this user cannot read the file", remedy: "run as root")
+        }
+        return (errors + notices.map { Finding(.configuration, .warning, $0) }).limited()
+            .orIfEmpty(Finding(.configuration, .ok, "valid"))
+    }
+
+    /// - Parameter version: of this program.
+    static func daemon(_ facts: DaemonFacts, version: String = Version.current) -> Finding {
+        let unit = Self.unit(of: facts.config)
+        switch facts.state {
+        case .stopped:
+            let remedy =
+                unit.map { "run systemctl start \($0); if that fails, see journalctl -u \($0)" }
+                ?? "run gotunnel-\(facts.role.rawValue) --config \(facts.config)"
+            return Finding(.daemon, .fault, "not running: nothing listens on \(facts.socket)", remedy: remedy)
+        case .forbidden(let reason): return Finding(.daemon, .skipped, reason)
+        case .unresponsive(let reason):
+            return Finding(.daemon, .fault, reason, remedy: "see its log, and restart it if it hangs")
+        case .running(let status): return Self.running(status, ownVersion: version)
+        }
+    }
+
+    private static func running(_ status: DaemonStatus, ownVersion: String) -> Finding {
+        let (version, isDraining, reason) =
+            switch status {
+            case .server(let server): (server.version, server.draining, server.reason)
+            case .client(let client): (client.version, client.draining, client.reason)
+            }
+        if isDraining, case .server = status {
+            return Finding(.daemon, .warning, "draining: it accepts no clients", remedy: "to cancel, run gotunnelctl undrain")
+        }
+        if let reason { return Finding(.daemon, .fault, "not ready: \(reason)") }
+        guard version == ownVersion else {
+            return Finding(
+                .daemon, .warning, "version \(version) is running, but gotunnelctl is \(ownVersion)",
+                remedy: "run gotunnelctl upgrade")
+        }
+        return Finding(.daemon, .ok, "ready, version \(version), up \(HumanText.duration(status.process.uptimeSeconds))")
+    }
+
+    /// The systemd unit that reads this file.
+    private static func unit(of config: String) -> String? {
+        guard let match = config.wholeMatch(of: /\/etc\/gotunnel\/(?:(server|client)|client-([^\/]+))\.yaml/) else { return nil }
+        return match.2.map { "gotunnel-client@\($0)" } ?? match.1.map { "gotunnel-\($0)" }
+    }
+
+    static func services(_ facts: DaemonFacts) -> [Finding] {
+        switch facts.status {
+        case .server(let status)?: Self.services(of: status)
+        case .client(let status)?: Self.services(of: status)
+        case nil: [Finding(.services, .skipped, facts.absence)]
+        }
+    }
+
+    private static func services(of status: ServerStatus) -> [Finding] {
+        let findings = status.services.flatMap { service in
+            service.targets.filter { !$0.healthy }.map { target in
+                Finding(
+                    .services, service.healthy ? .warning : .fault, about: service.name,
+                    "target \(target.addr) is down: \(target.reason ?? "no reason given")",
+                    remedy: "start it, or correct server.services")
+            }
+        }
+        return findings.limited().orIfEmpty(Finding(.services, .ok, "\(counted(status.services.count, "service")), none down"))
+    }
+
+    private static func services(of status: ClientStatus) -> [Finding] {
+        guard status.ready else { return [Finding(.services, .skipped, "the client has no link")] }
+        let forwards = status.forwards.filter { !$0.healthy }.map { forward in
+            Finding(
+                .services, .fault, about: "forward \(forward.listen) to \(forward.service)", forward.reason ?? "unhealthy",
+                remedy: "check client.forwards, and run gotunnelctl doctor on the server")
+        }
+        let exposures = status.exposures.filter { !$0.healthy || $0.reason != nil }.map { exposure in
+            Finding(
+                .services, .fault, about: "exposure \(exposure.name)", exposure.reason ?? "unhealthy",
+                remedy: exposure.healthy
+                    ? "choose another remote_port, or allow it on the server"
+                    : "start \(exposure.target), or correct client.exposures")
+        }
+        let total = "\(counted(status.forwards.count, "forward")) and \(counted(status.exposures.count, "exposure"))"
+        return (forwards + exposures).limited().orIfEmpty(Finding(.services, .ok, "\(total), none down"))
+    }
+}

@@ -1,0 +1,115 @@
+import Kubernetes
+import Settings
+import TunnelWire
+
+/// The checks `egress`, `kubernetes` and `kubelet` on a controller.
+enum EgressDiagnosis {
+    private static let configure = "run gotunnelctl kubernetes-sync"
+
+    static func findings(_ facts: EgressFacts, daemon: DaemonFacts) -> [Finding] {
+        guard let cluster = facts.cluster else { return facts.listeners == nil ? [] : [Self.socket(facts, daemon)] }
+        let apiserver = facts.listeners == nil ? [] : [Self.apiserver(facts)]
+        return [Self.socket(facts, daemon)] + apiserver + [Self.access(cluster)] + Self.kubelets(facts, daemon)
+    }
+
+    private static func socket(_ facts: EgressFacts, _ daemon: DaemonFacts) -> Finding {
+        guard let listeners = facts.listeners else {
+            return Finding(.egress, .warning, "the apiserver cannot reach tunnelled Nodes", remedy: "set server.egress.socket")
+        }
+        guard let path = listeners.socket else {
+            return Finding(.egress, .skipped, "only the apiserver has a certificate for server.egress.addr")
+        }
+        guard daemon.status != nil else { return Finding(.egress, .skipped, about: path, daemon.absence) }
+        return switch facts.obstacle {
+        case nil: Finding(.egress, .ok, about: path, "accepts connections")
+        case .forbidden: Finding(.egress, .skipped, about: path, "this user may not connect", remedy: "run as one of allow_uids")
+        case .notListening:
+            Finding(
+                .egress, .fault, about: path, "nothing listens on it",
+                remedy: "restart the server; under systemd, stop it and restart gotunnel-server-egress.socket first")
+        }
+    }
+
+    private static func apiserver(_ facts: EgressFacts) -> Finding {
+        func fault(_ message: String, _ remedy: String) -> Finding {
+            Finding(.egress, .fault, about: "kube-apiserver", message, remedy: remedy)
+        }
+        guard let apiserver = facts.apiserver else {
+            return Finding(.egress, .skipped, about: "kube-apiserver", "no such process is visible to this user")
+        }
+        switch apiserver.selector {
+        case .unset: return fault("has no --egress-selector-config-file, so it bypasses the tunnel", Self.configure)
+        case .unusable(let file): return fault("\(file) does not send cluster traffic to an HTTPConnect proxy", Self.configure)
+        case .tcp: return Finding(.egress, .ok, about: "kube-apiserver", "uses a proxy on TCP")
+        case .socket(let path, isVisible: false, _) where path == facts.listeners?.socket:
+            return fault("cannot see \(path)", "mount its directory into the pod; if it is mounted, recreate the pod")
+        case .socket(let path, _, isOurs: false):
+            return fault("uses \(path), which is not this server's socket", "make udsName and server.egress.socket agree")
+        case .socket where facts.listeners?.allowUIDs.contains(apiserver.userID) == false:
+            return fault("runs as uid \(apiserver.userID), which is refused", "add that to server.egress.allow_uids")
+        case .socket: return Finding(.egress, .ok, about: "kube-apiserver", "uses this socket")
+        }
+    }
+
+    private static func access(_ cluster: EgressFacts.Cluster) -> Finding {
+        switch cluster {
+        case .nodes(let nodes): return Finding(.kubernetes, .ok, "the kubeconfig works, \(counted(nodes.count, "Node"))")
+        case .kubeconfigUnusable: return Finding(.kubernetes, .skipped, "the kubeconfig cannot be loaded")
+        case .failed(let error):
+            let remedy =
+                switch error.status {
+                case 401: "renew the credentials in server.kubernetes.kubeconfig (gotunnelctl kubernetes-sync)"
+                case 403: "allow its user to list and watch, as in rbac.yaml (gotunnelctl kubernetes-sync)"
+                default: "check that kube-apiserver runs, and the server and CA in the kubeconfig"
+                }
+            return Finding(.kubernetes, .fault, "cannot read the cluster: \(error)", remedy: remedy)
+        }
+    }
+
+    private static func kubelets(_ facts: EgressFacts, _ daemon: DaemonFacts) -> [Finding] {
+        guard case .nodes(let nodes)? = facts.cluster else { return [Finding(.kubelet, .skipped, "the Nodes are unknown")] }
+        let count = nodes.count
+        guard daemon.status != nil else { return [Finding(.kubelet, .skipped, daemon.absence)] }
+        guard facts.kubelets.count == count else { return [Finding(.kubelet, .skipped, "the egress socket cannot be used")] }
+        let names = Set(facts.kubelets.map(\.node))
+        let faults = facts.kubelets.compactMap { Self.fault(of: $0, nodes: names) }
+        let untried = facts.kubelets.count { $0.outcome == nil }
+        let reached = count - faults.count - untried
+        let summary = Finding(.kubelet, .ok, "\(reached) of \(counted(count, "kubelet")) reached through the egress socket")
+        let late = Finding(.kubelet, .skipped, "no time was left for \(counted(untried, "Node"))", remedy: "raise --timeout")
+        return (reached > 0 || count == 0 ? [summary] : []) + faults.limited() + (untried > 0 ? [late] : [])
+    }
+
+    private static func fault(of kubelet: EgressFacts.Kubelet, nodes: Set<String>) -> Finding? {
+        let (message, remedy): (String, String?)
+        switch kubelet.outcome {
+        case nil: return nil
+        case .connected(let names):
+            // A kubelet's certificate has its Node's name as a DNS name, whether it is self-signed or not.
+            guard !names.contains(kubelet.node), let other = names.first(where: nodes.contains) else { return nil }
+            (message, remedy) = ("the kubelet of \(other) answers instead", Self.tunnel(kubelet.node))
+        case .rejected(let error): (message, remedy) = ("CONNECT \(kubelet.target): \(error)", Self.remedy(error, kubelet.node))
+        case .unreachable(let reason): (message, remedy) = ("CONNECT \(kubelet.target): \(reason)", "see the server's log")
+        case .handshakeFailed(let reason):
+            message = "TLS handshake with \(kubelet.target) failed: \(reason)"
+            remedy = "check the kubelet's log and serving certificate, and run gotunnelctl doctor on that Node"
+        }
+        return Finding(.kubelet, .fault, about: kubelet.node, message, remedy: remedy)
+    }
+
+    private static func remedy(_ error: ConnectError, _ node: String) -> String? {
+        switch error.status {
+        // The reason includes the remedy.
+        case 409: nil
+        case 502, 504: "start its kubelet; " + (error.reason.hasPrefix("the server") ? Self.tunnel(node) : Self.examine(node))
+        case 503: Self.examine(node)
+        default: "see gotunnelctl routes"
+        }
+    }
+
+    private static func examine(_ node: String) -> String { "run gotunnelctl doctor on \(node)" }
+
+    private static func tunnel(_ node: String) -> String {
+        "to tunnel it, its client needs the name \(node), kubernetes: {} and a credential bound to that name"
+    }
+}

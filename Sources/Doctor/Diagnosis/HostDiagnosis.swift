@@ -1,0 +1,104 @@
+import AdminModel
+import Support
+
+/// The checks `congestion`, `limits` and `expiry`.
+enum HostDiagnosis {
+    /// The daemons accept no connections when only this many descriptors are left.
+    private static let descriptorReserve = 32
+    private static let lowDescriptorLimit = 4_096
+    private static let lowDiskBytes = 1 << 20
+    private static let expiryNotice = 30 * 86_400.0
+
+    /// - Parameter inUse: what the running daemon reports.
+    static func congestion(setting: String, inUse: String?, host: HostFacts) -> Finding {
+        let wanted = setting == "system" ? nil : setting == "auto" ? "bbr" : setting
+        let predicted = wanted.flatMap { host.allowedCongestionControl.contains($0) ? $0 : nil } ?? host.defaultCongestionControl
+        guard let actual = inUse ?? predicted else { return Finding(.congestion, .skipped, "/proc/sys/net cannot be read") }
+        guard let wanted, wanted != actual else {
+            return Finding(.congestion, .ok, "links \(inUse == nil ? "would use" : "use") \(actual)")
+        }
+        let remedy =
+            if wanted == predicted {
+                "new links will use it; restart the daemon to replace the current ones"
+            } else if host.availableCongestionControl.contains(wanted) {
+                "add \(wanted) to the sysctl net.ipv4.tcp_allowed_congestion_control"
+            } else {
+                "run modprobe tcp_\(wanted), or change congestion_control"
+            }
+        let effect = wanted == "bbr" ? ", so packet loss costs more throughput" : ""
+        return Finding(.congestion, .warning, "links use \(actual) and not \(wanted)\(effect)", remedy: remedy)
+    }
+
+    /// - Parameter clientLimit: `limits.clients` of a server.
+    static func limits(daemon: DaemonFacts, host: HostFacts, clientLimit: Int?, stateDirectory: String) -> [Finding] {
+        var findings = [
+            host.conntrack.flatMap { Self.usage($0, of: "conntrack entries", "raise the sysctl net.netfilter.nf_conntrack_max") },
+            host.freeBytes.flatMap { Self.disk(freeBytes: $0, directory: stateDirectory) },
+        ]
+        guard let process = daemon.status?.process else {
+            return findings.compactMap(\.self) + [Finding(.limits, .skipped, daemon.absence)]
+        }
+        findings += [Self.descriptors(process, limit: host.descriptorLimit), Self.memory(process)]
+        if let clients = daemon.server?.clients, let clientLimit {
+            findings.append(Self.usage(.init(used: clients, limit: clientLimit), of: "client sessions", "raise limits.clients"))
+        }
+        let summary = "\(process.openFds) of \(host.descriptorLimit ?? 0) file descriptors, \(Self.buffers(process))"
+        return findings.compactMap(\.self).orIfEmpty(Finding(.limits, .ok, summary))
+    }
+
+    private static func usage(_ usage: HostFacts.Usage, of resource: String, reserve: Int = 0, _ remedy: String) -> Finding? {
+        let isExhausted = usage.used >= usage.limit - reserve
+        guard usage.limit > 0, isExhausted || Double(usage.used) >= 0.8 * Double(usage.limit) else { return nil }
+        let message = "\(usage.used) of \(usage.limit) \(resource) are in use\(isExhausted ? ", so no more are accepted" : "")"
+        return Finding(.limits, isExhausted ? .fault : .warning, message, remedy: remedy)
+    }
+
+    private static func descriptors(_ process: ProcessStatus, limit: Int?) -> Finding? {
+        guard let limit else { return Finding(.limits, .skipped, "the daemon's process is not visible in /proc") }
+        let remedy = "raise LimitNOFILE in the unit, or the hard limit (ulimit -Hn)"
+        let usage = HostFacts.Usage(used: process.openFds, limit: limit)
+        if let finding = Self.usage(usage, of: "file descriptors", reserve: Self.descriptorReserve, remedy) { return finding }
+        guard limit < Self.lowDescriptorLimit else { return nil }
+        return Finding(.limits, .warning, "only \(limit) file descriptors are allowed, one per connection", remedy: remedy)
+    }
+
+    private static func memory(_ process: ProcessStatus) -> Finding? {
+        guard Double(process.memoryBytes) >= 0.8 * Double(process.memoryBudgetBytes) else { return nil }
+        return Finding(
+            .limits, .fault, "\(Self.buffers(process)) are in use, so new streams are refused",
+            remedy: "look for stalled readers with gotunnelctl streams, or raise limits.memory_budget")
+    }
+
+    private static func buffers(_ process: ProcessStatus) -> String {
+        "\(HumanText.bytes(process.memoryBytes)) of \(HumanText.bytes(process.memoryBudgetBytes)) for buffers"
+    }
+
+    private static func disk(freeBytes: Int, directory: String) -> Finding? {
+        guard freeBytes < Self.lowDiskBytes else { return nil }
+        return Finding(
+            .limits, freeBytes == 0 ? .fault : .warning, about: directory, "the disk has \(HumanText.bytes(freeBytes)) left",
+            remedy: "free some space, or state cannot be saved")
+    }
+
+    /// - Parameter isComplete: false if the credentials could not be read.
+    static func expiry(_ expiries: [Expiry], isComplete: Bool, now: Timestamp) -> [Finding] {
+        let sorted = expiries.sorted { $0.date < $1.date }
+        let findings = sorted.compactMap { Self.finding(of: $0, now: now) }.limited()
+        guard isComplete else { return findings + [Finding(.expiry, .skipped, "the credentials cannot be loaded")] }
+        let summary = sorted.first.map { "the first to expire is \($0.subject), on \(Self.day($0.date))" } ?? "nothing expires"
+        return findings.orIfEmpty(Finding(.expiry, .ok, summary))
+    }
+
+    private static func finding(of expiry: Expiry, now: Timestamp) -> Finding? {
+        let left = expiry.date.seconds(since: now)
+        guard left > 0 else {
+            return Finding(.expiry, .fault, about: expiry.subject, "expired on \(Self.day(expiry.date))", remedy: expiry.remedy)
+        }
+        // Short-lived credentials are renewed automatically, usually by four fifths of their lifetime.
+        let notice = min(Self.expiryNotice, expiry.start.map { expiry.date.seconds(since: $0) / 10 } ?? .infinity)
+        guard left <= notice else { return nil }
+        return Finding(.expiry, .warning, about: expiry.subject, "expires in \(HumanText.duration(left))", remedy: expiry.remedy)
+    }
+
+    private static func day(_ date: Timestamp) -> Substring { date.description.prefix { $0 != "T" } }
+}

@@ -1,0 +1,55 @@
+import AdminModel
+import Settings
+
+/// The checks `interception` and `kubelet` on a worker.
+enum WorkerDiagnosis {
+    /// - Parameter mark: of intercepted packets.
+    static func findings(_ facts: WorkerFacts, mark: UInt32) -> [Finding] {
+        Self.interception(facts.interception, mark: "0x" + String(mark, radix: 16)) + [Self.kubelet(facts)]
+    }
+
+    private static func interception(_ interception: WorkerFacts.Interception, mark: String) -> [Finding] {
+        switch interception {
+        case .off: return [Finding(.interception, .skipped, "intercept_apiserver is false")]
+        case .unsupported(let reason): return [Finding(.interception, .fault, reason)]
+        case .unknown(let reason): return [Finding(.interception, .skipped, reason)]
+        case .routes(let routes):
+            guard !routes.isEmpty else {
+                let remedy = "run gotunnelctl doctor on a server, which needs server.kubernetes, and see the client's log"
+                return [Finding(.interception, .fault, "no address of the apiserver is intercepted", remedy: remedy)]
+            }
+            let summary = "the apiserver answers at \(routes.map(\.0.destination).joined(separator: ", "))"
+            return routes.compactMap { Self.problem(of: $0, $1, mark: mark) }.limited()
+                .orIfEmpty(Finding(.interception, .ok, summary))
+        }
+    }
+
+    private static func problem(of route: RouteRow, _ outcome: TLSOutcome, mark: String) -> Finding? {
+        let (message, remedy): (String, String?)
+        switch outcome {
+        case _ where route.state != .ok:
+            // The apiserver may be reachable without the tunnel.
+            let status: Finding.Status = if case .connected = outcome { .warning } else { .fault }
+            return Finding(.interception, status, about: route.destination, "not intercepted: \(route.reason ?? "")")
+        case .connected: return nil
+        case .unreachable(let reason):
+            message = "does not reach the client: \(reason)"
+            remedy = "accept \"meta mark & \(mark) == \(mark)\" in the firewall's input chain"
+        case .handshakeFailed(let reason):
+            (message, remedy) = ("intercepted, but no apiserver answers: \(reason)", "run gotunnelctl doctor on the servers")
+        case .rejected(let error): (message, remedy) = ("\(error)", nil)
+        }
+        return Finding(.interception, .fault, about: route.destination, message, remedy: remedy)
+    }
+
+    private static func kubelet(_ facts: WorkerFacts) -> Finding {
+        let (subject, remedy) = ("\(facts.kubelet)", "start the kubelet, or correct client.kubernetes.kubelet")
+        return switch facts.kubeletOutcome {
+        case .connected: Finding(.kubelet, .ok, about: subject, "answers")
+        case .unreachable(let reason):
+            Finding(.kubelet, .warning, about: subject, "\(reason), which is normal before kubeadm join", remedy: remedy)
+        case .handshakeFailed(let reason): Finding(.kubelet, .fault, about: subject, "no TLS handshake: \(reason)", remedy: remedy)
+        case .rejected(let error): Finding(.kubelet, .fault, about: subject, "\(error)", remedy: remedy)
+        }
+    }
+}

@@ -1,0 +1,103 @@
+import Identity
+import NIOCore
+import Settings
+import Support
+import TunnelClient
+import TunnelServer
+
+/// Runs the probes for one configuration file, concurrently, and passes their facts to the diagnosis.
+package struct Examination: Sendable {
+    private let configuration: ConfigurationCheck
+    private let timeout: Duration
+
+    private var environment: ConfigEnvironment { self.configuration.environment }
+
+    /// - Parameter timeout: for each single step, such as a lookup, a connection or a handshake.
+    package static func report(on configurations: [ConfigurationCheck], timeout: Duration) async -> DoctorReport {
+        let sections = await configurations.concurrentMap { await Examination(configuration: $0, timeout: timeout).sections() }
+        return DoctorReport(Array(sections.joined()))
+    }
+
+    /// The report of a machine whose configuration cannot be found.
+    package static func report(on error: SettingsError) -> DoctorReport {
+        let findings = error.problems.map { Finding(.configuration, .fault, $0.message, remedy: $0.hint) }
+        return DoctorReport([.init(config: error.problems.first?.file ?? "", checks: findings)])
+    }
+
+    private func sections() async -> [DoctorReport.Section] {
+        let (path, settings) = (self.configuration.path, self.configuration.settings)
+        let validity = DaemonDiagnosis.configuration(
+            problems: self.configuration.problems, notices: self.configuration.notices, isDecoded: settings != nil,
+            isRoot: self.environment.userID == 0)
+        async let server = self.examine(settings?.server)
+        async let client = self.examine(settings?.client)
+        var sections = await [server, client].compactMap(\.self)
+        guard !sections.isEmpty else {
+            return [
+                .init(config: path, checks: validity + [Finding(.daemon, .skipped, "the other checks need the configuration")])
+            ]
+        }
+        sections[0].checks.insert(contentsOf: validity, at: 0)
+        return sections
+    }
+
+    private func examine(_ settings: ServerSettings?) async -> DoctorReport.Section? {
+        guard let settings else { return nil }
+        let daemon = await self.daemon(.server, settings.admin)
+        let credentials = try? settings.credentials(in: self.environment)
+        let local = Set(((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } })
+        async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
+            .facts(of: ServerTargets.of(server: settings, daemon: daemon, local: local))
+        async let egress = EgressProbe(settings: settings, environment: self.environment, timeout: self.timeout)
+            .facts(isRunning: daemon.status != nil)
+        let expiries =
+            (credentials?.expiries ?? []).map(Expiry.init) + ExpiryProbe.expiries(settings, files: self.environment.files)
+
+        var findings = [DaemonDiagnosis.daemon(daemon)]
+        findings += await ServerDiagnosis(servers: servers, own: (daemon.server?.name ?? settings.name, daemon.server?.cluster))
+            .findings
+        findings += self.host(daemon, settings.congestionControl, settings.stateDirectory, clientLimit: settings.limits.clients)
+        findings += QuorumDiagnosis.findings(daemon, configuredEngine: settings.cluster?.engine ?? .embedded)
+        findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
+        findings += DaemonDiagnosis.services(daemon)
+        findings += await EgressDiagnosis.findings(egress, daemon: daemon)
+        return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
+    }
+
+    private func examine(_ settings: ClientSettings?) async -> DoctorReport.Section? {
+        guard let settings else { return nil }
+        let daemon = await self.daemon(.client, settings.admin)
+        let credentials = try? GotunnelClient.credentials(settings, self.environment)
+        async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
+            .facts(of: ServerTargets.of(client: settings, status: daemon.client))
+        async let worker = self.worker(settings.kubernetes, daemon)
+
+        var findings = [DaemonDiagnosis.daemon(daemon)]
+        findings += await ServerDiagnosis(servers: servers).findings
+        findings += self.host(daemon, settings.congestionControl, settings.stateDirectory, clientLimit: nil)
+        findings += HostDiagnosis.expiry(
+            (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())
+        findings += DaemonDiagnosis.services(daemon)
+        findings += await worker
+        return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
+    }
+
+    private func daemon(_ role: Role, _ admin: AdminSettings) async -> DaemonFacts {
+        await HostProbe.daemon(role, config: self.configuration.path, socket: admin.socket, timeout: self.timeout)
+    }
+
+    private func host(
+        _ daemon: DaemonFacts, _ congestionControl: String, _ stateDirectory: String, clientLimit: Int?
+    ) -> [Finding] {
+        let process = daemon.status?.process
+        let host = HostProbe.host(pid: process?.pid, stateDirectory: stateDirectory)
+        return [HostDiagnosis.congestion(setting: congestionControl, inUse: process?.congestionControl, host: host)]
+            + HostDiagnosis.limits(daemon: daemon, host: host, clientLimit: clientLimit, stateDirectory: stateDirectory)
+    }
+
+    private func worker(_ settings: ClientKubernetesSettings?, _ daemon: DaemonFacts) async -> [Finding] {
+        guard let settings else { return [] }
+        let probe = WorkerProbe(settings: settings, daemon: daemon, isRoot: self.environment.userID == 0, timeout: self.timeout)
+        return WorkerDiagnosis.findings(await probe.facts(), mark: settings.mark)
+    }
+}

@@ -1,0 +1,26 @@
+import AdminModel
+import Settings
+
+/// Whether a configured daemon runs, and what it says about itself.
+struct DaemonFacts: Sendable {
+    enum State: Sendable {
+        case running(DaemonStatus)
+        case stopped
+        /// This user may not use its admin socket.
+        case forbidden(String)
+        case unresponsive(String)
+    }
+
+    var role: Role
+    var config: String
+    var socket: String
+    var state: State
+
+    var status: DaemonStatus? { if case .running(let status) = self.state { status } else { nil } }
+    var server: ServerStatus? { if case .server(let status)? = self.status { status } else { nil } }
+    var client: ClientStatus? { if case .client(let status)? = self.status { status } else { nil } }
+    var isStopped: Bool { if case .stopped = self.state { true } else { false } }
+
+    /// Why a check that needs the status is skipped.
+    var absence: String { "the \(self.role.rawValue) \(self.isStopped ? "is not running" : "cannot be asked")" }
+}

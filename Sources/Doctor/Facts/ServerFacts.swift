@@ -1,0 +1,80 @@
+import Identity
+import Settings
+import Support
+
+/// An address at which a server should answer.
+struct ServerTarget: Sendable, Equatable {
+    enum Kind: Sendable {
+        /// In the configuration, or a member of the cluster.
+        case required
+        /// Announced by a server, or a former peer. The tunnel may work without it.
+        case optional
+        /// Where this machine's server listens.
+        case listener
+        /// Where this machine's server tells clients to dial. Many NATs do not let it reach itself there.
+        case advertised
+
+        var isOwn: Bool { self == .listener || self == .advertised }
+    }
+
+    var address: HostPort
+    var kind: Kind
+}
+
+/// What became of one connection to a server.
+enum ProbeOutcome: Sendable {
+    /// A server's description of itself.
+    struct Identity: Sendable, Equatable {
+        var name: String
+        var software: String
+        /// Empty without a cluster.
+        var cluster = ""
+        var installation: String
+    }
+
+    struct Answer: Sendable {
+        var identity: Identity
+        var certificate: String
+        /// Seconds by which its clock is ahead of ours, at least and at most.
+        var clockOffset: ClosedRange<Double>
+    }
+
+    /// Both ends are authenticated, and full-sized packets have passed in both directions.
+    case answered(Answer)
+    /// It has only introduced itself, for this reason.
+    case unverified(Identity, reason: String)
+    /// One end does not accept the other.
+    case rejected(String)
+    /// It is no gotunnel server, or it closed the connection.
+    case failed(String)
+    /// TCP connected, and then data stopped arriving.
+    case stalled
+    case connectionRefused
+    case unreachable(String)
+
+    var identity: Identity? {
+        switch self {
+        case .answered(let answer): answer.identity
+        case .unverified(let identity, _): identity
+        default: nil
+        }
+    }
+
+    var isStalled: Bool { if case .stalled = self { true } else { false } }
+}
+
+/// What is known about one target.
+struct ServerFacts: Sendable {
+    /// One of the target's IP addresses.
+    struct Endpoint: Sendable {
+        var address: HostPort
+        var outcome: ProbeOutcome
+        /// Set if connections stall unless their packets are limited: the largest size that was seen to pass.
+        var packetLimit: Int?
+    }
+
+    var target: ServerTarget
+    /// Why the name has no address.
+    var lookupFailure: String?
+    var endpoints: [Endpoint] = []
+}

@@ -1,0 +1,49 @@
+import Support
+
+/// What a check has found out about one subject. It is one line of the report.
+package struct Finding: Sendable, Equatable, Encodable {
+    package enum Check: String, Sendable, Encodable, CaseIterable {
+        case configuration, daemon, dns, port, identity, clock, mtu, congestion, limits, quorum, expiry, services
+        case interception, egress, kubernetes, kubelet
+    }
+
+    /// In order of severity.
+    package enum Status: String, Sendable, Encodable, CaseIterable {
+        case ok, skipped, warning, fault
+    }
+
+    package let check: Check
+    package let status: Status
+    /// The address, file or Node in question; nil if the check has only one.
+    package let subject: String?
+    package let message: String
+    /// Nil if there is nothing to do, or if the message is another component's and includes the remedy.
+    package let remedy: String?
+
+    private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy }
+
+    /// The texts may quote other machines, so they are made printable here.
+    init(_ check: Check, _ status: Status, about subject: String? = nil, _ message: String, remedy: String? = nil) {
+        self.check = check
+        self.status = status
+        self.subject = subject.map { PrintableText.clean($0, limit: 400) }
+        self.message = PrintableText.clean(message, limit: 1_000)
+        self.remedy = remedy.map { PrintableText.clean($0, limit: 1_000) }
+    }
+}
+
+extension [Finding] {
+    /// These findings, or `finding` if there are none.
+    func orIfEmpty(_ finding: Finding) -> [Finding] { self.isEmpty ? [finding] : self }
+
+    /// The most severe findings of one check, and a line that counts the rest.
+    func limited(to limit: Int = 10) -> [Finding] {
+        guard self.count > limit + 1 else { return self }
+        let sorted = Finding.Status.allCases.reversed().flatMap { status in self.filter { $0.status == status } }
+        let next = sorted[limit]
+        return sorted.prefix(limit) + [Finding(next.check, next.status, "and \(self.count - limit) more")]
+    }
+}
+
+/// `1 Node`, `2 Nodes`.
+func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }

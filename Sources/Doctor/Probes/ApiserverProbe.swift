@@ -1,0 +1,46 @@
+import FoundationEssentials
+import Glibc
+import Yams
+
+/// Looks at the running kube-apiserver through /proc. Unlike its manifest, that shows what it really uses and sees.
+enum ApiserverProbe {
+    /// Nil if no apiserver shares this network namespace, or if this user may not inspect it.
+    static func facts(socket: String?) -> ApiserverFacts? {
+        let pids = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).filter { Int($0) != nil }
+        for process in pids.lazy.map({ "/proc/\($0)" }) where Self.isSameFile("\(process)/ns/net", "/proc/self/ns/net") {
+            let arguments = HostProbe.text(of: "\(process)/cmdline")?.split(separator: "\0").map(String.init) ?? []
+            guard arguments.first?.split(separator: "/").last == "kube-apiserver" else { continue }
+            let owner = HostProbe.text(of: "\(process)/status")?.firstMatch(of: /Uid:\s+\d+\s+(\d+)/).flatMap { Int($0.1) }
+            let file = Self.value(of: "egress-selector-config-file", in: arguments)
+            return ApiserverFacts(
+                selector: file.map { Self.selector(file: $0, root: "\(process)/root", socket: socket) } ?? .unset,
+                userID: owner ?? 0,
+                dialsByName: Self.value(of: "kubelet-preferred-address-types", in: arguments)?.hasPrefix("Hostname") ?? true)
+        }
+        return nil
+    }
+
+    /// The last value of `--flag=VALUE` or `--flag VALUE`.
+    static func value(of flag: String, in arguments: [String]) -> String? {
+        zip(arguments, arguments.dropFirst() + [""]).compactMap { word, next in
+            word == "--\(flag)" ? next : word.hasPrefix("--\(flag)=") ? String(word.dropFirst(flag.count + 3)) : nil
+        }.last
+    }
+
+    /// - Parameter root: the apiserver's root directory, as seen from here.
+    static func selector(file: String, root: String, socket: String?) -> ApiserverFacts.Selector {
+        let document = HostProbe.text(of: root + file).flatMap { try? Yams.compose(yaml: $0) }
+        // `cluster` is what Kubernetes calls traffic to Nodes, pods and Services.
+        let connection = document?["egressSelections"]?.array().first { $0["name"]?.string == "cluster" }?["connection"]
+        guard connection?["proxyProtocol"]?.string == "HTTPConnect" else { return .unusable(file: file) }
+        guard let path = connection?["transport"]?["uds"]?["udsName"]?.string else { return .tcp }
+        let isOurs = socket.map { Self.isSameFile(root + path, $0) } ?? false
+        // A pod keeps the directory that it mounted, even after that was deleted and created again.
+        return .socket(path, isVisible: isOurs || path != socket && access(root + path, F_OK) == 0, isOurs: isOurs)
+    }
+
+    private static func isSameFile(_ one: String, _ other: String) -> Bool {
+        var (first, second) = (stat(), stat())
+        return stat(one, &first) == 0 && stat(other, &second) == 0 && (first.st_dev, first.st_ino) == (second.st_dev, second.st_ino)
+    }
+}

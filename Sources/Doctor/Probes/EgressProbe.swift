@@ -1,0 +1,71 @@
+import Glibc
+import Kubernetes
+import NIOPosix
+import Settings
+import Support
+
+/// Reads the cluster with the server's kubeconfig, and reaches each kubelet as the apiserver would.
+struct EgressProbe {
+    var settings: ServerSettings
+    var environment: ConfigEnvironment
+    var timeout: Duration
+
+    private static let concurrentKubelets = 64
+
+    func facts(isRunning: Bool) async -> EgressFacts {
+        var facts = EgressFacts(listeners: self.settings.egress?.listeners)
+        // Connecting would make systemd start a server that was stopped on purpose.
+        let socket = isRunning ? facts.listeners?.socket : nil
+        facts.obstacle = socket.flatMap(self.obstacle)
+        guard let kubeconfig = self.settings.kubernetes?.kubeconfig else { return facts }
+        facts.apiserver = ApiserverProbe.facts(socket: facts.listeners?.socket)
+        facts.cluster = await self.cluster(kubeconfig: kubeconfig)
+        if let socket, facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
+            facts.kubelets = await self.kubelets(of: nodes, socket: socket, byName: facts.apiserver?.dialsByName ?? true)
+        }
+        return facts
+    }
+
+    private func obstacle(at socket: String) -> EgressFacts.Obstacle? {
+        switch UnixSocket.probe(socket) {
+        case .live: self.settings.egress?.listeners.allowUIDs.contains(Int(self.environment.userID)) == true ? nil : .forbidden
+        case .failed(EACCES): .forbidden
+        default: .notListening
+        }
+    }
+
+    /// Runs the server's own watcher until it has loaded everything, which also tests the permissions.
+    private func cluster(kubeconfig: String) async -> EgressFacts.Cluster {
+        guard let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files) else {
+            return .kubeconfigUnusable
+        }
+        let (events, continuation) = AsyncStream.makeStream(of: KubernetesWatcher.Event.self)
+        return await withTaskGroup(of: Void.self) { [timeout] tasks in
+            defer { tasks.cancelAll() }
+            tasks.addTask { await watcher.run(group: MultiThreadedEventLoopGroup.singleton) { continuation.yield($0) } }
+            tasks.addTask {
+                // A large cluster takes many pages.
+                try? await Task.sleep(for: timeout * 6)
+                continuation.finish()
+            }
+            for await event in events {
+                if case .failed(_, let error) = event { return .failed(error) }
+                guard watcher.withView({ $0.isSynced && $0.clusterInfo.isLoaded }) else { continue }
+                return .nodes(watcher.withView { $0.nodes.objects.values.sorted { $0.name < $1.name } })
+            }
+            return .failed(APIError("no answer in time"))
+        }
+    }
+
+    private func kubelets(of nodes: [Node], socket: String, byName: Bool) async -> [EgressFacts.Kubelet] {
+        // Longer than the server waits for an offline Node or a dial, because its answer names the cause.
+        let probe = TLSProbe(timeout: self.timeout + max(self.settings.dialTimeout, .seconds(2)))
+        let deadline = ContinuousClock.now + self.timeout * 12
+        return await nodes.concurrentMap(width: Self.concurrentKubelets) { node in
+            let host = (byName ? nil : node.primaryAddress.map(Host.address)) ?? .name(node.name)
+            let target = HostPort(host: host, port: node.kubeletPort)?.description ?? node.name
+            let outcome = ContinuousClock.now < deadline ? await probe.handshake(with: target, throughSocket: socket) : nil
+            return EgressFacts.Kubelet(node: node.name, target: target, outcome: outcome)
+        }
+    }
+}

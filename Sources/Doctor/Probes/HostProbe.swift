@@ -1,0 +1,53 @@
+import AdminClient
+import AdminModel
+import Glibc
+import Settings
+import Support
+
+/// Reads the state of the local daemon and of the kernel.
+enum HostProbe {
+    static func daemon(_ role: Role, config: String, socket: String, timeout: Duration) async -> DaemonFacts {
+        DaemonFacts(role: role, config: config, socket: socket, state: await Self.state(role, socket, timeout))
+    }
+
+    private static func state(_ role: Role, _ socket: String, _ timeout: Duration) async -> DaemonFacts.State {
+        do {
+            let status = try await AdminClient(socket: socket, timeout: timeout).status()
+            let found: Role = if case .server = status { .server } else { .client }
+            return found == role ? .running(status) : .unresponsive("\(socket) belongs to a \(found.rawValue)")
+        } catch let error as AdminClientError where error.exitCode == 77 {
+            return .forbidden("\(error)")
+        } catch {
+            return [.absent, .stale].contains(UnixSocket.probe(socket)) ? .stopped : .unresponsive("\(error)")
+        }
+    }
+
+    /// Reads the sysctls instead of trying an algorithm on a socket: root may use any, and would load its module by trying.
+    static func host(pid: Int32?, stateDirectory: String) -> HostFacts {
+        func sysctl(_ name: String) -> [String] { Self.words(of: "/proc/sys/net/\(name)") }
+        let conntrack = ["count", "max"].flatMap { sysctl("netfilter/nf_conntrack_\($0)") }.compactMap { Int($0) }
+        var disk = statvfs()
+        return HostFacts(
+            defaultCongestionControl: sysctl("ipv4/tcp_congestion_control").first,
+            allowedCongestionControl: sysctl("ipv4/tcp_allowed_congestion_control"),
+            availableCongestionControl: sysctl("ipv4/tcp_available_congestion_control"),
+            descriptorLimit: pid.flatMap(Self.descriptorLimit),
+            conntrack: conntrack.count == 2 ? .init(used: conntrack[0], limit: conntrack[1]) : nil,
+            freeBytes: statvfs(stateDirectory, &disk) == 0 && disk.f_blocks > 0
+                ? Int(clamping: disk.f_bavail &* disk.f_frsize) : nil)
+    }
+
+    private static func descriptorLimit(of pid: Int32) -> Int? {
+        // A daemon in a container reports a PID that means another process here.
+        guard Self.words(of: "/proc/\(pid)/comm").first?.hasPrefix("gotunnel") == true else { return nil }
+        return Self.text(of: "/proc/\(pid)/limits")?.firstMatch(of: /Max open files +(\d+)/).flatMap { Int($0.1) }
+    }
+
+    static func text(of path: String) -> String? {
+        (try? SystemFiles().read(path, limit: 1 << 20)).map { String(decoding: $0.bytes, as: UTF8.self) }
+    }
+
+    private static func words(of path: String) -> [String] {
+        Self.text(of: path)?.split(whereSeparator: \.isWhitespace).map(String.init) ?? []
+    }
+}

@@ -1,0 +1,103 @@
+import Identity
+import NIOCore
+import NIOPosix
+import Settings
+import Support
+import TLSProviders
+import TunnelTransport
+import TunnelWire
+
+/// Connects to servers without beginning a session, so a running daemon of the same name is not disturbed.
+struct ServerProbe: Sendable {
+    /// Nil if there are no credentials for it.
+    var link: RequestLink?
+    var provider: TLSProviderName
+    var timeout: Duration
+
+    /// More than one packet of a network with jumbo frames.
+    private static let padding = 12_000
+
+    func facts(of targets: [ServerTarget]) async -> [ServerFacts] {
+        await targets.concurrentMap(width: 8) { target in
+            switch await Lookup.addresses(of: target.address, by: .ofServers, timeout: self.timeout) {
+            case .failure(let failure): ServerFacts(target: target, lookupFailure: failure.description)
+            case .success(let addresses):
+                ServerFacts(target: target, endpoints: await addresses.concurrentMap { await self.examine($0, as: target.kind) })
+            }
+        }
+    }
+
+    private func examine(_ address: HostPort, as kind: ServerTarget.Kind) async -> ServerFacts.Endpoint {
+        guard let link, !kind.isOwn else { return .init(address: address, outcome: await self.greet(address)) }
+        let outcome = await self.probe(address, over: link, packetSize: nil)
+        guard outcome.isStalled else { return .init(address: address, outcome: outcome) }
+        let retries = await PacketSizeSearch.sizes.concurrentMap { await self.probe(address, over: link, packetSize: $0) }
+        return PacketSizeSearch.conclusion(about: address, from: retries)
+    }
+
+    private func probe(_ address: HostPort, over link: RequestLink, packetSize: Int?) async -> ProbeOutcome {
+        var link = link
+        link.connectTimeout = self.timeout
+        // The segment size excludes the IP and TCP headers. The server learns it from the SYN, so it limits both directions.
+        let headers = if case .address(let ip) = address.host, ip.isIPv6 { 60 } else { 40 }
+        link.maxSegment = packetSize.map { $0 - headers }
+        do {
+            let (answer, offset) = try await link.probe(host: "\(address.host)", port: address.port, padding: Self.padding)
+            let (middle, margin) = (offset / .seconds(1), abs(answer.roundTrip / .seconds(2)))
+            return .answered(
+                .init(
+                    identity: .init(answer.server), certificate: answer.certificate?.description ?? "",
+                    clockOffset: middle - margin...middle + margin))
+        } catch {
+            guard error.isUnsupported, let hello = error.server else { return ProbeOutcome(error.error) }
+            return .unverified(.init(hello), reason: "servers before 0.2.0 answer no probes")
+        }
+    }
+
+    /// Reads the server's HELLO and leaves before any proof, which takes no credentials.
+    private func greet(_ address: HostPort) async -> ProbeOutcome {
+        let loop = MultiThreadedEventLoopGroup.singleton.any()
+        let outcome = loop.makePromise(of: ProbeOutcome.self)
+        loop.submit {
+            var server: Hello?
+            try self.anonymousDialer(on: loop).dial(host: "\(address.host)", port: address.port) { hello in
+                server = hello
+                return Close(.superseded, "only a probe")
+            } completion: { result in
+                guard case .failure(let error) = result else { return outcome.succeed(.failed("it accepts any token")) }
+                outcome.succeed(server.map { .unverified(.init($0), reason: "the credentials cannot be loaded") } ?? .init(error))
+            }
+        }.cascadeFailure(to: outcome)
+        do { return try await outcome.futureResult.get() } catch { return .failed("\(error)") }
+    }
+
+    private func anonymousDialer(on loop: any EventLoop) throws -> LinkDialer {
+        var rng = SystemRandomNumberGenerator()
+        let party = LocalParty(
+            role: .client, name: "doctor", installation: .random(using: &rng), instance: .random(using: &rng),
+            software: "gotunnel/\(Version.current)")
+        return LinkDialer(
+            eventLoop: loop, tls: try TLSContext.dialer(provider: self.provider), party: party,
+            credential: .token(AuthenticationKey(Token.generate(using: &rng), for: .clientToken)), pins: CertificatePins([]),
+            connectTimeout: TimeAmount(self.timeout), handshakeLimit: TimeAmount(self.timeout))
+    }
+}
+
+extension ProbeOutcome {
+    fileprivate init(_ error: HandshakeError) {
+        self =
+            switch error.failure {
+            case _ where error.isConnectionRefused: .connectionRefused
+            case _ where error.isConnectFailure: .unreachable(error.description)
+            case .timeout: .stalled
+            case .authentication, .forbidden, .version: .rejected(error.description)
+            default: .failed(error.description)
+            }
+    }
+}
+
+extension ProbeOutcome.Identity {
+    fileprivate init(_ hello: Hello) {
+        self.init(name: hello.name, software: hello.software, cluster: hello.cluster, installation: "\(hello.installation)")
+    }
+}

@@ -1,0 +1,129 @@
+import Identity
+import NIOCore
+import NIOPosix
+import NIOSSL
+import NIOTLS
+import Settings
+import Support
+import TunnelTransport
+import TunnelWire
+
+/// Makes a TLS handshake and closes the connection. It sends no credentials and no request, so it verifies no certificate.
+///
+/// It uses NIOSSL as the Kubernetes client does: the providers of links speak only TLS 1.3, which a kubelet may not offer.
+struct TLSProbe: Sendable {
+    let timeout: Duration
+    private let context: NIOSSLContext?
+
+    init(timeout: Duration) {
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        configuration.certificateVerification = .none
+        configuration.trustRoots = .certificates([])
+        configuration.shutdownTimeout = .milliseconds(200)
+        self.context = try? NIOSSLContext(configuration: configuration)
+        self.timeout = timeout
+    }
+
+    func handshake(with target: HostPort) async -> TLSOutcome {
+        switch await Lookup.addresses(of: target, timeout: self.timeout) {
+        case .failure(let failure): .unreachable(failure.description)
+        case .success(let addresses):
+            await self.run(request: nil) { $0.connect(host: "\(addresses[0].host)", port: target.port) }
+        }
+    }
+
+    /// Sends the same request as kube-apiserver.
+    func handshake(with target: String, throughSocket path: String) async -> TLSOutcome {
+        await self.run(request: "CONNECT \(target) HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n") {
+            $0.connect(unixDomainSocketPath: path)
+        }
+    }
+
+    private func run(request: String?, connect: (ClientBootstrap) -> EventLoopFuture<any Channel>) async -> TLSOutcome {
+        guard let context else { return .handshakeFailed("the TLS library cannot be initialized") }
+        let loop = MultiThreadedEventLoopGroup.singleton.any()
+        let outcome = loop.makePromise(of: TLSOutcome.self)
+        let bootstrap = ClientBootstrap(group: loop).connectTimeout(TimeAmount(self.timeout)).channelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture {
+                try channel.pipeline.syncOperations.addHandler(
+                    Handler(request: request, tls: context, timeout: self.timeout, outcome: outcome))
+            }
+        }
+        connect(bootstrap).whenFailure { outcome.succeed(.unreachable(ConnectFailure($0).reason)) }
+        return (try? await outcome.futureResult.get()) ?? .unreachable("cancelled")
+    }
+}
+
+private final class Handler: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    private let request: String?
+    private let tls: NIOSSLContext
+    private let timeout: Duration
+    private let outcome: EventLoopPromise<TLSOutcome>
+    /// The response to CONNECT so far; nil once TLS has begun.
+    private var response: String? = ""
+    private var timer: Scheduled<Void>?
+
+    init(request: String?, tls: NIOSSLContext, timeout: Duration, outcome: EventLoopPromise<TLSOutcome>) {
+        self.request = request
+        self.tls = tls
+        self.timeout = timeout
+        self.outcome = outcome
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(self.timeout)) {
+            self.fail(context, "no answer in time")
+        }
+        guard let request else { return self.startTLS(context) }
+        context.writeAndFlush(NIOAny(ByteBuffer(string: request)), promise: nil)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard let response = self.response.map({ $0 + String(buffer: self.unwrapInboundIn(data)) }) else { return }
+        self.response = response
+        guard response.contains("\r\n\r\n") || response.utf8.count > ConnectRequestParser.longestHead else { return }
+        guard let line = response.prefixMatch(of: /HTTP\/1\.\d (\d{3}) ?(.*)/), let status = Int(line.1) else {
+            return self.fail(context, "the answer is not HTTP")
+        }
+        guard status == 200 else { return self.finish(context, .rejected(ConnectError(status, String(line.2)))) }
+        self.startTLS(context)
+    }
+
+    private func startTLS(_ context: ChannelHandlerContext) {
+        self.response = nil
+        do {
+            let handler = try NIOSSLClientHandler(context: self.tls, serverHostname: nil)
+            try context.pipeline.syncOperations.addHandler(handler, position: .first)
+        } catch {
+            self.errorCaught(context: context, error: error)
+        }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard case .handshakeCompleted? = event as? TLSUserEvent else { return }
+        let certificate = try? context.pipeline.syncOperations.nioSSL_peerCertificate()?.toDERBytes()
+        self.finish(context, .connected(names: certificate.map(CertificateNames.of) ?? []))
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        guard error is NIOSSLError || error is BoringSSLError else { return self.fail(context, ConnectFailure(error).reason) }
+        // The library's description includes its source paths; only the reason code is of use.
+        let code = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)/)?.1
+        self.fail(context, code.map { $0.lowercased().replacing("_", with: " ") } ?? "connection closed")
+    }
+
+    func channelInactive(context: ChannelHandlerContext) { self.fail(context, "connection closed") }
+
+    private func fail(_ context: ChannelHandlerContext, _ reason: String) {
+        self.finish(context, self.response == nil ? .handshakeFailed(reason) : .unreachable(reason))
+    }
+
+    private func finish(_ context: ChannelHandlerContext, _ outcome: TLSOutcome) {
+        guard let timer = self.timer.take() else { return }
+        timer.cancel()
+        self.outcome.succeed(outcome)
+        context.close(promise: nil)
+    }
+}

@@ -1,0 +1,39 @@
+import AdminClient
+import AdminModel
+import Intercept
+import Settings
+
+/// Connects to the apiserver's addresses as the kubelet would, and to the kubelet as the client would.
+struct WorkerProbe {
+    var settings: ClientKubernetesSettings
+    var daemon: DaemonFacts
+    var isRoot: Bool
+    var timeout: Duration
+
+    func facts() async -> WorkerFacts {
+        let probe = TLSProbe(timeout: self.timeout)
+        async let kubelet = probe.handshake(with: self.settings.kubelet)
+        return await WorkerFacts(interception: self.interception(probe), kubelet: self.settings.kubelet, kubeletOutcome: kubelet)
+    }
+
+    private func interception(_ probe: TLSProbe) async -> WorkerFacts.Interception {
+        guard self.settings.interceptsApiserver else { return .off }
+        guard let status = self.daemon.client else {
+            do {
+                // A dry run of the rules, which only root may make.
+                if self.isRoot { _ = try KernelRules(self.settings, hasIPv6: TransparentSocket.hasIPv6) }
+                return .unknown(self.daemon.absence)
+            } catch {
+                return .unsupported("\(error)")
+            }
+        }
+        guard status.ready else { return .unknown("the client has no link") }
+        do {
+            let routes = try await AdminClient(socket: self.daemon.socket, timeout: self.timeout).routes()
+            let targets = routes.compactMap { route in HostPort(route.destination).map { (route, $0) } }
+            return .routes(await targets.concurrentMap { route, target in (route, await probe.handshake(with: target)) })
+        } catch {
+            return .unknown("\(error)")
+        }
+    }
+}

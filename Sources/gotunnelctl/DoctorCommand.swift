@@ -1,0 +1,45 @@
+import AdminModel
+import ArgumentParser
+import Doctor
+import Settings
+
+/// `gotunnelctl doctor`.
+struct DoctorCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "doctor", abstract: "Find what keeps the tunnel from working, and say how to fix it.",
+        discussion: """
+            Checks every server and client that is configured on this machine, whether it runs or not, and its path to \
+            the servers. It changes nothing and disturbs no connection. Run it as root, so that it can read the secrets.
+
+            Exits 1 if there is a fault. Warnings and skipped checks do not count.
+            """)
+
+    @Option(
+        help: ArgumentHelp(
+            "The configuration; by default $GOTUNNEL_CONFIG, ./config.yaml, /etc/gotunnel/config.yaml, "
+                + "or else the files of the systemd units.", valueName: "file"),
+        completion: .file(extensions: ["yaml", "yml"]))
+    var config: String?
+
+    @Option(help: ArgumentHelp("How long to wait for each lookup, connection and answer.", valueName: "seconds"))
+    var timeout = 5.0
+
+    @Flag(help: "Print JSON.")
+    var json = false
+
+    func validate() throws {
+        guard (0.1...600).contains(timeout) else { throw ValidationError("--timeout must be between 0.1 and 600 seconds.") }
+    }
+
+    func run() async throws {
+        let report: DoctorReport
+        do {
+            let files = try ConfigSource.locate(config).map { ConfigurationCheck(path: $0, in: ConfigSource.configEnvironment(of: $0)) }
+            report = await Examination.report(on: files, timeout: .seconds(timeout))
+        } catch let error as SettingsError {
+            report = Examination.report(on: error)
+        }
+        Console.write(json ? try AdminJSON.encode(report) + Array("\n".utf8) : Array(report.text.utf8))
+        if report.faults > 0 { throw ExitCode(1) }
+    }
+}

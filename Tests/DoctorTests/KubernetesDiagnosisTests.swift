@@ -1,0 +1,97 @@
+import AdminModel
+import Kubernetes
+import Settings
+import Synchronization
+import Testing
+import TunnelWire
+
+@testable import Doctor
+
+@Suite struct KubernetesDiagnosisTests {
+    private static let socket = "/run/egress.sock"
+
+    /// Nodes `w0`, `w1` and so on.
+    private func controller(
+        _ outcomes: [TLSOutcome?] = [], daemon: DaemonFacts = server(), _ change: (inout EgressFacts) -> Void = { _ in }
+    ) throws -> [Finding] {
+        let yaml = "server: {token: \(String(repeating: "0123456789abcdef", count: 4)), egress: {socket: \(Self.socket)}}"
+        let settings = try SettingsLoader.check(text: yaml, name: "", in: .current(environment: [:]))
+        var facts = EgressFacts(
+            listeners: settings.server?.egress?.listeners,
+            apiserver: .init(selector: .socket(Self.socket, isVisible: true, isOurs: true), userID: 0, dialsByName: true),
+            cluster: .nodes(outcomes.indices.map { Node(name: "w\($0)") }),
+            kubelets: outcomes.enumerated().map { .init(node: "w\($0)", target: "w\($0):10250", outcome: $1) })
+        change(&facts)
+        return EgressDiagnosis.findings(facts, daemon: daemon)
+    }
+
+    @Test func theApiserverMustUseThisSocket() throws {
+        func findings(_ selector: ApiserverFacts.Selector) throws -> [Finding] {
+            try self.controller { $0.apiserver?.selector = selector }
+        }
+        #expect(try self.controller().allSatisfy { $0.status == .ok })
+        #expect(try findings(.unset).blames(.egress, .fault, "--egress-selector-config-file"))
+        #expect(try findings(.unusable(file: "/e.yaml")).blames(.egress, .fault, "/e.yaml"))
+        #expect(try findings(.socket(Self.socket, isVisible: false, isOurs: false)).blames(.egress, .fault, "mount"))
+        #expect(try findings(.socket("/other", isVisible: true, isOurs: false)).blames(.egress, .fault, "udsName"))
+        #expect(try self.controller { $0.apiserver?.userID = 7 }.blames(.egress, .fault, "allow_uids"))
+    }
+
+    @Test func flagsAreReadInBothSpellings() {
+        #expect(ApiserverProbe.value(of: "a", in: ["x", "--a=1", "--ab=2"]) == "1")
+        #expect(ApiserverProbe.value(of: "a", in: ["x", "--a=1", "--a", "2"]) == "2")
+        #expect(ApiserverProbe.value(of: "a", in: ["x"]) == nil)
+    }
+
+    @Test func kubeletsAreSkippedWithTheReason() throws {
+        let unauthorized = try self.controller { $0.cluster = .failed(APIError(status: 401, "Unauthorized")) }
+        #expect(unauthorized.blames(.kubernetes, .fault, "renew") && unauthorized[.kubelet].map(\.status) == [.skipped])
+        let closed = try self.controller { ($0.obstacle, $0.cluster) = (.notListening, .nodes([Node(name: "w0")])) }
+        #expect(closed.blames(.egress, .fault, "nothing listens") && closed[.kubelet].map(\.status) == [.skipped])
+        #expect(try self.controller(daemon: daemon(.stopped))[.kubelet].contains { $0.says(.skipped, "not running") })
+    }
+
+    @Test func eachKubeletFailureHasItsRemedy() throws {
+        func findings(_ outcome: TLSOutcome) throws -> [Finding] { try self.controller([.connected(names: ["w0"]), outcome]) }
+        #expect(try findings(.connected(names: ["unrelated"])).problems.isEmpty)
+        #expect(try findings(.connected(names: ["w0@1", "w0"])).blames(.kubelet, .fault, "kubelet of w0 answers"))
+        #expect(try findings(.rejected(ConnectError(503, "offline"))).blames(.kubelet, .fault, "doctor on w1"))
+        #expect(try findings(.rejected(ConnectError(504, "the server: timed out"))).blames(.kubelet, .fault, "to tunnel it"))
+        #expect(try findings(.handshakeFailed("alert")).blames(.kubelet, .fault, "serving certificate"))
+    }
+
+    @Test func thousandsOfNodesTakeAFewLines() throws {
+        let outcomes: [TLSOutcome?] = [.connected(names: []), .rejected(ConnectError(503, "offline")), nil]
+        let findings = try self.controller((0..<6_000).map { outcomes[$0 % 3] })[.kubelet]
+        try #require(findings.count == 13)
+        #expect(findings[0].says(.ok, "2000 of 6000") && findings[11].says(.fault, "1990 more"))
+        #expect(findings[12].says(.skipped, "2000 Nodes"))
+    }
+
+    @Test func probesAreBoundedAndKeepTheirOrder() async {
+        let running = Mutex((now: 0, most: 0))
+        let results = await Array(0..<500).concurrentMap(width: 4) { number in
+            running.withLock { $0 = ($0.now + 1, max($0.most, $0.now + 1)) }
+            await Task.yield()
+            running.withLock { $0.now -= 1 }
+            return number
+        }
+        #expect(results == Array(0..<500) && running.withLock { $0.most } <= 4)
+    }
+
+    @Test func interception() throws {
+        func findings(_ routes: (RouteRow, TLSOutcome)...) throws -> [Finding] {
+            let facts = WorkerFacts(
+                interception: .routes(routes), kubelet: try address("127.0.0.1:10250"), kubeletOutcome: .connected(names: []))
+            return WorkerDiagnosis.findings(facts, mark: 0x1000)
+        }
+        let route = RouteRow(destination: "10.0.0.11:6443", kind: .intercept)
+        let refused = RouteRow(destination: "api:6443", kind: .intercept, state: .refused, reason: "does not resolve")
+        #expect(try findings((route, .connected(names: []))).allSatisfy { $0.status == .ok })
+        #expect(try findings().blames(.interception, .fault, "server.kubernetes"))
+        #expect(try findings((route, .unreachable("timed out"))).blames(.interception, .fault, "meta mark & 0x1000"))
+        #expect(try findings((route, .handshakeFailed("reset"))).blames(.interception, .fault, "on the servers"))
+        #expect(try findings((refused, .unreachable(""))).blames(.interception, .fault, "does not resolve"))
+        #expect(try findings((refused, .connected(names: []))).blames(.interception, .warning))
+    }
+}

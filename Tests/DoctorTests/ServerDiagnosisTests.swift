@@ -1,0 +1,113 @@
+import AdminModel
+import Settings
+import Support
+import Testing
+
+@testable import Doctor
+
+@Suite struct ServerDiagnosisTests {
+    private static func identity(_ name: String = "c1", cluster: String = "aa", installation: String? = nil) -> ProbeOutcome.Identity {
+        .init(name: name, software: "gotunnel-server/0.2.0", cluster: cluster, installation: installation ?? name)
+    }
+
+    private static func answer(_ identity: ProbeOutcome.Identity = identity(), clock: ClosedRange<Double> = 0...0) -> ProbeOutcome {
+        .answered(.init(identity: identity, certificate: "00", clockOffset: clock))
+    }
+
+    /// One server for each outcome, at 10.0.0.1 and so on.
+    private func findings(
+        _ outcomes: ProbeOutcome..., kind: ServerTarget.Kind = .required, own: (String, String?)? = nil
+    ) throws -> [Finding] {
+        let servers = try outcomes.enumerated().map { index, outcome in
+            let address = try address("10.0.0.\(index + 1):17000")
+            return ServerFacts(target: .init(address: address, kind: kind), endpoints: [.init(address: address, outcome: outcome)])
+        }
+        return ServerDiagnosis(servers: servers, own: own).findings
+    }
+
+    @Test func aHealthyServerPassesEveryCheck() throws {
+        let findings = try self.findings(Self.answer())
+        #expect(findings.map(\.check) == [.dns, .port, .identity, .clock, .mtu])
+        #expect(findings.allSatisfy { $0.status == .ok })
+    }
+
+    @Test func eachFailureHasOneCause() throws {
+        #expect(try self.findings(.connectionRefused).blames(.port, .fault, "10.0.0.1:17000", "start gotunnel-server"))
+        #expect(try self.findings(.unreachable("timed out")).blames(.port, .fault, "timed out", "TCP port 17000"))
+        #expect(try self.findings(.stalled).blames(.port, .fault, "does not answer"))
+        #expect(try self.findings(.rejected("wrong token")).blames(.identity, .fault, "wrong token"))
+        #expect(try self.findings(.connectionRefused)[.clock].map(\.status) == [.skipped])
+    }
+
+    @Test func addressesThatTheTunnelMayNotNeedOnlyWarn() throws {
+        #expect(try self.findings(.connectionRefused, kind: .optional).blames(.port, .warning))
+        #expect(try self.findings(.connectionRefused, kind: .advertised, own: ("c1", nil)).blames(.port, .warning, "NAT"))
+        let name = ServerFacts(
+            target: .init(address: try address("tunnel.test:1"), kind: .required),
+            endpoints: [
+                .init(address: try address("[2001:db8::1]:1"), outcome: .unreachable("no route to host")),
+                .init(address: try address("192.0.2.1:1"), outcome: Self.answer()),
+            ])
+        #expect(ServerDiagnosis(servers: [name]).findings.blames(.port, .warning, "tunnel.test:1 (2001:db8::1)"))
+    }
+
+    @Test func anUnresolvedNameIsNotBlamedOnThePort() throws {
+        let facts = ServerFacts(target: .init(address: try address("tunnel.test:1"), kind: .required), lookupFailure: "unknown")
+        #expect(ServerDiagnosis(servers: [facts]).findings.blames(.dns, .fault, "unknown", "/etc/hosts"))
+    }
+
+    @Test func anOldServerIsNoFault() throws {
+        let findings = try self.findings(.unverified(Self.identity(), reason: "it is old"))
+        #expect(findings.problems.isEmpty)
+        #expect(findings.filter { $0.says(.skipped, "it is old") }.map(\.check) == [.identity, .clock, .mtu])
+    }
+
+    @Test func serversAreComparedWithEachOther() throws {
+        let (one, foreign) = (Self.answer(), Self.answer(Self.identity("c2", cluster: "bb")))
+        #expect(try self.findings(one, one).problems.isEmpty, "two addresses of one server")
+        #expect(try self.findings(one, foreign).blames(.identity, .warning, "c2 belongs to cluster bb"))
+        #expect(try self.findings(foreign, own: ("c1", "aa")).blames(.identity, .fault, "not aa"))
+        let twins = try self.findings(one, Self.answer(Self.identity(installation: "other")))
+        #expect(twins.count { $0.says(.fault, "also called c1") } == 2)
+    }
+
+    @Test func anAdvertisedAddressMustLeadToThisServerOrItsCluster() throws {
+        let other = ProbeOutcome.unverified(Self.identity("c2"), reason: "")
+        #expect(try self.findings(other, kind: .advertised, own: ("c1", nil)).blames(.identity, .fault, "c2 answers, not c1"))
+        #expect(try self.findings(other, kind: .advertised, own: ("c1", "aa")).problems.isEmpty)
+    }
+
+    @Test func aSlowAnswerIsNotTakenForClockSkew() throws {
+        #expect(try self.findings(Self.answer(clock: -1...9)).problems.isEmpty)
+        #expect(try self.findings(Self.answer(clock: 3...4)).blames(.clock, .warning, "3s ahead"))
+        #expect(try self.findings(Self.answer(clock: -121 ... -120)).blames(.clock, .fault, "2m00s behind"))
+    }
+
+    private func conclusion(_ outcome: (Int?) -> ProbeOutcome) throws -> [Finding] {
+        let address = try address("10.0.0.1:17000")
+        let endpoint = PacketSizeSearch.conclusion(about: address, from: PacketSizeSearch.sizes.map(outcome))
+        return ServerDiagnosis(servers: [.init(target: .init(address: address, kind: .required), endpoints: [endpoint])]).findings
+    }
+
+    @Test func onlySmallerPacketsThatPassProveABlackHole() throws {
+        #expect(try self.conclusion { $0 ?? 1_500 <= 1_442 ? Self.answer() : .stalled }.blames(.mtu, .fault, "mtu 1420"))
+        #expect(try self.conclusion { _ in .stalled }.blames(.port, .fault, "does not answer"))
+        #expect(try self.conclusion { _ in Self.answer() }.problems.isEmpty, "the server has recovered")
+        #expect(try self.conclusion { $0 == nil ? .stalled : .connectionRefused }.blames(.port, .fault))
+        let both = try self.conclusion { $0 == 576 ? .rejected("wrong token") : .stalled }
+        #expect(both.problems.map(\.check) == [.identity, .mtu])
+    }
+
+    @Test func aServerProbesItselfOnlyWhileItRunsAndRemovedPeersAreOptional() throws {
+        var settings = ServerSettings(name: "c1", tokens: [], stateDirectory: "", admin: AdminSettings(socket: ""))
+        settings.cluster = ClusterSettings(
+            advertise: nil, peers: try ["10.0.0.1:17000", "10.0.0.2:17000", "10.0.0.3:17000"].map(address), secrets: [])
+        let local: Set = [try #require(IPAddress("10.0.0.1"))]
+        func targets(_ daemon: DaemonFacts) -> [String] {
+            ServerTargets.of(server: settings, daemon: daemon, local: local).map { "\($0.address.host) \($0.kind)" }
+        }
+        #expect(targets(daemon(.stopped)) == ["10.0.0.2 required", "10.0.0.3 required"])
+        let running = server { ($0.cluster, $0.peers) = ("aa", [PeerStatus(name: "c2", addr: "10.0.0.2:17000", state: .dead)]) }
+        #expect(targets(running) == ["127.0.0.1 listener", "10.0.0.2 required", "10.0.0.3 optional"])
+    }
+}
