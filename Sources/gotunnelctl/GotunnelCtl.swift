@@ -25,7 +25,8 @@ struct GotunnelCtl: AsyncParsableCommand {
             CommandGroup(
                 name: "Inspection",
                 subcommands: [
-                    Status.self, Peers.self, Clients.self, Exposures.self, Streams.self, Routes.self, OpenTest.self, Leader.self,
+                    Status.self, DoctorCommand.self, Peers.self, Clients.self, Exposures.self, Streams.self, Routes.self,
+                    OpenTest.self, Leader.self,
                 ]),
             CommandGroup(
                 name: "Control",
