@@ -2,6 +2,7 @@ import AsyncHTTPClient
 import Foundation
 import NIOCore
 import NIOHTTP1
+import Support
 import Synchronization
 
 /// etcd's v3 API through its JSON gateway, for the keys under one prefix.
@@ -14,7 +15,6 @@ final class EtcdClient: Sendable {
 
     /// More than the JSON of every port and all records.
     private static let largestResponse = 64 << 20
-    private static let listTimeout = TimeAmount.seconds(30)
 
     init(_ access: EtcdAccess, timeout: Duration, group: any EventLoopGroup) {
         var options = HTTPClient.Configuration(tlsConfiguration: access.tls, redirectConfiguration: .disallow)
@@ -71,11 +71,11 @@ final class EtcdClient: Sendable {
         switch call {
         case .check(let lease): return try await self.check(lease, endpoint)
         case .list:
-            let keys: Gateway.Keys = try await self.post("kv/range", self.allKeys, endpoint, timeout: Self.listTimeout)
+            let keys: Gateway.Keys = try await self.post("kv/range", self.allKeys, endpoint, timeout: self.timeout * 5)
             return .listed((keys.kvs ?? []).compactMap { self.change($0) }, revision: keys.header.revision?.value ?? 0)
         case .grantLease(let seconds):
             let lease: Gateway.Lease = try await self.post("lease/grant", ["TTL": Gateway.Number(seconds)], endpoint)
-            return .granted(lease: lease.id.value, seconds: lease.seconds?.value ?? 0)
+            return .granted(lease: lease.id.value, seconds: lease.seconds?.value ?? 0, wallClock: WallClock.milliseconds)
         case .revokeLease(let id):
             do {
                 let _: Gateway.Acknowledgement = try await self.post("lease/revoke", ["ID": Gateway.Number(id)], endpoint)

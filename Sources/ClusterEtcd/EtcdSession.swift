@@ -19,7 +19,8 @@ enum EtcdReply: Equatable, Sendable {
     /// - Parameter leaseSeconds: 0 if the lease has expired, or there is none.
     case checked(KeyRevisions, leaseSeconds: Int64)
     case listed([KeyChange], revision: Int64)
-    case granted(lease: Int64, seconds: Int64)
+    /// - Parameter wallClock: in milliseconds since 1970.
+    case granted(lease: Int64, seconds: Int64, wallClock: UInt64)
     case revoked
     /// A transaction was applied or rejected. The watch shows which.
     case transacted
@@ -44,6 +45,7 @@ struct EtcdSession: Sendable {
     private struct Lease {
         var id: Int64
         var until: Instant
+        var grantedAt: UInt64
         /// It only remains to be revoked.
         var isGivenUp = false
     }
@@ -99,7 +101,7 @@ struct EtcdSession: Sendable {
         view.confirmedRound = self.confirmedRound
         view.endpoint = self.watchedRevision == nil ? nil : self.endpoint
         if let lease = self.lease, let mirror = self.mirror, self.holdsLeaderKey {
-            view.lease = EtcdView.Lease(revision: UInt64(clamping: mirror.revisions.leader), until: lease.until)
+            view.lease = EtcdView.Lease(revision: UInt64(clamping: mirror.revisions.leader), until: lease.until, grantedAt: lease.grantedAt)
         }
         if self.failures > self.endpoints.count {
             let reasons = self.endpoints.compactMap { endpoint in self.reasons[endpoint].map { "\(endpoint): \($0)" } }
@@ -182,7 +184,8 @@ struct EtcdSession: Sendable {
             guard !mirror.isUnreadable else { return self.failed(Self.unreadable, now: now) }
             self.mirror = mirror
             self.phase = .watching(after: revision)
-        case .granted(let id, let seconds): self.lease = Lease(id: id, until: Self.end(ofLease: seconds, from: sentAt))
+        case .granted(let id, let seconds, let wallClock):
+            self.lease = Lease(id: id, until: Self.end(ofLease: seconds, from: sentAt), grantedAt: wallClock)
         case .revoked: self.lease = nil
         case .transacted: self.recovered()
         }

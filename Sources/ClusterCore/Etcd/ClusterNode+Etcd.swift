@@ -11,7 +11,16 @@ extension ClusterNode {
     }
 
     /// Why this server cannot use etcd; nil if it can.
-    var etcdProblem: String? { self.etcd.view?.problem ?? self.prefixState.problem }
+    var etcdProblem: String? { self.connectionProblem ?? self.prefixState.problem }
+
+    private var connectionProblem: String? {
+        guard let view = self.etcd.view else { return nil }
+        return view.problem ?? (view.endpoint == nil ? "etcd is unavailable (connecting)" : nil)
+    }
+
+    private var otherServers: [ServerName] {
+        self.assignments.state.voters.voters.map(\.name).filter { $0 != self.configuration.name }
+    }
 
     private var holdsLeaderKey: Bool { self.assignments.leading?.engine == .etcd }
 
@@ -24,7 +33,7 @@ extension ClusterNode {
         if self.holdsLeaderKey {
             self.keepLeading(now, &rng)
         } else if let lease = self.etcd.lease, self.mayLead(now) {
-            let (term, cluster) = (self.etcd.term(for: lease), WireID.random(using: &rng))
+            let (term, cluster) = (self.etcd.term(for: lease, servers: self.otherServers), WireID.random(using: &rng))
             self.drains = DrainTurn(from: now + self.configuration.electionTimeout)
             self.perform(self.assignments.wonLease(term: term, cluster: cluster, self.context, now: now), now, &rng)
         }
@@ -56,9 +65,10 @@ extension ClusterNode {
         // If etcd has lost what this leader wrote, the first write of the next term puts it back.
         let head = self.etcd.view?.contents?.head
         let isIntact = head?.isComplete == true && head?.position == self.assignments.position
-        guard self.engine == .etcd, self.etcd.lease != nil, isIntact || self.assignments.leading?.proposal != nil else {
-            return self.resign(to: nil, now)
-        }
+        let isInMinority = self.otherServers.count { !self.isReachable($0) } * 2 > self.otherServers.count + 1
+        guard self.engine == .etcd, self.etcd.lease != nil, isIntact || self.assignments.leading?.proposal != nil,
+            !self.etcd.isIsolated(isInMinority: isInMinority, now: now)
+        else { return self.resign(to: nil, now) }
         guard let round = self.etcd.view?.confirmedRound, round > self.assignments.leading?.confirmedRound ?? 0 else { return }
         self.perform(self.assignments.confirmed(round: round, self.context, now: now), now, &rng)
     }
@@ -74,9 +84,8 @@ extension ClusterNode {
         let isRequested = self.bootstrap != nil && state.isReplaceable
         let isOwn = state == .usable && self.assignments.state.cluster != nil
         guard isOwn || isRequested || (state == .empty && self.areAllPeersNew) else { return false }
-        let servers = self.assignments.state.voters.voters.map(\.name).filter { $0 != self.configuration.name }
         return self.configuration.mutation(.leadAlone)
-            || self.etcd.mayCampaign(as: self.configuration.name, at: self.assignments.position, servers: servers, now: now)
+            || self.etcd.mayCampaign(as: self.configuration.name, at: self.assignments.position, servers: self.otherServers, now: now)
     }
 
     /// An empty prefix may be a mistyped one, so a cluster is bootstrapped there only if no configured peer has one already.
@@ -97,14 +106,14 @@ extension ClusterNode {
 
     /// Why an operator's `cluster init` must not write this server's copy to etcd; nil if it may.
     var obstacleToSeeding: String? {
-        if let problem = self.etcd.view?.problem { return problem }
+        if let problem = self.connectionProblem { return problem }
         guard self.prefixState.isReplaceable else { return self.prefixState.problem ?? "etcd already holds this cluster" }
         let user = self.etcd.reports.fresh.filter { $0.value.etcdProblem == nil }.keys.min()
         return user.map { "\($0) finds this cluster in etcd: give this server the same server.cluster.etcd" }
     }
 
     var reasonForNoEtcdLeader: String {
-        if let problem = self.etcd.view?.problem { return problem }
+        if let problem = self.connectionProblem { return problem }
         let state = self.prefixState
         if state == .empty, self.assignments.state.cluster == nil {
             return "start all peers with cluster.engine: etcd, or run gotunnelctl cluster init"

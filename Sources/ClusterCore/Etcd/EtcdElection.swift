@@ -16,6 +16,11 @@ struct EtcdElection: Sendable {
     /// After giving up the key, a server leaves it to the others for a moment.
     private var pause: (until: Instant, successor: ServerName?)?
 
+    /// The peers that have reported since this server started, or since etcd last failed it.
+    private var heard: Set<ServerName> = []
+    /// When this leader was last linked with at least half of the servers; nil if it has not been in its term.
+    private var connectedAt: Instant?
+
     init(timing: EtcdTiming, now: Instant) {
         self.timing = timing
         self.startedAt = now
@@ -27,8 +32,13 @@ struct EtcdElection: Sendable {
 
     /// The term of a leader: the revision of its key. Revisions go back when a snapshot is restored, and know nothing of Raft's
     /// terms, so the term is raised above all earlier ones where necessary.
-    func term(for lease: EtcdView.Lease) -> UInt64 {
-        max(lease.revision, self.highestTerm + 1, (self.view?.contents?.head?.position.ballot.term ?? 0) + 1)
+    ///
+    /// If etcd was restored while this server was not watching, only the other servers know the latest term. When one of them
+    /// cannot be asked, the time of day serves as a term that is higher than any it can have.
+    /// - Parameter servers: the other servers.
+    func term(for lease: EtcdView.Lease, servers: [ServerName]) -> UInt64 {
+        let known = max(self.highestTerm, self.view?.contents?.head?.position.ballot.term ?? 0)
+        return max(lease.revision, known + 1, self.heard.isSuperset(of: servers) ? 0 : lease.grantedAt)
     }
 
     /// Whether the peers give this server no reason to stand back.
@@ -44,13 +54,23 @@ struct EtcdElection: Sendable {
             && reports.values.allSatisfy { $0.role == .follower || $0.role == .yielding(to: name) }
     }
 
+    /// Whether a leader should let the others try: it can keep its lease while it is cut off from them, but they could not ask
+    /// it for anything. If they are down instead, it is elected again and then stays.
+    mutating func isIsolated(isInMinority: Bool, now: Instant) -> Bool {
+        if !isInMinority { self.connectedAt = now }
+        return self.connectedAt.map { now >= $0 + self.timing.reportLifetime } ?? false
+    }
+
     mutating func resign(to successor: ServerName?, now: Instant) {
         self.view?.lease = nil
-        self.pause = (now + (successor == nil ? self.timing.interval : self.timing.requestTimeout), successor)
+        self.connectedAt = nil
+        self.pause = (now + self.timing.requestTimeout, successor)
     }
 
     mutating func expire(now: Instant) {
         self.reports.expire(now: now)
+        if self.view?.problem != nil { self.heard = [] }
+        self.heard.formUnion(self.reports.fresh.keys)
         if let lease = self.lease, lease.until <= now { self.view?.lease = nil }
         if let pause = self.pause, pause.until <= now { self.pause = nil }
     }

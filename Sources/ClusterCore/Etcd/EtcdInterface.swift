@@ -62,8 +62,11 @@ package struct EtcdView: Equatable, Sendable {
         package var revision: UInt64
         /// Safely before etcd could delete the key.
         package var until: Instant
+        /// In milliseconds since 1970.
+        package var grantedAt: UInt64
 
-        package init(revision: UInt64, until: Instant) {
+        package init(revision: UInt64, until: Instant, grantedAt: UInt64) {
+            self.grantedAt = grantedAt
             self.revision = revision
             self.until = until
         }
