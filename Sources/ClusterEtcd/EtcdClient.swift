@@ -1,8 +1,7 @@
 import AsyncHTTPClient
-import Foundation
+import FoundationEssentials
 import NIOCore
 import NIOHTTP1
-import Support
 import Synchronization
 
 /// etcd's v3 API through its JSON gateway, for the keys under one prefix.
@@ -75,7 +74,8 @@ final class EtcdClient: Sendable {
             return .listed((keys.kvs ?? []).compactMap { self.change($0) }, revision: keys.header.revision?.value ?? 0)
         case .grantLease(let seconds):
             let lease: Gateway.Lease = try await self.post("lease/grant", ["TTL": Gateway.Number(seconds)], endpoint)
-            return .granted(lease: lease.id.value, seconds: lease.seconds?.value ?? 0, wallClock: WallClock.milliseconds)
+            let now = UInt64(max(0, Date().timeIntervalSince1970) * 1_000)
+            return .granted(lease: lease.id.value, seconds: lease.seconds?.value ?? 0, wallClock: now)
         case .revokeLease(let id):
             do {
                 let _: Gateway.Acknowledgement = try await self.post("lease/revoke", ["ID": Gateway.Number(id)], endpoint)
@@ -128,7 +128,10 @@ final class EtcdClient: Sendable {
 
     private var headers: HTTPHeaders {
         // With `hasleader`, a member that has lost the quorum fails calls and watches instead of holding them.
-        var headers: HTTPHeaders = ["Content-Type": "application/json", "Grpc-Metadata-Hasleader": "true"]
+        // Without `Accept`, etcd takes a request that has no token to come from the user named in its own certificate.
+        var headers: HTTPHeaders = [
+            "Accept": "application/json", "Content-Type": "application/json", "Grpc-Metadata-Hasleader": "true",
+        ]
         if let token = self.token.withLock({ $0 }) { headers.add(name: "Authorization", value: token) }
         return headers
     }

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// The JSON form of etcd's v3 API. Bytes are base64, 64-bit numbers are strings, and fields with default values are left out.
 enum Gateway {
