@@ -36,7 +36,7 @@ enum ServerAccount {
         metadata: {name: gotunnel, namespace: kube-system}
         automountServiceAccountToken: false
         ---
-        # Kubernetes fills in a token that is valid until this Secret is deleted.
+        # Kubernetes fills in a token that does not expire. To revoke it for good, delete the ServiceAccount too.
         apiVersion: v1
         kind: Secret
         type: kubernetes.io/service-account-token

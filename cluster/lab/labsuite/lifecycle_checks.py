@@ -120,7 +120,7 @@ def _wait_for_cluster_view(host: str) -> None:
 
 def credential_rotation(lab: Lab) -> None:
     """The token is revoked and the CA bundle grows, as in the first half of a CA rotation."""
-    kubectl("-n", "kube-system", "delete", "secret", "gotunnel-token")
+    kubectl("-n", "kube-system", "delete", "secret/gotunnel-token", "serviceaccount/gotunnel")
     authorities = host_path("c1", "/etc/kubernetes/pki/ca.crt").read_text() + probes.certificate()
     bundle = base64.b64encode(authorities.encode()).decode()
     for host in lab.controllers:
@@ -129,7 +129,8 @@ def credential_rotation(lab: Lab) -> None:
         shell(host, f"kubectl config set clusters.kubernetes.certificate-authority-data {bundle}")
         run(host, "gotunnelctl", "kubernetes-sync", "--yes")
         kubeconfig = host_path(host, KUBECONFIG).read_text()
-        expect(bundle in kubeconfig and old_token not in kubeconfig, f"{host} has kept the old CA or token")
+        expect(bundle in kubeconfig, f"{host} has kept the old CA")
+        expect(old_token not in kubeconfig, f"{host} has kept the old token")
         expect(tunnel.pid(host) != server, f"the server of {host} was not restarted")
         expect(manual.apiserver_command_line(host) == apiserver, f"the apiserver of {host} was restarted")
         _wait_for_cluster_view(host)

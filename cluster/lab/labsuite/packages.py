@@ -6,13 +6,10 @@ from pathlib import Path
 
 from .lab import DIRECTORY, SOURCES, expect
 
-PROGRAMS = ("gotunnel-server", "gotunnel-client", "gotunnelctl")
-
 
 def programs_directory() -> Path:
     directory = Path(os.environ.get("GOTUNNEL_PROGRAMS", SOURCES / "bin")).resolve()
-    for program in PROGRAMS:
-        expect((directory / program).is_file(), f"{directory / program} is missing; run: make build")
+    expect((directory / "gotunnelctl").is_file(), f"{directory}/gotunnelctl is missing; run: make build")
     return directory
 
 
