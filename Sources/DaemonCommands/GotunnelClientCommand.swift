@@ -12,7 +12,7 @@ package struct GotunnelClientCommand: AsyncParsableCommand {
         commandName: "gotunnel-client",
         abstract: "Connects to tunnel servers, forwards to their services, exposes local ports.",
         discussion: """
-            Without --config the configuration is $GOTUNNEL_CONFIG, ./config.yaml or
+            Without --config the configuration is $GOTUNNEL_CONFIG, ./config.yaml or \
             /etc/gotunnel/config.yaml, whichever exists first.
 
             SIGHUP reloads the configuration, SIGTERM stops.

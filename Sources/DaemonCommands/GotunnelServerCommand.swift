@@ -12,7 +12,7 @@ package struct GotunnelServerCommand: AsyncParsableCommand {
         commandName: "gotunnel-server",
         abstract: "Accepts tunnel clients and offers them services on this network.",
         discussion: """
-            Without --config the configuration is $GOTUNNEL_CONFIG, ./config.yaml or
+            Without --config the configuration is $GOTUNNEL_CONFIG, ./config.yaml or \
             /etc/gotunnel/config.yaml, whichever exists first.
 
             SIGHUP reloads the configuration, SIGTERM drains and stops.
