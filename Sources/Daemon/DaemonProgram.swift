@@ -136,7 +136,9 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             let daemon = try await self.make(loaded, configEnvironment, inheritedState, logger)
             // Bound last, so that a daemon that fails to start leaves no socket. After a handoff, a failure here is not worth
             // dropping the inherited connections.
-            let sockets = try AdminSockets(loaded.settings.admin, inherited: inheritedState.sockets) { error in
+            let sockets = try AdminSockets(
+                loaded.settings.admin, inherited: inheritedState.sockets, runsReadOnly: Settings.runsReadOnly, logger: logger
+            ) { error in
                 guard inheritedState.handoff != nil else { throw error }
                 logger.error(
                     "admin API cannot listen; fix the cause and restart the service", metadata: ["reason": "\(error)"])

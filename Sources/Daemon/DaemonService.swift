@@ -45,10 +45,17 @@ package protocol DaemonSettings: Sendable {
     var admin: AdminSettings { get }
     var congestionControl: String { get }
     var listeners: [ListenCheck.Listener] { get }
+    /// Whether the daemon can run without any writable file system.
+    static var runsReadOnly: Bool { get }
 }
 
-extension ServerSettings: DaemonSettings {}
-extension ClientSettings: DaemonSettings {}
+extension ServerSettings: DaemonSettings {
+    package static var runsReadOnly: Bool { false }
+}
+
+extension ClientSettings: DaemonSettings {
+    package static var runsReadOnly: Bool { true }
+}
 
 extension Settings.LogLevel {
     package var loggerLevel: Logger.Level { Logger.Level(rawValue: self.rawValue) ?? .info }

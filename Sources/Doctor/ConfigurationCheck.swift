@@ -50,7 +50,8 @@ package struct ConfigurationCheck: Sendable {
         do {
             try files()
             // The default directory is created by systemd, or depends on where the daemon is started.
-            if state != self.environment.stateDirectory(for: role) { try StateFile.tryWriting(into: state) }
+            let isInMemory = role == .client && StateFile.isReadOnly(state)
+            if !isInMemory, state != self.environment.stateDirectory(for: role) { try StateFile.tryWriting(into: state) }
         } catch let problem as IdentityProblem where problem.kind == .system && self.environment.userID != 0 {
             // The service may run as another user, whose state this user cannot read.
             let (file, reason) = (PrintableText.clean(self.path), PrintableText.clean(problem.description))

@@ -93,6 +93,13 @@ package struct StateFile: Sendable {
         unlink(path)
     }
 
+    /// Whether `path` is on a read-only file system, or would be if it existed.
+    package static func isReadOnly(_ path: String) -> Bool {
+        var status = statvfs()
+        if statvfs(path, &status) == 0 { return status.f_flag & UInt(ST_RDONLY) != 0 }
+        return errno == ENOENT && parent(of: path) != path && isReadOnly(parent(of: path))
+    }
+
     /// Creates the directory and any missing parents with mode 0700.
     package static func makeDirectory(_ path: String) throws(IdentityProblem) {
         if mkdir(path, 0o700) == 0 || errno == EEXIST { return }

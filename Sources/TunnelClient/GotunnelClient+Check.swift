@@ -10,6 +10,7 @@ extension GotunnelClient {
     /// safe as a preflight check beside a running client.
     package static func checkStart(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
         _ = try ClientCredentials.Proof(settings, configEnvironment)
+        if StateFile.isReadOnly(settings.stateDirectory) { return }
         // Once it has an installation id, a client needs no free disk space.
         guard try InstallationID.load(directory: settings.stateDirectory) == nil else {
             return try StateLock.tryOpening(directory: settings.stateDirectory)

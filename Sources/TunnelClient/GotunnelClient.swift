@@ -28,7 +28,9 @@ package final class GotunnelClient: Service {
     private let group: MultiThreadedEventLoopGroup
     private let worker: NIOLoopBound<ClientWorker>
     private let party: LocalParty
-    private let lock: StateLock
+    private let state: ClientState
+    /// The credentials in use, to tell a reload what has changed.
+    private let proof: Mutex<ClientCredentials.Proof>
     private let inherited: InheritedState?
     private let ending = AsyncStream.makeStream(of: String.self)
     private let draining = Atomic<Bool>(false)
@@ -44,16 +46,11 @@ package final class GotunnelClient: Service {
         logger: Logger
     ) async throws -> GotunnelClient {
         let settings = loaded.settings
-        guard let lock = try StateLock.acquire(directory: settings.stateDirectory) else {
-            throw StartupError(
-                "client.state_dir: another process uses \(settings.stateDirectory); stop it, or give each its own state_dir",
-                .temporary)
-        }
         var rng = SystemRandomNumberGenerator()
-        let installation = try InstallationID.loadOrCreate(directory: settings.stateDirectory, using: &rng)
         let instance = inheritedState?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
+        let state = try ClientState(directory: settings.stateDirectory, instance: instance, logger: logger)
         let party = LocalParty(
-            role: .client, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
+            role: .client, name: settings.name, installation: state.installation, instance: instance,
             software: "gotunnel/\(Version.current)")
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
@@ -62,7 +59,6 @@ package final class GotunnelClient: Service {
         let exposures = ExposureRegistry(logger: logger)
         exposures.apply(settings.exposures)
         let counts = LinkCounts()
-        let servers = LearnedServersFile(directory: settings.stateDirectory)
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
         let worker = try await loop.submit {
             let dialer = proof.dialer(settings, party: party, eventLoop: loop)
@@ -70,7 +66,7 @@ package final class GotunnelClient: Service {
                 eventLoop: loop, budget: budget, metrics: metrics, isHedging: !Faults.isOn(.hedgingOff))
             LoopLag.watch(environment)
             let worker = ClientWorker(
-                settings: settings, dialer: dialer, servers: servers, exposures: exposures, environment: environment,
+                settings: settings, dialer: dialer, servers: state.servers, exposures: exposures, environment: environment,
                 counts: counts, inherited: inheritedState?.sockets, logger: logger)
             return NIOLoopBound(worker, eventLoop: loop)
         }.get()
@@ -79,17 +75,18 @@ package final class GotunnelClient: Service {
         }
         return GotunnelClient(
             loaded: loaded, configEnvironment: configEnvironment, logger: logger, group: group, worker: worker, party: party,
-            certificates: CertificateWatch(proof.expiries, logger: logger), exposures: exposures, links: counts, budget: budget,
-            totals: metrics.totals, lock: lock, inherited: inheritedState)
+            proof: proof, exposures: exposures, links: counts, budget: budget,
+            totals: metrics.totals, state: state, inherited: inheritedState)
     }
 
     private init(
         loaded: LoadedSettings<ClientSettings>, configEnvironment: ConfigEnvironment, logger: Logger,
         group: MultiThreadedEventLoopGroup,
-        worker: NIOLoopBound<ClientWorker>, party: LocalParty, certificates: CertificateWatch, exposures: ExposureRegistry,
-        links: LinkCounts, budget: MemoryBudget, totals: TransportTotals, lock: StateLock, inherited: InheritedState?
+        worker: NIOLoopBound<ClientWorker>, party: LocalParty, proof: ClientCredentials.Proof, exposures: ExposureRegistry,
+        links: LinkCounts, budget: MemoryBudget, totals: TransportTotals, state: ClientState, inherited: InheritedState?
     ) {
-        self.certificates = certificates
+        self.certificates = CertificateWatch(proof.expiries, logger: logger)
+        self.proof = Mutex(proof)
         self.inherited = inherited
         self.settings = Mutex(loaded.settings)
         self.configuration = loaded.path
@@ -102,13 +99,14 @@ package final class GotunnelClient: Service {
         self.links = links
         self.budget = budget
         self.totals = totals
-        self.lock = lock
+        self.state = state
     }
 
     /// The handoff from the previous process, if any.
     var handoff: IncomingHandoff? { self.inherited?.handoff }
     var name: String { self.party.name }
     var instance: WireID { self.party.instance }
+    var keepsStateInMemory: Bool { self.state.isInMemory }
     var log: Logger { self.logger }
     /// True once the forwards are listening.
     var isRunning: Bool { self.running.load(ordering: .relaxed) }
@@ -172,8 +170,7 @@ package final class GotunnelClient: Service {
 
     /// The servers that earlier runs learned. The file is only a cache, so an unusable one is not fatal.
     private func loadLearnedServers() -> [LearnedServers] {
-        let directory = self.settings.withLock { $0.stateDirectory }
-        let (learned, problem) = LearnedServersFile(directory: directory).load(at: Timestamp.now().wholeSeconds)
+        guard let (learned, problem) = self.state.servers?.load(at: Timestamp.now().wholeSeconds) else { return [] }
         if let problem { self.logger.warning("cannot load the learned servers", metadata: ["reason": "\(problem)"]) }
         return learned
     }
@@ -221,9 +218,7 @@ package final class GotunnelClient: Service {
         var change = SettingsChange.between(old, loaded.settings)
         let settings = loaded.settings.keeping(old)
         let proof = try ClientCredentials.Proof(settings, self.configEnvironment)
-        if try await self.onLoop({ $0.links.dialer.trust?.version.authorities }) != proof.trust?.version.authorities {
-            change.addContents(of: ["client.tls.ca"])
-        }
+        change.addContents(of: proof.changedKeys(since: self.proof.withLock { $0 }))
         let (party, worker) = (self.party, self.worker)
         let problems = try await worker.eventLoop.flatSubmit {
             worker.value.links.apply(settings, dialer: proof.dialer(settings, party: party, eventLoop: worker.eventLoop))
@@ -231,6 +226,7 @@ package final class GotunnelClient: Service {
             return worker.value.forwards.apply(settings.forwards)
         }.get()
         self.settings.withLock { $0 = settings }
+        self.proof.withLock { $0 = proof }
         self.exposures.apply(settings.exposures)
         self.prefetchTargets()
         self.budget.setLimit(settings.memoryBudget)

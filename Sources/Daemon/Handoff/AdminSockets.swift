@@ -1,4 +1,6 @@
 import AdminServer
+import Identity
+import Logging
 import NIOCore
 import Settings
 import TunnelTransport
@@ -8,9 +10,22 @@ struct AdminSockets: Sendable {
     private(set) var listeners: [AdminListener] = []
     private var roles: [(role: SocketRole, isActivated: Bool)] = []
 
-    /// - Parameter onFailure: called when a listener cannot be opened; rethrow to fail, or return to continue without it.
-    init(_ settings: AdminSettings, inherited: InheritedSockets, onFailure: (any Error) throws -> Void) throws {
-        do { try self.open(settings.socket, inherited) } catch { try onFailure(error) }
+    /// - Parameters:
+    ///   - runsReadOnly: do without the Unix socket if its file system is read-only.
+    ///   - onFailure: called when a listener cannot be opened; rethrow to fail, or return to continue without it.
+    init(
+        _ settings: AdminSettings, inherited: InheritedSockets, runsReadOnly: Bool, logger: Logger,
+        onFailure: (any Error) throws -> Void
+    ) throws {
+        do {
+            try self.open(settings.socket, inherited)
+        } catch _ where runsReadOnly && StateFile.isReadOnly(settings.socket) {
+            logger.warning(
+                "admin.socket is on a read-only file system: gotunnelctl cannot reach this process",
+                metadata: ["socket": "\(settings.socket)", "mend": "mount a tmpfs or an emptyDir at the socket's directory"])
+        } catch {
+            try onFailure(error)
+        }
         guard let address = settings.address else { return }
         do { try self.open(address, inherited) } catch { try onFailure(error) }
     }

@@ -15,13 +15,27 @@ enum ClientCredentials {
         let expiries: [CertificateExpiry]
         /// Verifies server certificates; nil with a token.
         let trust: CertificateTrust?
+        /// Its own chain as PEM text; nil with a token.
+        private let certificate: String?
         private let tls: TLSContext
         private let credential: DialerCredential
         private let pins: CertificatePins
 
         init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
-            (self.tls, self.credential, self.expiries, self.trust) = try ClientCredentials.load(settings, configEnvironment)
+            (self.tls, self.credential, self.expiries, self.trust, self.certificate) = try ClientCredentials.load(
+                settings, configEnvironment)
+        }
+
+        /// The configuration keys whose files have other contents than those that `old` was loaded from.
+        func changedKeys(since old: Proof) -> [String] {
+            var keys: [String] = []
+            if case .token(let key) = self.credential, case .token(let oldKey) = old.credential, key != oldKey {
+                keys.append("client.token")
+            }
+            if self.certificate != old.certificate { keys.append("client.tls.certificate") }
+            if self.trust?.version.authorities != old.trust?.version.authorities { keys.append("client.tls.ca") }
+            return keys
         }
 
         func requestLink(name: String) -> RequestLink {
@@ -39,7 +53,7 @@ enum ClientCredentials {
 
     private static func load(
         _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment
-    ) throws -> (TLSContext, DialerCredential, [CertificateExpiry], CertificateTrust?) {
+    ) throws -> (TLSContext, DialerCredential, [CertificateExpiry], CertificateTrust?, certificate: String?) {
         if let files = settings.tls {
             let certificate = try ServerCertificate.load(
                 certificate: files.certificate, key: files.key, credentials: configEnvironment.credentialsDirectory)
@@ -48,7 +62,7 @@ enum ClientCredentials {
             }
             let trust = try CertificateTrust(authority, rules: files.rules, own: certificate)
             let expiries = [certificate.expiry, trust.expiry].compactMap(\.self)
-            return (try self.context(settings, certificate, trust), .certificate, expiries, trust)
+            return (try self.context(settings, certificate, trust), .certificate, expiries, trust, certificate.certificatePEM)
         }
         guard let source = settings.token else {
             throw StartupError("client.token_file: no token is configured; write token_file or tls", .configuration)
@@ -56,7 +70,7 @@ enum ClientCredentials {
         let token = try StartupError.naming("client.\(source.key)") {
             try Token(try source.read(in: configEnvironment).reveal(), allowWeak: settings.allowWeakToken)
         }
-        return (try self.context(settings, nil, nil), .token(AuthenticationKey(token, for: .clientToken)), [], nil)
+        return (try self.context(settings, nil, nil), .token(AuthenticationKey(token, for: .clientToken)), [], nil, nil)
     }
 
     private static func context(

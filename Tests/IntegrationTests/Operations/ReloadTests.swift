@@ -187,6 +187,15 @@ extension Integration {
             await echo.stop()
         }
 
+        /// The kubelet replaces the files of a rotated Secret in place.
+        @Test func aClientReportsNewContentsOfItsTokenFile() async throws {
+            try await TunnelPair.with { pair in
+                try pair.folder.write("token", pair.folder.read("token").prefix(13) + String(repeating: "0a1b2c3d", count: 8))
+                #expect(try await pair.clientAdmin.ctl("reload").output == "client.token: changed, applied\n")
+                #expect(try await pair.clientAdmin.ctl("reload").output == "nothing changed\n")
+            }
+        }
+
         /// A new CA needs a restart, so the tokens that it replaces stay valid until then and no client is locked out.
         @Test func anAuthorityInThePlaceOfTokensWaitsWithThem() async throws {
             let echo = try await TestServer.echo()
