@@ -39,6 +39,8 @@ package enum StatusText {
             process(status.process),
         ].joined(separator: "\n")
         text += "\n"
+        if let reason = status.backup { text += "backup: \(PrintableText.clean(reason))\n" }
+        if status.stateInMemory == true { text += "state in memory: state_dir is on a read-only file system\n" }
         if !status.links.isEmpty { text += "\n" + Tables.links(status.links).render(width: width) }
         if !status.forwards.isEmpty { text += "\n" + Tables.forwards(status.forwards).render(width: width) }
         if !status.exposures.isEmpty { text += "\n" + Tables.exposures(status.exposures).render(width: width) }

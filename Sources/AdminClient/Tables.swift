@@ -30,8 +30,9 @@ package enum Tables {
             .init("EXPOSURES"),
         ])
         for row in rows {
+            let link = row.linked ? row.backup == true ? "backup" : "up" : "waiting"
             table.add([
-                row.name, row.addr, row.linked ? "up" : "waiting", HumanText.duration(now.seconds(since: row.since)),
+                row.name, row.addr, link, HumanText.duration(now.seconds(since: row.since)),
                 HumanText.roundTrip(row.rttSeconds), "\(row.streams)", row.exposures.joined(separator: ","),
             ])
         }

@@ -18,15 +18,20 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var exposures: [ExposureStatus]
     package var process: ProcessStatus
     package var sessions: SessionTotals
+    /// Why its exposures and routes wait for another installation with the same name; left out if they do not.
+    package var backup: String?
+    /// True if `state_dir` is on a read-only file system; left out otherwise.
+    package var stateInMemory: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
+        case backup, stateInMemory
     }
 
     package init(
         name: String, version: String = Version.current, ready: Bool, reason: String? = nil, draining: Bool = false,
         links: [LinkStatus], streams: Int, forwards: [ForwardStatus], exposures: [ExposureStatus], process: ProcessStatus,
-        sessions: SessionTotals = SessionTotals()
+        sessions: SessionTotals = SessionTotals(), backup: String? = nil, stateInMemory: Bool? = nil
     ) {
         self.name = name
         self.version = version
@@ -39,6 +44,8 @@ package struct ClientStatus: Codable, Sendable, Equatable {
         self.exposures = exposures
         self.process = process
         self.sessions = sessions
+        self.backup = backup
+        self.stateInMemory = stateInMemory
     }
 }
 

@@ -26,10 +26,12 @@ package struct ClientRow: Codable, Sendable, Equatable {
     /// Stream bytes received from and sent to it.
     package var bytesIn: Int
     package var bytesOut: Int
+    /// True if this session does not hold the name, and so has no ports and routes; left out otherwise.
+    package var backup: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case name, instance, addr, servers, since, streams, exposures, version, linked, rttSeconds, resumes, replayBytes
-        case bytesIn, bytesOut
+        case bytesIn, bytesOut, backup
     }
 
     package init(

@@ -15,7 +15,11 @@ struct ClientAdmin: AdminSource {
     func readiness() async -> String? {
         if self.client.isDraining { return "stopping" }
         do {
-            return try await self.client.onLoop(\.links.problem).map { "no link to a server: \($0)" }
+            return try await self.client.onLoop { worker in
+                // A backup is ready, or a rolling update would never stop the holder. A node has no such successor.
+                worker.links.problem.map { "no link to a server: \($0)" }
+                    ?? (worker.links.settings.kubernetes == nil ? nil : worker.links.backupReason)
+            }
         } catch {
             return "stopping"
         }
@@ -23,10 +27,10 @@ struct ClientAdmin: AdminSource {
 
     func status() async throws -> DaemonStatus {
         let problem = await self.readiness()
-        let (links, forwards, sessions, servers) = try await self.client.onLoop { worker in
+        let (links, forwards, sessions, servers, backup) = try await self.client.onLoop { worker in
             (
                 worker.links.states.map(LinkStatus.init), Self.forwards(of: worker), worker.links.sessions,
-                worker.links.linkedServers
+                worker.links.linkedServers, worker.links.backupReason
             )
         }
         return .client(
@@ -43,7 +47,8 @@ struct ClientAdmin: AdminSource {
                     resumes: self.client.totals.resumes, resumedBytes: self.client.totals.resumedBytes,
                     replayBytes: sessions.reduce(0) { $0 + $1.replayBytes },
                     bytesIn: sessions.reduce(0) { $0 + Int(clamping: $1.bytesReceived) },
-                    bytesOut: sessions.reduce(0) { $0 + Int(clamping: $1.bytesSent) })))
+                    bytesOut: sessions.reduce(0) { $0 + Int(clamping: $1.bytesSent) }),
+                backup: backup, stateInMemory: self.client.keepsStateInMemory ? true : nil))
     }
 
     func clients() async throws -> [ClientRow] {

@@ -105,7 +105,9 @@ final class ClientWorker: ServerLinksDelegate {
 
     func sessionEnded(server: String) { self.exposures.forget(server: server) }
 
-    func registered(_ registered: Registered, by server: String) { self.exposures.answered(registered, by: server) }
+    func registered(_ registered: Registered, by server: String, isBackup: Bool) {
+        self.exposures.answered(registered, by: server, logsRefusals: !isBackup)
+    }
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         do throws(Refusal) {

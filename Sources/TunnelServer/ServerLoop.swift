@@ -103,6 +103,7 @@ final class ServerLoop {
     func startTimers() {
         let (eventLoop, loop) = (self.environment.eventLoop, NIOLoopBound(self, eventLoop: self.environment.eventLoop))
         eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
+            loop.value.sessions.tick()
             loop.value.relieveMemory()
             loop.value.resetAbandonedConnections()
         }

@@ -35,6 +35,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package static let node = FrameType(rawValue: 0x99)
     package static let dead = FrameType(rawValue: 0x9A)
     package static let elsewhere = FrameType(rawValue: 0x9B)
+    package static let backup = FrameType(rawValue: 0x9C)
 
     // The link (unsequenced, stream 0)
     package static let ack = FrameType(rawValue: 0x41)
@@ -60,7 +61,8 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         switch self {
         case .data, .request, .response: Limits.framePayload
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .gossip, .cluster: Limits.framePayload
-        case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move: Limits.streamControl
+        case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move, .backup:
+            Limits.streamControl
         case .ack, .ping, .pong, .close, .quickAck: Limits.unsequenced
         case .hello: Limits.hello
         case .proof, .welcome: Limits.handshakeReply
@@ -71,7 +73,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package var isKnown: Bool {
         switch self {
         case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset: true
-        case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .gossip, .cluster: true
+        case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .backup, .gossip, .cluster: true
         case .routes, .node, .dead, .elsewhere, .request, .response: true
         case .ack, .ping, .pong, .close, .quickAck, .hello, .proof, .welcome: true
         default: false

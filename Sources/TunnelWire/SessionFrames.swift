@@ -40,6 +40,25 @@ package struct ResumeWindow: WirePayload, Equatable {
     }
 }
 
+/// BACKUP: whether another installation holds the client's name, so that this session gets no ports and routes.
+package struct Backup: WirePayload, Equatable {
+    package static let frameType = FrameType.backup
+
+    /// Who holds the name, for display; nil once this session does.
+    package var reason: String?
+
+    package init(reason: String?) { self.reason = reason.map { WireText.clean($0) } }
+
+    package func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(UInt8(self.reason == nil ? 0 : 1))
+        if let reason = self.reason { buffer.writeWireText(reason) }
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        self.reason = try buffer.readWire(UInt8.self, "backup") != 0 ? try buffer.readWireText("reason") : nil
+    }
+}
+
 /// A decoded session control frame.
 package enum ControlMessage: Equatable, Sendable {
     case register(Register)
@@ -49,6 +68,7 @@ package enum ControlMessage: Equatable, Sendable {
     case resumeWindow(ResumeWindow)
     case peers(Peers)
     case move(Move)
+    case backup(Backup)
     case routes(RouteClaims)
     case node(NodeInfo)
     case dead(DeadServers)
@@ -67,6 +87,7 @@ package enum ControlMessage: Equatable, Sendable {
         case .resumeWindow: self = .resumeWindow(try ResumeWindow(reading: &payload))
         case .peers: self = .peers(try Peers(reading: &payload))
         case .move: self = .move(try Move(reading: &payload))
+        case .backup: self = .backup(try Backup(reading: &payload))
         case .routes: self = .routes(try RouteClaims(reading: &payload))
         case .node: self = .node(try NodeInfo(reading: &payload))
         case .dead: self = .dead(try DeadServers(reading: &payload))
@@ -87,6 +108,7 @@ package enum ControlMessage: Equatable, Sendable {
         case .resumeWindow(let message): message.frame()
         case .peers(let message): message.frame()
         case .move(let message): message.frame()
+        case .backup(let message): message.frame()
         case .routes(let message): message.frame()
         case .node(let message): message.frame()
         case .dead(let message): message.frame()

@@ -14,6 +14,8 @@ import TunnelWire
             ),
             (.dead(DeadServers(["c2"])), 0x9A, "0001 02 6332"),
             (.elsewhere(HealthyElsewhere(["s"])), 0x9B, "0001 01 73"),
+            (.backup(Backup(reason: "b")), 0x9C, "01 01 62"),
+            (.backup(Backup(reason: nil)), 0x9C, "00"),
         ]
         for (message, type, payload) in messages {
             #expect(Array(message.frame().readableBytesView) == rawFrame(type, hex(payload)))

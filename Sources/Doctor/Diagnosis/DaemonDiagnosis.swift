@@ -79,6 +79,10 @@ enum DaemonDiagnosis {
     }
 
     private static func services(of status: ClientStatus) -> [Finding] {
+        if let reason = status.backup {
+            let remedy = "unless this is a rolling update or a second replica, give each machine its own client.name"
+            return [Finding(.services, .fault, "this client is a backup: \(reason)", remedy: remedy)]
+        }
         guard status.ready else { return [Finding(.services, .skipped, "the client has no link")] }
         let forwards = status.forwards.filter { !$0.healthy }.map { forward in
             Finding(

@@ -41,6 +41,8 @@ final class ServerConnection {
     var path: PathID?
     /// The services that the server announced; nil until it has.
     var announced: Services?
+    /// Why the server treats this session as a backup; nil if it does not.
+    var backupReason: String?
     /// The server's latest report on the Kubernetes cluster and on its dead peers.
     var nodeInfo: NodeInfo?
     var reportedDead: Set<String>?
@@ -203,7 +205,7 @@ final class ServerConnection {
         driver.delegate = self
         self.driver = driver
         self.ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
-        self.announced = nil
+        (self.announced, self.backupReason) = (nil, nil)
         self.linkIsUp(dialed, "connected to server")
         // Before attaching the link: the server's announcements may have arrived together with its WELCOME.
         self.owner?.connection(self, began: driver)

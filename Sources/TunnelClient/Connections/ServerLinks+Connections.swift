@@ -43,6 +43,8 @@ extension ServerLinks: ServerConnectionOwner {
         self.failures[connection.endpoint] = nil
         self.plan.sessionBegan(
             connection.endpoint, server: peer.installation, name: peer.name, now: self.now, using: &self.rng)
+        // A client that is stopping must not take its name back from a backup.
+        if let deadline = self.drainDeadline { session.drain(deadline: deadline, reason: "the client is stopping") }
         self.delegate?.sessionBegan(session)
         self.sendClaims(to: connection)
         let path = self.opener.began(session, rank: self.rng.next())

@@ -20,7 +20,9 @@ extension ServerLinks {
             connection.announced = services
             self.opener.offers(path, services)
             self.reviewUse(of: connection)
-        case .registered(let registered): self.delegate?.registered(registered, by: peer.name)
+        case .registered(let registered):
+            self.delegate?.registered(registered, by: peer.name, isBackup: connection.backupReason != nil)
+        case .backup(let backup): self.note(backup, on: connection)
         case .goAway(let goAway): self.drains(connection, goAway)
         case .peers(let peers): self.learn(peers, from: peer)
         case .move(let move): self.asked(move)
@@ -32,6 +34,23 @@ extension ServerLinks {
             self.endSessionsOfDeadServers()
         case .register, .routes, .elsewhere, .resumeWindow, .gossip: break
         }
+    }
+
+    private func note(_ backup: Backup, on connection: ServerConnection) {
+        defer { connection.backupReason = backup.reason }
+        let server = connection.peer?.name ?? ""
+        guard (backup.reason == nil) != (connection.backupReason == nil),
+            self.backupLog.admit(kind: backup.reason == nil ? "holder" : "backup", source: server) != nil
+        else { return }
+        guard let reason = backup.reason else {
+            return self.logger.notice("this client has taken over its name", metadata: ["server": "\(server)"])
+        }
+        self.logger.warning(
+            "this client is a backup: its exposures and routes wait until the other installation stops",
+            metadata: [
+                "server": "\(server)", "reason": "\(reason)",
+                "mend": "unless this is a rolling update or a second replica, give each machine its own name",
+            ])
     }
 
     private func drains(_ connection: ServerConnection, _ goAway: GoAway) {

@@ -22,6 +22,12 @@ extension ServerLinks {
     /// The names of the connected servers.
     var linkedServers: [String] { self.connections.filter(\.isUp).compactMap(\.peer?.name).sorted() }
 
+    /// Why this client is a backup; nil if it has no link, or holds its name on some server.
+    var backupReason: String? {
+        let reasons = self.connections.filter(\.isUp).map(\.backupReason)
+        return reasons.contains(nil) ? nil : reasons.first ?? nil
+    }
+
     /// Why no link is up; nil when one is.
     var problem: String? {
         guard !self.connections.contains(where: \.isUp) else { return nil }
@@ -47,7 +53,7 @@ extension ServerLinks {
             reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
         guard connection.isUp, let path = connection.path, let session = connection.session?.snapshot() else { return state }
         state.roundTrip = session.roundTrip
-        state.reason = session.isPeerDraining ? "the server is draining" : nil
+        state.reason = session.isPeerDraining ? "the server is draining" : connection.backupReason
         if session.isSuspect || self.opener.isSuspect(path) {
             state.state = .suspect
             state.reason = session.isSuspect ? "two heartbeats went unanswered" : "stream opens went unanswered"

@@ -13,7 +13,7 @@ protocol ServerLinksDelegate: AnyObject {
     /// A new session. Anything sent now reaches the server first.
     func sessionBegan(_ session: SessionDriver)
     func sessionEnded(server: String)
-    func registered(_ registered: Registered, by server: String)
+    func registered(_ registered: Registered, by server: String, isBackup: Bool)
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open)
     /// - Parameters:
     ///   - cluster: the apiserver's addresses and this node's podCIDRs; nil until a server reports them.
@@ -56,9 +56,12 @@ final class ServerLinks {
     private static let upkeepInterval = TimeAmount.hours(1)
     private var isPlanning = false
     private(set) var isStopped = false
+    /// The time that streams get to finish; nil unless the client is draining.
+    private(set) var drainDeadline: Duration?
     private let failureLog = OncePer(interval: .seconds(60))
     /// Rate-limited, because a server could send thousands of drain notices.
     let drainLog = OncePer(interval: .seconds(1))
+    let backupLog = OncePer(interval: .seconds(1))
     let moveLog = OncePer(interval: .seconds(10))
     private var savePause: Scheduled<Void>?
     private var isSaveDue = false
@@ -127,6 +130,7 @@ final class ServerLinks {
 
     /// Stops accepting new streams from servers.
     func drain(deadline: Duration) {
+        self.drainDeadline = deadline
         for connection in self.connections { connection.session?.drain(deadline: deadline, reason: "the client is stopping") }
     }
 

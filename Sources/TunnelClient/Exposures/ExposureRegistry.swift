@@ -86,14 +86,14 @@ final class ExposureRegistry: Sendable {
     func thaw(version: UInt64) { self.state.withLock { $0.version = max($0.version, version) } }
 
     /// Records a server's response to a registration.
-    func answered(_ registered: Registered, by server: String) {
+    func answered(_ registered: Registered, by server: String, logsRefusals: Bool) {
         for result in registered.results {
             let isNew = self.state.withLock { state in
                 if let port = result.mappedPort, result.problem == nil { state.entries[result.name]?.chosenPort = Int(port) }
                 defer { state.entries[result.name]?.problems[server] = result.problem }
                 return state.entries[result.name].map { $0.problems[server] != result.problem } ?? false
             }
-            guard isNew, let problem = result.problem,
+            guard isNew, logsRefusals, let problem = result.problem,
                 self.refusalLog.admit(kind: result.name, source: server) != nil
             else { continue }
             let isPending = problem == ExposureResult.awaitsPort

@@ -78,8 +78,8 @@ enum ClusterExposures {
         let own = await loops.map { loop in
             loop.sessions.all.flatMap { session in
                 let isLinked = session.driver.isAttached
-                return session.registration.entries.map { entry in
-                    let problem = session.registration.problem(of: entry)
+                return (session.registration?.entries ?? []).map { entry in
+                    let problem = session.registration?.problem(of: entry)
                     return ExposureRow(
                         client: session.name, name: entry.declaration.name,
                         port: (entry.port ?? entry.declaration.mappedPort).map(Int.init),

@@ -46,7 +46,8 @@ struct ServerAdmin: AdminSource {
     }
 
     func clients() async throws -> [ClientRow] {
-        var rows = Dictionary(await self.rows().map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+        let own = await self.rows()
+        var rows = Dictionary(own.filter { $0.backup == nil }.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
         for (client, owners) in self.shared.directory.clientsElsewhere {
             let servers = owners.map(\.server)
             if let row = rows[client] {
@@ -55,7 +56,7 @@ struct ServerAdmin: AdminSource {
                 rows[client] = ClientRow(client, youngest.record, servers: servers)
             }
         }
-        return rows.values.sorted { $0.name < $1.name }
+        return (rows.values + own.filter { $0.backup != nil }).sorted { $0.name < $1.name }
     }
 
     func exposures() async throws -> [ExposureRow] { await ClusterExposures.rows(self.shared.directory, self.loops) }
@@ -155,9 +156,9 @@ struct ServerAdmin: AdminSource {
 
     func evict(client: String) async throws -> ActionResult {
         let found = await self.loops.map { loop in
-            guard let session = loop.sessions.session(named: client) else { return false }
-            session.driver.end(.closedHere(.shutdown, "evicted by the operator"))
-            return true
+            let sessions = loop.sessions.all(named: client)
+            for session in sessions { session.driver.end(.closedHere(.shutdown, "evicted by the operator")) }
+            return !sessions.isEmpty
         }
         guard found.contains(true) else { throw self.absence(of: client) }
         return ActionResult("the session of \(client) has ended; the client may reconnect")
@@ -186,9 +187,9 @@ struct ServerAdmin: AdminSource {
         }
         try await self.expectMember(server)
         let found = await self.loops.map { loop in
-            guard let session = loop.sessions.session(named: client) else { return false }
-            session.move(to: server)
-            return true
+            let sessions = loop.sessions.all(named: client)
+            for session in sessions { session.move(to: server) }
+            return !sessions.isEmpty
         }
         guard found.contains(true) else { throw self.absence(of: client) }
         let asked = "\(client) was asked to open its new streams at \(server); existing streams are not moved"
@@ -241,8 +242,9 @@ extension ClientRow {
         let state = session.driver.snapshot()
         self.init(
             name: session.name, instance: session.instance.description, addr: session.address, servers: [server],
-            since: session.since, streams: state.streams, exposures: session.registration.entries.map(\.declaration.name),
+            since: session.since, streams: state.streams, exposures: session.registration?.entries.map(\.declaration.name) ?? [],
             version: session.software, linked: state.isAttached, rttSeconds: state.roundTrip?.inSeconds, resumes: state.resumes,
             replayBytes: state.replayBytes, bytesIn: Int(clamping: state.bytesReceived), bytesOut: Int(clamping: state.bytesSent))
+        self.backup = session.holdsName ? nil : true
     }
 }

@@ -67,6 +67,11 @@ final class ClusterDirectory: Sendable {
         }
     }
 
+    /// Like `owners(of:)`, but unsorted and including those marked stale: a client with a broken link still holds its name.
+    func holders(of client: String) -> [Owner] {
+        self.state.withLock { ($0.owners[client] ?? [:]).map { Owner(server: $0.key, record: $0.value) } }
+    }
+
     /// The servers, sorted by name, that are not draining and offer a service with the given health.
     func servers(offering service: String, healthy: Bool) -> [ServerName] {
         self.state.withLock { state in

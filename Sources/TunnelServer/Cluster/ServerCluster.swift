@@ -46,7 +46,7 @@ final class ServerCluster: Sendable {
         engine.onUpdate { effects.apply($0) }
         directory.setListeners(
             ClusterDirectory.Listeners(
-                client: { client in loops.home(of: client).post { $0.routes.ownersChanged(client) } },
+                client: { client in loops.home(of: client).post { $0.sessions.ownersChanged(client) } },
                 ports: { ports in loops.post { $0.sessions.portsChanged(ports) } },
                 servers: {
                     effects.updatePeerSessions()

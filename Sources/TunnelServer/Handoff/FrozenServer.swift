@@ -62,9 +62,24 @@ struct FrozenClient: Codable, Sendable {
     /// Its allowed route claims; absent in the handoff of a version without routing.
     var isNode: Bool?
     var routes: [String]?
+    /// Absent for the holder of the name.
+    var isBackup: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case session, name, installation, instance, secret, software, tokenID, address, since, version, exposures, isNode, routes
+        case isBackup
+    }
+}
+
+extension FrozenClient.Exposure {
+    init(_ declaration: ExposureDeclaration, claimedAt: UInt64? = nil) {
+        self.init(
+            name: declaration.name, mappedPort: declaration.mappedPort, isHealthy: declaration.isHealthy,
+            wantsPort: declaration.wantsPort, claimedAt: claimedAt)
+    }
+
+    var declaration: ExposureDeclaration {
+        ExposureDeclaration(name: self.name, mappedPort: self.mappedPort, isHealthy: self.isHealthy, wantsPort: self.wantsPort)
     }
 }
 

@@ -102,12 +102,9 @@ final class Reloader: Sendable {
             guard let refusal = await trust.refusal(of: certificate) else { continue }
             ended += await self.loops.map { loop in
                 // The client may have come back with another certificate meanwhile.
-                guard let session = loop.sessions.session(named: certificate.identity.name), session.certificate == certificate
-                else {
-                    return 0
-                }
-                session.driver.end(.closedHere(.forbidden, refusal.description))
-                return 1
+                let sessions = loop.sessions.all(named: certificate.identity.name).filter { $0.certificate == certificate }
+                for session in sessions { session.driver.end(.closedHere(.forbidden, refusal.description)) }
+                return sessions.count
             }.reduce(0, +)
         }
         return ended == 0 ? [] : ["server.tls: sessions ended because their certificate is no longer accepted: \(ended)"]

@@ -34,7 +34,7 @@ final class Registration {
     }
 
     let peer: Client
-    private let since: UInt64
+    let since: UInt64
     unowned let driver: SessionDriver
     let rules: Live<ServerRules>
     let directory: ClusterDirectory
@@ -59,7 +59,7 @@ final class Registration {
 
     var client: String { self.peer.name }
 
-    /// - Parameter since: when the session began, in milliseconds since 1970.
+    /// - Parameter since: when the session got the name, in milliseconds since 1970.
     init(
         of client: Client, since: UInt64, driver: SessionDriver, rules: Live<ServerRules>, directory: ClusterDirectory,
         ports: LoopPorts, logger: Logger
@@ -71,7 +71,6 @@ final class Registration {
         self.directory = directory
         self.ports = ports
         self.logger = logger
-        self.publish()
     }
 
     var entries: [Entry] { self.table.keys.sorted().compactMap { self.table[$0] } }
@@ -95,25 +94,13 @@ final class Registration {
         self.settle()
     }
 
-    /// The version of the last registration, for the next process; nil: there was none.
-    var frozenVersion: UInt64? { self.hasRegistered ? self.version : nil }
-
     var frozenExposures: [FrozenClient.Exposure] {
-        self.entries.map { entry in
-            FrozenClient.Exposure(
-                name: entry.declaration.name, mappedPort: entry.declaration.mappedPort, isHealthy: entry.declaration.isHealthy,
-                wantsPort: entry.declaration.wantsPort, claimedAt: entry.claimedAt)
-        }
+        self.entries.map { FrozenClient.Exposure($0.declaration, claimedAt: $0.claimedAt) }
     }
 
     /// Restores the previous process's registration, with the original claim times.
     func thaw(_ exposures: [FrozenClient.Exposure], version: UInt64) {
-        for exposure in exposures {
-            let declaration = ExposureDeclaration(
-                name: exposure.name, mappedPort: exposure.mappedPort, isHealthy: exposure.isHealthy, wantsPort: exposure.wantsPort
-            )
-            self.put(Entry(declaration: declaration, claimedAt: exposure.claimedAt))
-        }
+        for exposure in exposures { self.put(Entry(declaration: exposure.declaration, claimedAt: exposure.claimedAt)) }
         self.apply(Register(version: version, exposures: self.entries.map(\.declaration)))
     }
 
@@ -231,7 +218,7 @@ final class Registration {
         }
     }
 
-    private func publish() {
+    func publish() {
         let exposures = self.entries.filter(\.isPublished).map { entry in
             ExposureRecord(
                 name: entry.declaration.name, port: entry.recordedPort,

@@ -63,7 +63,7 @@ final class ClientRoute {
     func localEnded() {
         guard let local = self.local else { return }
         self.local = nil
-        self.opener.ended(local)
+        self.opener.withdraw(local)
     }
 
     /// Only liveness counts; a long round trip is no reason to relay.
@@ -105,6 +105,6 @@ final class ClientRoute {
     func relayEnded(_ name: ServerName) {
         guard let path = self.relays.removeValue(forKey: name) else { return }
         self.names[path] = nil
-        self.opener.ended(path)
+        self.opener.withdraw(path)
     }
 }

@@ -12,6 +12,10 @@ final class SessionRouting {
     private let directory: ClusterDirectory
     private var isBoundToName: Bool
     private var claimed = RouteClaims()
+    /// The claims of a backup have no effect.
+    var holdsName = false {
+        didSet { self.applyRules() }
+    }
     private(set) var allowed = RouteClaims()
     private(set) var refused: [ClaimPolicy.Refused] = []
     /// The services that are unhealthy here and that the client reports healthy on another server.
@@ -71,7 +75,7 @@ final class SessionRouting {
     }
 
     private func review() -> (allowed: RouteClaims, refused: [ClaimPolicy.Refused]) {
-        guard !self.claimed.isEmpty else { return (self.claimed, []) }
+        guard self.holdsName, !self.claimed.isEmpty else { return (RouteClaims(), []) }
         return self.rules.current.claims.review(self.claimed, of: self.client, isBoundToName: self.isBoundToName)
     }
 
@@ -79,7 +83,7 @@ final class SessionRouting {
         guard self.isListening else { return }
         if clusterInfo.dead != self.lastDead { self.driver.send(.dead(clusterInfo.dead)) }
         self.lastDead = clusterInfo.dead
-        guard self.claimed.isNode, let apiserver = clusterInfo.apiserver else { return }
+        guard self.holdsName, self.claimed.isNode, let apiserver = clusterInfo.apiserver else { return }
         let mayUseApiserver = self.rules.current.policy.mayUse(service: ServiceSettings.apiserverName, client: self.client)
         let info = NodeInfo(
             apiserver: mayUseApiserver.isAllowed ? apiserver : [],

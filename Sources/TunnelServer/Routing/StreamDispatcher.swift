@@ -160,7 +160,10 @@ final class StreamDispatcher {
         switch (delivery, far) {
         case (.refuse(let refusal), _): self.refuse(request, refusal)
         case (.deliver, let far?):
-            Relay.join(request.id, of: request.driver, to: far, as: request.open) { self.refuse(request, $0) }
+            Relay.join(request.id, of: request.driver, to: far, as: request.open) { refusal in
+                // The client is stopping, and a backup may take over: the requester should wait, or look elsewhere.
+                self.refuse(request, refusal.code == .draining ? Refusal(.notHere, refusal.reason) : refusal)
+            }
         case (.wait, _), (.deliver, nil): self.retry(request)
         }
     }

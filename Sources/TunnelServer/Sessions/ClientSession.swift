@@ -37,13 +37,19 @@ final class ClientSession: SessionDelegate {
     private(set) var address: String
     /// When the handshake of its last link began.
     private(set) var linkedSince = NIODeadline.uptimeNanoseconds(0)
-    let registration: Registration
+    /// Nil unless this session holds the client's name.
+    private(set) var registration: Registration?
+    /// The client's latest REGISTER, which takes effect while the session holds the name.
+    private var register: Register?
+    /// What the client was last told in a BACKUP.
+    private var backupReason: String?
     let routing: SessionRouting
     /// When the last PING that the client answered was sent.
     private(set) var answeredPing: Instant?
     /// After a handoff: until when relayed streams wait for the client to resume.
     private var awaitedUntil: Instant?
     var onEnd: (ClientSession, SessionEnd) -> Void = { _, _ in }
+    var onDrain: (ClientSession) -> Void = { _ in }
     private let dependencies: Dependencies
 
     private static let resumeTimeout = Duration.seconds(3)
@@ -62,9 +68,6 @@ final class ClientSession: SessionDelegate {
         self.secret = secret
         self.driver = driver
         self.dependencies = dependencies
-        self.registration = Registration(
-            of: client, since: since, driver: driver, rules: dependencies.rules, directory: dependencies.directory,
-            ports: dependencies.ports, logger: dependencies.logger)
         self.routing = SessionRouting(
             client: client.name, isBoundToName: isBoundToName, driver: driver, rules: dependencies.rules,
             table: dependencies.routing, directory: dependencies.directory)
@@ -96,7 +99,10 @@ final class ClientSession: SessionDelegate {
         self.tokenID = frozen.tokenID
         self.awaitedUntil = driver.environment.now + Self.resumeTimeout
         self.routing.claim(RouteClaims(isNode: frozen.isNode ?? false, destinations: frozen.routes ?? []))
-        if let version = frozen.version { self.registration.thaw(frozen.exposures, version: version) }
+        self.register = frozen.version.map { Register(version: $0, exposures: frozen.exposures.map(\.declaration)) }
+        guard frozen.isBackup != true else { return }
+        let registration = self.beginRegistration(since: frozen.since)
+        if let version = frozen.version { registration.thaw(frozen.exposures, version: version) } else { registration.publish() }
     }
 
     /// For the next process.
@@ -104,9 +110,9 @@ final class ClientSession: SessionDelegate {
         FrozenClient(
             session: self.id, name: self.name, installation: self.installation, instance: self.instance,
             secret: self.secret.reveal(), software: self.software, tokenID: self.tokenID, address: self.address,
-            since: UInt64(clamping: self.since.milliseconds), version: self.registration.frozenVersion,
-            exposures: self.registration.frozenExposures, isNode: self.routing.allowed.isNode,
-            routes: self.routing.allowed.destinations)
+            since: UInt64(clamping: self.since.milliseconds), version: self.register?.version,
+            exposures: self.registration?.frozenExposures ?? self.register?.exposures.map { FrozenClient.Exposure($0) } ?? [],
+            isNode: self.routing.allowed.isNode, routes: self.routing.allowed.destinations, isBackup: self.holdsName ? nil : true)
     }
 
     var logMetadata: Logger.Metadata {
@@ -120,7 +126,7 @@ final class ClientSession: SessionDelegate {
 
     /// Whether a relayed stream can be delivered to this client now.
     func state(for destination: Destination) -> StreamRouter.ClientState {
-        if case .exposure(_, let exposure) = destination, let reason = self.registration.prohibition(of: exposure) {
+        if case .exposure(_, let exposure) = destination, let reason = self.registration?.prohibition(of: exposure) {
             return .prohibited(reason)
         }
         if let until = self.awaitedUntil, until > self.driver.environment.now { return .awaited }
@@ -132,6 +138,9 @@ final class ClientSession: SessionDelegate {
         self.linked(by: peer)
         self.awaitedUntil = nil
         self.routing.resumed(by: peer)
+        self.route?.localLinked()
+        // The client may be a new process by now.
+        if let reason = self.backupReason { self.driver.send(.backup(Backup(reason: reason))) }
     }
 
     private func linked(by peer: AuthenticatedPeer) {
@@ -165,13 +174,90 @@ final class ClientSession: SessionDelegate {
             case .service(let service):
                 // A relayed stream uses the service of another server.
                 !(isRelayed || offered.contains(service)) || !policy.mayUse(service: service, client: self.name).isAllowed
-            case .exposure(_, let exposure): self.registration.prohibition(of: exposure) != nil
+            case .exposure(_, let exposure):
+                self.registration.map { $0.prohibition(of: exposure) != nil }
+                    ?? !policy.mayExpose(name: exposure, port: .none, client: self.name).isAllowed
             case .address(let host, _): self.routing.isWithdrawn(host)
             }
         }
         self.announceServices()
-        self.registration.applyAgain()
+        self.registration?.applyAgain()
         self.routing.applyRules()
+    }
+
+    // MARK: The name
+
+    var holdsName: Bool { self.registration != nil }
+
+    /// The client is stopping.
+    var isDraining: Bool { self.driver.snapshot().isPeerDraining }
+
+    /// The route that leads through this session, if any.
+    private var route: ClientRoute? { self.holdsName ? self.dependencies.routes[self.name] : nil }
+
+    /// Puts the client's exposures and routes into effect.
+    func takeName() {
+        guard !self.holdsName else { return }
+        if self.backupReason != nil {
+            self.backupReason = nil
+            self.driver.send(.backup(Backup(reason: nil)))
+            self.dependencies.logger.notice("backup client has taken over the name", metadata: self.logMetadata)
+        }
+        let registration = self.beginRegistration(since: WallClock.milliseconds)
+        // Not an empty record first: it could make other servers close the previous holder's ports for a moment.
+        if let register = self.register { registration.apply(register) } else { registration.publish() }
+        self.routing.announce(self.dependencies.servers.clusterInfo)
+    }
+
+    /// Makes this session a backup. Its open streams continue, and it may open more.
+    /// - Parameter holder: the address of the installation that holds the name, if one does.
+    func yieldName(to holder: String?) {
+        self.endRegistration()
+        let reason = "the name \(self.name) is in use by another installation" + (holder.map { " at \($0)" } ?? "")
+        guard !self.isDraining, reason != self.backupReason else { return }
+        if self.backupReason == nil {
+            self.dependencies.logger.warning(
+                "client is a backup: its name is in use by another installation",
+                metadata: self.logMetadata.merging(["holder": "\(holder ?? "none")"]) { $1 })
+        }
+        self.backupReason = reason
+        self.driver.send(.backup(Backup(reason: reason)))
+        self.refuseExposures()
+    }
+
+    private func beginRegistration(since: UInt64) -> Registration {
+        let registration = Registration(
+            of: Registration.Client(
+                name: self.name, installation: self.installation, instance: self.instance, address: self.address),
+            since: since, driver: self.driver, rules: self.dependencies.rules, directory: self.dependencies.directory,
+            ports: self.dependencies.ports, logger: self.dependencies.logger)
+        self.registration = registration
+        self.routing.holdsName = true
+        self.route?.localBegan(self.driver)
+        return registration
+    }
+
+    private func endRegistration() {
+        guard let registration = self.registration else { return }
+        self.route?.localEnded()
+        self.registration = nil
+        registration.close()
+        self.routing.holdsName = false
+    }
+
+    private func received(_ register: Register) {
+        guard register.version >= self.register?.version ?? 0 else { return }
+        self.register = register
+        if let registration = self.registration { registration.apply(register) } else { self.refuseExposures() }
+    }
+
+    /// A backup's answer to REGISTER. It also informs clients that do not know BACKUP.
+    private func refuseExposures() {
+        guard let register = self.register, let reason = self.backupReason else { return }
+        let results = register.exposures.prefix(Limits.exposures).map {
+            ExposureResult(name: $0.name, mappedPort: $0.mappedPort, problem: reason)
+        }
+        self.driver.send(.registered(Registered(version: register.version, results: results)))
     }
 
     // MARK: SessionDelegate
@@ -181,24 +267,24 @@ final class ClientSession: SessionDelegate {
     }
 
     func session(_ session: SessionDriver, received message: ControlMessage) {
-        if case .register(let register) = message { self.registration.apply(register) }
+        if case .register(let register) = message { self.received(register) }
+        if case .goAway = message { self.onDrain(self) }
         if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.clusterInfo) }
         if case .elsewhere(let services) = message { self.routing.healthyElsewhere = Set(services.names) }
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
-        self.dependencies.routes[self.name]?.localLost()
+        self.route?.localLost()
         self.dependencies.logger.info("client lost its link", metadata: self.logMetadata.merging(["cause": "\(cause)"]) { $1 })
     }
 
     func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
         self.answeredPing = heartbeat.answeredPing
-        self.dependencies.routes[self.name]?.localHeartbeat(heartbeat)
+        self.route?.localHeartbeat(heartbeat)
     }
 
     func session(_ session: SessionDriver, ended end: SessionEnd) {
-        self.registration.close()
-        self.routing.claim(RouteClaims())
+        self.endRegistration()
         self.onEnd(self, end)
         self.dependencies.logger.info("client session ended", metadata: self.logMetadata.merging(["reason": "\(end)"]) { $1 })
     }

@@ -17,7 +17,7 @@ final class SessionTable: LinkHost {
     private let missing: MissingClients
     private let refusals: RefusalLog
     private let dependencies: ClientSession.Dependencies
-    private var byName: [String: ClientSession] = [:]
+    private let names: NameTable
     private var byID: [WireID: ClientSession] = [:]
 
     private var rules: ServerRules { self.dependencies.rules.current }
@@ -37,17 +37,24 @@ final class SessionTable: LinkHost {
         self.refusals = refusals
         self.environment = environment
         self.dependencies = dependencies
-        dependencies.ports.onBindResult = { [weak self] in self?.byName[$0.client]?.registration.portSettled(of: $0.exposure) }
+        self.names = NameTable(directory: dependencies.directory, environment: environment)
+        dependencies.ports.onBindResult = { [weak self] in
+            self?.session(named: $0.client)?.registration?.portSettled(of: $0.exposure)
+        }
         dependencies.ports.onAccept = { [weak self] holder, socket, source in
             guard let self else { return socket.abandon() }
             self.open(holder, for: socket, source: source)
         }
     }
 
-    /// Sorted by client name.
-    var all: [ClientSession] { self.byName.keys.sorted().compactMap { self.byName[$0] } }
+    /// Including backups; sorted by client name.
+    var all: [ClientSession] { self.names.all }
 
-    func session(named name: String) -> ClientSession? { self.byName[name] }
+    /// Including backups.
+    func all(named name: String) -> [ClientSession] { self.names.sessions(named: name) }
+
+    /// The session that holds the name.
+    func session(named name: String) -> ClientSession? { self.names.holder(of: name) }
 
     // MARK: Admission
 
@@ -66,19 +73,21 @@ final class SessionTable: LinkHost {
         if case .refused(let reason) = self.rules.policy.mayConnect(client: hello.name) {
             return .refuse(Close(.forbidden, reason))
         }
-        if let other = self.directory.owners(of: hello.name).first(where: { $0.record.installation != hello.installation }) {
-            // That session may be stale: a reinstalled worker is another installation.
-            self.directory.challenge(other, of: hello.name)
-            return .refuse(Close(.busy, "the name \(hello.name) is in use by another installation at \(other.server)"))
-        }
-        if let old = self.byName[hello.name] {
+        let sessions = self.all(named: hello.name)
+        if let old = sessions.first(where: { $0.installation == hello.installation }) {
             guard peer.since >= old.linkedSince else { return .refuse(.overtaken) }
-            guard old.installation == hello.installation || !old.driver.isResponsive else {
-                return .refuse(Close(.busy, "the name \(hello.name) is in use by another installation at \(old.address)"))
-            }
             let isSame = old.instance == hello.instance
+            // Removed first, so that its end does not promote a backup.
+            self.names.remove(old)
             old.driver.end(
                 .closedHere(.superseded, isSame ? "a newer session of the same client" : "a newer instance of the client"))
+        } else if sessions.count >= NameTable.sessionsPerName {
+            // A client that keeps its state in memory leaves a session behind with every crash.
+            guard let stale = sessions.first(where: { !$0.holdsName && !$0.driver.isAttached }) else {
+                let reason = "the name \(hello.name) is in use by \(sessions.count) other installations: give each its own name"
+                return .refuse(Close(.busy, reason))
+            }
+            stale.driver.end(.closedHere(.superseded, "too many installations use this name"))
         }
         guard self.admit() else {
             return .refuse(Close(.busy, "this server has reached its client limit (server.limits.clients)"))
@@ -95,11 +104,13 @@ final class SessionTable: LinkHost {
         let session = ClientSession(
             id: WireID.random(using: &rng), peer: peer, secret: SessionSecret.generate(using: &rng), driver: driver,
             self.dependencies)
-        self.add(session)
+        self.dependencies.logger.info("client connected", metadata: session.logMetadata)
+        self.track(session)
+        self.names.add(session)
+        self.names.review(session.name, linking: session)
         session.announceServices()
         session.announcePeers()
         self.directory.challengeOtherInstances(of: session.name, installation: session.installation, instance: session.instance)
-        self.dependencies.logger.info("client connected", metadata: session.logMetadata)
         return .begin(driver, id: session.id, secret: session.secret)
     }
 
@@ -111,32 +122,45 @@ final class SessionTable: LinkHost {
         guard peer.since >= session.linkedSince else { return .refuse(.overtaken) }
         session.driver.detachLink()
         session.resumed(by: peer)
-        self.routes[session.name]?.localLinked()
+        self.names.review(session.name, linking: session)
         self.dependencies.logger.info("client resumed its session", metadata: session.logMetadata)
         return .resume(session.driver, id: session.id, secret: session.secret)
     }
 
-    private func add(_ session: ClientSession) {
+    private func track(_ session: ClientSession) {
         session.onEnd = { [weak self] in self?.remove($0, $1) }
-        self.byName[session.name] = session
+        session.onDrain = { [weak self] in self?.review($0.name) }
         self.byID[session.id] = session
         self.missing.found(session.name)
-        self.routes[session.name]?.localBegan(session.driver)
     }
 
     private func remove(_ session: ClientSession, _ end: SessionEnd) {
         self.byID[session.id] = nil
-        if self.byName[session.name] === session {
-            self.byName[session.name] = nil
-            self.routes[session.name]?.localEnded()
-        }
+        if self.names.remove(session) { self.review(session.name) }
         self.admission.release()
-        if end == .resumeExpired { self.missing.lost(session.name) }
+        if end == .resumeExpired, self.all(named: session.name).isEmpty { self.missing.lost(session.name) }
     }
 
-    /// Another server has a different instance of this client. Ends the session here unless it answers within a second.
+    private func review(_ name: String) { if !self.isFrozen { self.names.review(name) } }
+
+    /// To be called every second.
+    func tick() { if !self.isFrozen { self.names.tick() } }
+
+    /// A client's registration on another server has changed.
+    func ownersChanged(_ client: String) {
+        self.review(client)
+        self.routes.ownersChanged(client)
+    }
+
+    /// Another server has a session for this name with a different instance. If the client has restarted, ends the session here
+    /// unless it answers within a second. Otherwise that session is a backup.
     func challenge(_ client: String, instance: WireID) {
-        guard let session = self.byName[client], session.instance == instance else { return }
+        guard let session = self.session(named: client), session.instance == instance else { return }
+        let others = self.directory.holders(of: client).map(\.record)
+        guard others.contains(where: { $0.installation == session.installation && $0.instance != instance }) else {
+            self.names.challenged(client)
+            return self.review(client)
+        }
         let asked = self.environment.now
         let end = { session.driver.end(.closedHere(.superseded, "another instance of the client is linked to another server")) }
         guard session.driver.isAttached else { return end() }
@@ -147,10 +171,12 @@ final class SessionTable: LinkHost {
         }
     }
 
-    /// Ends the session of a worker whose credential the cluster has revoked or replaced.
+    /// Ends the sessions of a worker whose credential the cluster has revoked or replaced.
     func revoke(_ worker: String, tokenID: String) {
-        guard let session = self.byName[worker], session.tokenID == tokenID else { return }
-        session.driver.end(.closedHere(.forbidden, "the credential of \(worker) was revoked: join again with a new invitation"))
+        let reason = "the credential of \(worker) was revoked: join again with a new invitation"
+        for session in self.all(named: worker) where session.tokenID == tokenID {
+            session.driver.end(.closedHere(.forbidden, reason))
+        }
     }
 
     /// Ends the sessions that a reload has forbidden, and applies the new rules to the others.
@@ -169,13 +195,13 @@ final class SessionTable: LinkHost {
     // MARK: Streams to clients
 
     /// The paths to a client whose home is this loop, wherever it is linked.
-    func route(to client: String) -> ClientRoute { self.routes.route(to: client, session: self.byName[client]?.driver) }
+    func route(to client: String) -> ClientRoute { self.routes.route(to: client, session: self.session(named: client)?.driver) }
 
     /// Opens a stream for a connection to a mapped port.
     func open(_ holder: PortHolder, for socket: StreamSocket, source: String) {
         let destination = Destination.exposure(client: holder.client, name: holder.exposure)
         let refused = { [refusals] in refusals.note($0, destination: destination, source: source, client: holder.client) }
-        if let reason = self.byName[holder.client]?.registration.prohibition(of: holder.exposure) {
+        if let reason = self.session(named: holder.client)?.registration?.prohibition(of: holder.exposure) {
             socket.abandon()
             return refused(Refusal(.forbidden, reason))
         }
@@ -192,7 +218,7 @@ final class SessionTable: LinkHost {
             }
         }
         for (client, names) in exposures.sorted(by: { $0.key < $1.key }) {
-            self.byName[client]?.registration.portsChanged(of: names)
+            self.session(named: client)?.registration?.portsChanged(of: names)
         }
     }
 
@@ -207,7 +233,9 @@ final class SessionTable: LinkHost {
 
     /// Continues a session for which `admit` has given a slot.
     func thaw(_ client: FrozenClient, secret: SessionSecret, driver: SessionDriver) {
-        self.add(ClientSession(thawing: client, secret: secret, driver: driver, self.dependencies))
+        let session = ClientSession(thawing: client, secret: secret, driver: driver, self.dependencies)
+        self.track(session)
+        self.names.add(thawed: session)
         // The previous process may have been draining; this one is not.
         driver.undrain()
         driver.resumeAfterThaw()

@@ -144,6 +144,18 @@ package final class StreamOpener {
         self.change { $0.pathEnded(path, now: $1) }
     }
 
+    /// Removes a path whose session continues but no longer leads to the destination. Its pending OPENs are cancelled, and are
+    /// sent on another path or wait for one.
+    package func withdraw(_ path: PathID) {
+        let refusal = Refusal(.notHere, "the client has left this session")
+        for id in self.pending.keys.sorted() {
+            guard let stream = self.pending[id]?.streams.removeValue(forKey: path) else { continue }
+            self.sessions[path]?.cancel(stream)
+            self.opener.refused(id, by: path, refusal, isAnswer: false, now: self.environment.now)
+        }
+        self.ended(path)
+    }
+
     package func offers(_ path: PathID, _ services: Services) {
         var offers: [Destination: Offer] = [:]
         for service in services.services {

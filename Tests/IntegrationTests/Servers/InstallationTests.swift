@@ -38,22 +38,36 @@ extension Integration {
                 let original = group.deployment.topology.clients[0]
                 var copy = Topology.Client(id: "copy", name: original.name, servers: original.servers)
                 copy.exposures = original.exposures
+                copy.links = servers
+                let forward = try Ports.free()
+                copy.forwards = [.init(listen: "127.0.0.1:\(forward)", service: "who")]
                 try await group.deployment.withClient(copy) { other, admin in
-                    try await eventually("all servers to have refused the other installation", within: .seconds(20)) {
-                        let links = try await admin.status()["links"].items
-                        return links.count == servers
-                            && links.allSatisfy { $0["reason"].text?.contains("is in use by another installation") == true }
-                    }
-                    #expect(other.isRunning, "expected it to wait for the name")
-                    #expect(try await admin.isReady() == false)
+                    try await Self.whenBackup(admin, links: servers)
+                    #expect(other.log.contains("this client is a backup"))
+                    #expect(try group.servers[0].program.log.contains("client is a backup"))
+                    // Its forwards work, and a live upgrade preserves its streams and its role.
+                    let own = try await CountedStream.open(port: forward)
+                    #expect(try await group.servers[own.number - 1].admin.ctl("upgrade").end == .exit(0))
+                    try await Self.whenBackup(admin, links: servers)
+                    #expect(try await own.finish() == .whole)
+                    #expect(try await Self.clients(of: group.servers[0]).map { $0["backup"].bool } == [nil, true])
+                    #expect(!other.log.contains("has taken over"))
                 }
                 for server in group.servers {
-                    let clients = try await Self.clients(of: server)
-                    #expect(clients.count == 1 && clients[0]["instance"].text == before, "\(clients)")
+                    try await eventually("\(server.name) to list only the first installation") {
+                        try await Self.clients(of: server).map { $0["instance"].text } == [before]
+                    }
                     #expect(try await group.isMapped(at: server))
                 }
                 #expect(try await stream.finish() == .whole)
                 #expect(try !group.client.log.contains("session ended"))
+            }
+        }
+
+        private static func whenBackup(_ admin: AdminAccess, links count: Int) async throws {
+            try await eventually("all servers to treat the other installation as a backup", within: .seconds(20)) {
+                let links = try await admin.status()["links"].items.filter { $0["state"].text != "down" }
+                return links.count { $0["reason"].text?.contains("is in use by another installation") == true } == count
             }
         }
 
