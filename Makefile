@@ -3,7 +3,7 @@
 PREFIX ?= /usr/local
 DESTDIR ?=
 
-.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb tarball deb-upgrade
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb tarball image deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -117,6 +117,10 @@ deb: build  ## makes the Debian packages in ./dist (VERSION=0.2.1)
 
 tarball: build  ## makes a tarball with an installer in ./dist, for other distributions
 	@VERSION="$(VERSION)" scripts/make-tarball
+
+image: build  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.2.0)
+	@scripts/setup image
+	@IMAGE="$(IMAGE)" scripts/make-image
 
 deb-upgrade: build  ## upgrades the packages under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
 	@scripts/setup deb-upgrade

@@ -2,7 +2,16 @@
 
 from collections.abc import Callable
 
-from . import fault_checks, kubelet_checks, lifecycle_checks, removal_checks, routing_checks, service_checks, setup_checks
+from . import (
+    container_checks,
+    fault_checks,
+    kubelet_checks,
+    lifecycle_checks,
+    removal_checks,
+    routing_checks,
+    service_checks,
+    setup_checks,
+)
 from .lab import Lab
 
 Check = Callable[[Lab], list[str] | None]
@@ -45,7 +54,14 @@ NAME = Lab("name", _THREE, endpoint="k8s-api.internal", proxy_mode="nftables", e
 
 CHECKS: dict[Lab, tuple[Check, ...]] = {
     QUICK: (*_BASICS, lifecycle_checks.interception_rules, lifecycle_checks.kubeadm_upgrade),
-    ADDRESS: (*_BASICS, fault_checks.server_crash, fault_checks.controller_cut, lifecycle_checks.kubeadm_upgrade),
+    ADDRESS: (
+        *_BASICS,
+        container_checks.client_deployment,
+        container_checks.client_daemonset,
+        fault_checks.server_crash,
+        fault_checks.controller_cut,
+        lifecycle_checks.kubeadm_upgrade,
+    ),
     NAME: (
         *_EVERYWHERE,
         setup_checks.doctor,

@@ -1,0 +1,7 @@
+# The client's token, for deployment.yaml or daemonset.yaml. docs/containers.md says where to get one.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: gotunnel-client
+stringData:
+  token: REPLACE-WITH-THE-TOKEN
