@@ -78,6 +78,12 @@ import Testing
         }
     }
 
+    @Test func aFailedStartIsExplainedByTheLastLineBeforeTheExit() {
+        let log = "started\ncannot listen\ngotunnel-server.service: Main process exited, code=exited, status=69\nstarted\n"
+        #expect(ServiceJournal.lastFailure(in: log) == "cannot listen")
+        #expect(ServiceJournal.lastFailure(in: "started\n") == nil)
+    }
+
     @Test func aTimeoutNamesTheObstacle() async {
         let error = await #expect(throws: SetupError.self) { try await run(.wait("it works", timeout: .zero) { "no route" }) }
         #expect(error?.kind == .temporary && error?.description.contains("waiting until it works: no route") == true)

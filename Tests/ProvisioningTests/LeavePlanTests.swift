@@ -21,6 +21,7 @@ import Testing
             try summaries(voters: ["c1", "c2"]) == [
                 "remove c1 from the voters", "stop and disable gotunnel-server", "remove /var/lib/gotunnel/server",
                 "remove /etc/gotunnel/secrets/cluster-secret", "remove /etc/gotunnel/server.yaml",
+                "remove /etc/systemd/system/gotunnel-server.service.d/gotunnelctl-low-port.conf",
                 "remove /etc/gotunnel/server.setup",
             ])
         #expect(try summaries(voters: ["c2"]).first == "stop and disable gotunnel-server")

@@ -27,6 +27,11 @@ import Testing
         #expect(try !initPlan(running, advertise: "203.0.113.99").leavesDaemonRunning)
     }
 
+    @Test func aPortBelow1024GetsItsCapability() throws {
+        let steps = try initPlan(Installation(.server, on: managed), advertise: "203.0.113.11:443").steps()
+        #expect(steps.contains { $0.summary.hasSuffix("gotunnel-server.service.d/gotunnelctl-low-port.conf") })
+    }
+
     @Test func aSecondRunKeepsTheSecretAndKubernetes() throws {
         var existing = try initialised(kubernetes: true)
         existing.secret = "old-secret"

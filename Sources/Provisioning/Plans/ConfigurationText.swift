@@ -1,6 +1,6 @@
 import Settings
 
-/// The commented configuration files that `init` and `join` write.
+/// The configuration files that `init` and `join` write.
 enum ConfigurationText {
     static func server(_ record: SetupRecord, _ addresses: ControllerAddresses, on machine: Machine) -> String {
         let peers = record.addresses.filter { $0 != addresses.peer.description } + [addresses.peer.description]
@@ -68,6 +68,15 @@ enum ConfigurationText {
 
             """
     }
+
+    static let lowPortDropIn = """
+        # Written by gotunnelctl. It lets the server listen on a port below 1024.
+        [Service]
+        AmbientCapabilities=CAP_NET_BIND_SERVICE
+        CapabilityBoundingSet=CAP_NET_BIND_SERVICE
+        PrivateUsers=no
+
+        """
 
     private static func header(_ role: Role, _ machine: Machine) -> String {
         """

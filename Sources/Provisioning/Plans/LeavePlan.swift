@@ -72,6 +72,7 @@ package struct LeavePlan: Sendable {
         steps += afterStop + extra.after
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
         steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
+        if role == .server { steps.append(.remove(machine.lowPortDropIn)) }
         if existing.pendingJoin != nil { steps.append(.remove(machine.pendingJoin(of: role))) }
         // Last, so that an interrupted run can be repeated.
         return steps + [.remove(machine.record(of: role))]

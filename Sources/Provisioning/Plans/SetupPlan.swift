@@ -9,6 +9,7 @@ package struct SetupPlan: Sendable {
     private let existing: Installation
     private let configuration: String
     private let secret: String
+    private var hasLowPort = false
 
     /// Plans `gotunnelctl init`.
     /// - Parameter newSecret: the cluster secret, unless the machine has one.
@@ -42,7 +43,9 @@ package struct SetupPlan: Sendable {
         var record = record
         record.controller = addresses.options
         let text = ConfigurationText.server(record, addresses, on: existing.machine)
-        return SetupPlan(existing, record: record, configuration: text, secret: secret)
+        var plan = SetupPlan(existing, record: record, configuration: text, secret: secret)
+        plan.hasLowPort = addresses.listen.port < 1_024
+        return plan
     }
 
     package static func worker(_ existing: Installation, record: SetupRecord, token: String) -> SetupPlan {
@@ -75,6 +78,9 @@ package struct SetupPlan: Sendable {
                 existing.configurationPath, contents: configuration, mode: 0o644,
                 ifDifferent: existing.isEdited ? .keep : .replace),
         ]
+        if machine.usesSystemd, hasLowPort {
+            steps.append(.file(machine.lowPortDropIn, contents: ConfigurationText.lowPortDropIn, mode: 0o644, ifDifferent: .keep))
+        }
         // The record comes after all other files: once it exists, a second run does not ask the servers again.
         steps += extra.before
         steps.append(.file(machine.record(of: role), contents: try record.text, mode: 0o644, ifDifferent: .replace))

@@ -52,6 +52,8 @@ package struct SetupRecord: Codable, Sendable, Equatable {
 extension Machine {
     package func record(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).setup" }
 
+    var lowPortDropIn: String { path("/etc/systemd/system/gotunnel-server.service.d/gotunnelctl-low-port.conf") }
+
     /// Holds a join's token from before the request until the machine is set up.
     func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).joining" }
 }

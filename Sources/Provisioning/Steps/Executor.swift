@@ -1,5 +1,4 @@
 import Settings
-import Support
 
 /// The operator's side of a setup command.
 package protocol SetupConsole {
@@ -84,10 +83,7 @@ package struct Executor {
         do {
             return try await systemctl(["restart", unit])
         } catch {
-            let log = try? await Subprocess.output(of: [
-                "journalctl", "-b", "-t", unit, "-p", "err", "-n", "1", "-o", "cat", "-q",
-            ])
-            let reason = log?.split(separator: "\n").first.map { " (\(PrintableText.clean(String($0), limit: 400)))" } ?? ""
+            let reason = await ServiceJournal.lastFailure(of: unit).map { " (\($0))" } ?? ""
             throw SetupError(.unavailable, "\(unit) did not start\(reason); see journalctl -u \(unit), then repeat this command")
         }
     }
