@@ -137,7 +137,7 @@ extension Integration {
                 // The size of the handshake varies, so each cut comes later, by less than the size of the answer.
                 var (cut, result): (Int, CommandResult?) = (768, nil)
                 while try await c1.enrolledWorkers().isEmpty, cut < 10_000 {
-                    cut += 96
+                    cut += 64
                     try await proxy.breakAfter(cut, .toClient, .reset)
                     result = try await w1.run(["join", invitation])
                 }
