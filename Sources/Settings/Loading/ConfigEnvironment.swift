@@ -60,7 +60,7 @@ package struct ConfigEnvironment: Sendable {
         return credentialStore.flatMap { name.hasPrefix(prefix) ? "\($0)/\(name.dropFirst(prefix.count))" : nil }
     }
 
-    /// Outside a service, credentials are read from `secrets` beside the configuration, so one file works with and without systemd.
+    /// Outside a service, credentials are in `secrets` beside the configuration, so one file works with and without systemd.
     func findingSecrets(beside file: String) -> ConfigEnvironment {
         let secrets = (file.lastIndex(of: "/").map { String(file[...$0]) } ?? "") + "secrets"
         var result = self
