@@ -144,13 +144,13 @@ package final class StreamOpener {
         self.change { $0.pathEnded(path, now: $1) }
     }
 
-    /// Removes a path whose session continues but no longer leads to the destination. Its pending OPENs are cancelled, and are
-    /// sent on another path or wait for one.
+    /// Removes a path that no longer leads to the client, although its session may continue. Its pending OPENs are cancelled,
+    /// and are sent on another path or wait for one.
     package func withdraw(_ path: PathID) {
         let refusal = Refusal(.notHere, "the client has left this session")
         for id in self.pending.keys.sorted() {
-            guard let stream = self.pending[id]?.streams.removeValue(forKey: path) else { continue }
-            self.sessions[path]?.cancel(stream)
+            if let stream = self.pending[id]?.streams.removeValue(forKey: path) { self.sessions[path]?.cancel(stream) }
+            // Also without a stream: the OPEN may still be queued.
             self.opener.refused(id, by: path, refusal, isAnswer: false, now: self.environment.now)
         }
         self.ended(path)
