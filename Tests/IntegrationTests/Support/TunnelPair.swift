@@ -90,7 +90,7 @@ struct TunnelPair: Sendable {
     func writeClient(_ setup: TunnelSetup) throws {
         let address = self.proxy?.address ?? "127.0.0.1:\(self.linkPort)"
         var client = Topology.Client(id: "client", name: Self.clientName, servers: [address])
-        if setup.client.contains("tls:") || setup.client.contains("token") { client.token = nil }
+        if setup.client.contains("certificate:") || setup.client.contains("token") { client.token = nil }
         client.forwards = setup.services.keys.sorted().compactMap { name in
             self.forwardPorts[name].map { .init(listen: "127.0.0.1:\($0)", service: name) }
         }

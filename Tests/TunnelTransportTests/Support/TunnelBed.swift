@@ -3,6 +3,7 @@ import Foundation
 import Identity
 import NIOCore
 import NIOPosix
+import Settings
 import Support
 import TLSProviders
 import Testing
@@ -29,6 +30,8 @@ final class TunnelBed: Sendable {
         var tokenText = TunnelBed.tokenText
         var trust: CertificateTrust?
         var certificate: ServerCertificate?
+        /// The server's.
+        var provider = TLSProviderName.default
 
         /// Frequent heartbeats at both ends, so that a silent link is detected quickly.
         static var quickHeartbeat: Options {
@@ -124,7 +127,8 @@ final class TunnelBed: Sendable {
             party: LocalParty(
                 role: .server, name: "server-1", installation: .random(using: &rng), instance: instance, software: "tests"),
             credentials: LinkCredentials(
-                tls: try .acceptor(self.certificate, trust: options.trust), certificate: self.certificate.fingerprint,
+                tls: try .acceptor(self.certificate, trust: options.trust, provider: options.provider),
+                certificate: self.certificate.fingerprint,
                 authenticator: Authenticator(tokens: ring)),
             gate: options.gate, loops: loops, hosts: bound, observer: self.observer, metrics: metrics,
             handshakeLimit: options.handshakeLimit)
