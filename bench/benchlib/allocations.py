@@ -11,8 +11,9 @@ from tunnelkit.plan import Forward
 from tunnelkit.processes import Children
 from tunnelkit.tunnel import Tunnel, TunnelPlan
 
-CEILING = 2
-"""For each process: NIOSSL allocates once for a TLS record that it writes, and once for one that it reads."""
+CEILINGS = {"boringssl": {128: 2, 6000: 2}, "openssl": {128: 6, 6000: 10}}
+"""For each process. NIOSSL allocates once for a TLS record that it writes, and once for one that it reads. libssl 3.0 allocates
+four times and twice, and its handler twice for each buffer above 2 KiB, which it does not keep."""
 SIZES = (128, 6000)
 """Of messages, in bytes: one that is copied out of the buffer that it was read into, and one that is sent in it."""
 ROUND_TRIPS = 1000
@@ -22,15 +23,17 @@ PROGRAMS = ("client", "server")
 def check(programs: Path, counter: Path) -> bool:
     """Prints a line for each size and program, and says whether all keep the ceiling. `counter` is bench/allocations.c, compiled."""
     holds = True
-    for (size, program), count in _measure(programs, counter).items():
-        # Less would mean that nothing is counted.
-        is_right = 0 < count <= CEILING
-        holds = holds and is_right
-        print(f"{f'round trip of {size} B, {program}':46}{count:8.2f}  {'ok' if is_right else 'FAILED'}: at most {CEILING}")
+    for provider, ceilings in CEILINGS.items():
+        for (size, program), count in _measure(programs, counter, provider).items():
+            # Less would mean that nothing is counted.
+            is_right = 0 < count <= ceilings[size]
+            holds = holds and is_right
+            label = f"round trip of {size} B, {program}, {provider}"
+            print(f"{label:46}{count:8.2f}  {'ok' if is_right else 'FAILED'}: at most {ceilings[size]}")
     return holds
 
 
-def _measure(programs: Path, counter: Path) -> dict[tuple[int, str], float]:
+def _measure(programs: Path, counter: Path, provider: str) -> dict[tuple[int, str], float]:
     with tempfile.TemporaryDirectory(prefix="gotunnel-allocations-") as folder, Children(Path(folder)) as children, \
             socket.create_server((LOOPBACK, 0)) as target:
         files = [Path(folder) / f"{program}.count" for program in PROGRAMS]
@@ -38,7 +41,9 @@ def _measure(programs: Path, counter: Path) -> dict[tuple[int, str], float]:
             file.write_bytes(bytes(8))
         client, server = (("env", f"LD_PRELOAD={counter}", f"ALLOCATIONS_FILE={file}") for file in files)
         address, forward = free_ports(2)
+        options = [f"tls: {{provider: {provider}}}"]
         tunnel = Tunnel(TunnelPlan(Path(folder), programs, f"{LOOPBACK}:{address}", client_within=client, server_within=server,
+                                   server_options=options, client_options=options,
                                    forwards=[Forward("echo", target.getsockname()[1], forward)]), children)
         tunnel.write_configuration()
         tunnel.start_server()

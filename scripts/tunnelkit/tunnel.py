@@ -25,6 +25,7 @@ class TunnelPlan:
     """The words of a command that runs the server, if it is to run elsewhere, such as `ip netns exec NAME`."""
     client_within: tuple[str, ...] = ()
     """The same for the client."""
+    server_options: list[str] = field(default_factory=list)
 
 
 class Tunnel:
@@ -86,6 +87,7 @@ class Tunnel:
             f"  log_level: {plan.log_level}",
             f"  admin: {{socket: {self.server_admin.path}}}",
             "  drain_timeout: 2s",
+            *(f"  {option}" for option in plan.server_options),
             *service_lines(plan.forwards),
         ]
         return "\n".join(lines) + "\n"

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Settings
 import UnixSignals
 import Workloads
 
@@ -24,6 +25,9 @@ struct FleetCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The directory for their state.", valueName: "folder"))
     var state: String
 
+    @Option(help: ArgumentHelp("Their tls.provider.", valueName: "name"))
+    var tlsProvider = TLSProviderName.default
+
     func validate() throws {
         guard (1...5_000).contains(clients) else { throw ValidationError("--clients \(clients): give 1 to 5000") }
     }
@@ -33,9 +37,11 @@ struct FleetCommand: AsyncParsableCommand {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let fleet = try await ChaosFleet(
             clients: clients, links: links, servers: server, tokenFile: tokenFile, state: state
-        ).start()
+        ).start(tlsProvider: tlsProvider)
         TrafficOutput.line("running")
         for await _ in signals { break }
         try await fleet.stop()
     }
 }
+
+extension TLSProviderName: ExpressibleByArgument {}

@@ -19,11 +19,12 @@ package struct ChaosFleet: Sendable {
         self.state = state
     }
 
-    package func start(dialsAtATime: Int? = 32) async throws -> LightClients {
+    package func start(dialsAtATime: Int? = 32, tlsProvider: TLSProviderName = .default) async throws -> LightClients {
         var settings = ClientSettings(
             name: "fleet", token: .file(self.tokenFile), servers: self.servers.compactMap { HostPort($0) },
             stateDirectory: self.state, admin: AdminSettings(socket: "\(self.state)/fleet.sock"))
         settings.links = self.links
+        settings.tlsProvider = tlsProvider
         settings.memoryBudget = 2 << 30
         var quiet = Logger(label: "fleet")
         quiet.logLevel = .critical
