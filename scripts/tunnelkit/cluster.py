@@ -45,6 +45,8 @@ class ClusterPlan:
     services: list[Forward] = field(default_factory=list)
     """What each server offers."""
     log_level: str = "info"
+    server_options: dict[str, list[str]] = field(default_factory=dict)
+    """Further lines of a server's configuration, by its name."""
 
     def members(self) -> list[Member]:
         """controller-1, controller-2, and so on; their mapped ports listen on 127.0.0.1, 127.0.0.2, and so on."""
@@ -179,6 +181,7 @@ class Cluster:
             f'  exposures: {{bind: {member.bind}, ports: ["{self.plan.picked_ports}"]}}',
             f"  admin: {{socket: {member.admin.path}}}",
             "  drain_timeout: 2s",
+            *(f"  {option}" for option in self.plan.server_options.get(member.name, [])),
             *service_lines(self.plan.services),
         ]
         return "\n".join(lines) + "\n"

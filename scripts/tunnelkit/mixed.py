@@ -68,7 +68,7 @@ class MixedCluster(Cluster):
         self.children = children
         self.service = Echo("service")
         self.spare_ports = free_ports(20)
-        first, last = free_range(10)
+        first, last = free_range(12)
         self.fixed_ports = [last, last - 1]
         """Of the range of mapped ports; the leader picks from the other end."""
         self.programs: dict[str, Path] = {}
