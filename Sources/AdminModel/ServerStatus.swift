@@ -24,6 +24,8 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     @OrNull package var cluster: String?
     /// Names of the voters, sorted; empty on a single server, and with etcd.
     package var voters: [String]
+    /// With etcd, the servers that the leader waits for before it reassigns a port, sorted.
+    package var servers: [String]?
     /// The engine that runs, `embedded` or `etcd`; absent on a single server.
     package var engine: String?
     /// Present if the configuration names the other engine.
@@ -47,12 +49,13 @@ package struct ServerStatus: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
-        case services, process, sessions, engine, engineWarning, etcdEndpoint, waiting
+        case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting
     }
 
     package init(
         name: String, version: String = Version.current, role: Role = .single, term: UInt64 = 0, leader: String? = nil,
-        cluster: String? = nil, voters: [String] = [], engine: String? = nil, engineWarning: String? = nil,
+        cluster: String? = nil, voters: [String] = [], servers: [String]? = nil, engine: String? = nil,
+        engineWarning: String? = nil,
         etcdEndpoint: String? = nil, waiting: String? = nil, ready: Bool, reason: String? = nil, draining: Bool,
         peers: [PeerStatus] = [], clients: Int, streams: Int,
         services: [ServiceStatus], process: ProcessStatus, sessions: SessionTotals = SessionTotals()
@@ -64,6 +67,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         self._leader = OrNull(wrappedValue: leader)
         self._cluster = OrNull(wrappedValue: cluster)
         self.voters = voters
+        self.servers = servers
         self.engine = engine
         self.engineWarning = engineWarning
         self.etcdEndpoint = etcdEndpoint

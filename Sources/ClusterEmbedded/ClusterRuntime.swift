@@ -79,10 +79,11 @@ final class ClusterRuntime {
     }
 
     /// Replaces the connection with etcd. A leader steps down, because its lease ends with the old one.
-    func use(_ connection: (any EtcdConnection)?) {
+    /// - Parameter done: called when the old one is closed.
+    func use(_ connection: (any EtcdConnection)?, done: @escaping @Sendable () -> Void = {}) {
         let old = exchange(&self.etcd, with: nil)
         self.handle(.etcd(connection.map { _ in EtcdView() }))
-        old?.close {}
+        if let old { old.close(done: done) } else { done() }
         guard !self.isStopped else { return connection?.close {} ?? () }
         self.etcd = connection
         connection?.onView = { [weak self] in self?.handle(.etcd($0)) }
@@ -92,19 +93,14 @@ final class ClusterRuntime {
     /// Tells the peers that this server leaves.
     func stop(done: @escaping @Sendable () -> Void) {
         self.halt(after: .leave)
-        self.closeEtcd(done)
-    }
-
-    private func closeEtcd(_ done: @escaping @Sendable () -> Void) {
-        guard let etcd = exchange(&self.etcd, with: nil) else { return done() }
-        etcd.close(done: done)
+        self.use(nil, done: done)
     }
 
     /// Tells the peers to expect a new process within `span`. Calls `done` when no write is in progress.
     func pause(within span: Duration, done: @escaping @Sendable () -> Void) {
         guard !self.isStopped else { return done() }
         self.halt(after: .restart(within: span))
-        self.closeEtcd { [disk] in disk?.whenIdle(done) ?? done() }
+        self.whenDiskIsIdle(done)
     }
 
     private func halt(after event: ClusterEvent) {

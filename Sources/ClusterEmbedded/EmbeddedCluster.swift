@@ -60,6 +60,11 @@ package final class EmbeddedCluster: ClusterEngine {
     /// - Parameter connect: makes the connection that replaces the current one; runs on `eventLoop`.
     package func useEtcd(_ connect: @escaping @Sendable () -> (any EtcdConnection)?) { self.run { $0.use(connect()) } }
 
+    /// Gives up the leadership, and returns when etcd has deleted the key or has had a moment to do so.
+    package func disconnectFromEtcd() async {
+        await withCheckedContinuation { continuation in self.run { $0.use(nil) { continuation.resume() } } }
+    }
+
     /// Tells the peers to expect a new process within `span`. The state is on disk when this returns.
     package func pause(within span: Duration) async {
         await withCheckedContinuation { continuation in self.run { $0.pause(within: span) { continuation.resume() } } }

@@ -1,3 +1,5 @@
+import Settings
+
 /// What a machine learns when it joins. It travels as JSON; a reader ignores unknown keys. Addresses are `host:port`.
 package struct JoinAnswer: Codable, Equatable, Sendable {
     /// What only a controller gets.
@@ -9,6 +11,8 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
         package var kubeconfig: String?
         /// The keys that the answering server has configured, and that the operator should repeat on the new one.
         package var settingsToCopy: [String]
+        /// Present if the cluster runs on etcd.
+        package var etcd: EtcdProfile?
 
         package init(clusterSecret: String, peers: [String], kubeconfig: String?, settingsToCopy: [String]) {
             self.clusterSecret = clusterSecret

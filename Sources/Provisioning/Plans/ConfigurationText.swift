@@ -29,7 +29,7 @@ enum ConfigurationText {
                 advertise: \(quoted(addresses.peer.description))
                 # The controllers to dial first. Those that join later are found automatically.
                 peers: \(list(peers))
-                secret_file: \(credential(Role.server.secretName))
+                secret_file: \(credential(Role.server.secretName))\(record.etcd.map(etcd) ?? "")
             \(record.kubernetes ? kubernetes : "")
               # A service is an address on this side that workers can forward connections to.
               # services:
@@ -39,6 +39,16 @@ enum ConfigurationText {
               exposures: {bind: 127.0.0.1, ports: ["20000-20999"]}
 
             """
+    }
+
+    private static func etcd(_ profile: EtcdProfile) -> String {
+        let files = EtcdProfile.File.allCases.filter { profile.files[$0] != nil }
+        let keys =
+            ["endpoints: \(list(profile.endpoints))", "prefix: \(quoted(profile.prefix))"]
+            + (profile.user.map { ["user: \(quoted($0))"] } ?? []) + files.map { "\($0.rawValue): \(credential($0.secretName))" }
+        let lines =
+            ["# To change the engine, run gotunnelctl cluster migrate.", "engine: etcd", "etcd:"] + keys.map { "  \($0)" }
+        return lines.map { "\n    \($0)" }.joined()
     }
 
     static func client(_ record: SetupRecord, on machine: Machine) -> String {

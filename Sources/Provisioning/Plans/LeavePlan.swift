@@ -43,7 +43,7 @@ package struct LeavePlan: Sendable {
             throw SetupError(
                 .unavailable, "gotunnel-server is not running, so it cannot give up its vote; start it, or pass --force")
         }
-        isLastController = status?.voters == [name]
+        isLastController = status?.members == [name]
         guard !isLastController else {
             confirmation = [Self.confirm("\(name) is the only voter. Leaving deletes the cluster with its enrolled workers.")]
             return
@@ -53,7 +53,7 @@ package struct LeavePlan: Sendable {
                 Self.confirm("\(name) may keep its vote. If no other controller is left, the enrolled workers are lost.")
             ]
         }
-        if status?.voters.contains(name) == true { beforeStop = [giveUpVote(name, force: force)] }
+        if status?.members.contains(name) == true { beforeStop = [giveUpVote(name, force: force)] }
         advice =
             "Remove its address from the other machines' configuration, and run on another controller:\n\n"
             + "  gotunnelctl cluster remove \(name)"
@@ -71,6 +71,7 @@ package struct LeavePlan: Sendable {
         }
         steps += afterStop + extra.after
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
+        steps += EtcdProfile.File.allCases.filter { existing.record?.etcd?.files[$0] != nil }.map { .remove(machine.secret($0)) }
         steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
         if role == .server { steps.append(.remove(machine.lowPortDropIn)) }
         if existing.pendingJoin != nil { steps.append(.remove(machine.pendingJoin(of: role))) }

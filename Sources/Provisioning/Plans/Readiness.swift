@@ -7,8 +7,9 @@ enum Readiness {
     static func obstacle(in status: DaemonStatus) -> String? {
         switch status {
         case .server(let server):
+            if server.engine == "etcd", let waiting = server.waiting { return PrintableText.clean(waiting, limit: 1_000) }
             // The name alone may be that of the voter which this server replaces.
-            if server.leader != nil, server.role != .learner, server.voters.contains(server.name) { return nil }
+            if server.leader != nil, server.role != .learner, server.members.contains(server.name) { return nil }
             if let peer = server.peers.first(where: { $0.state != .alive }) {
                 return PrintableText.clean("the controller at \(peer.addr) is \(peer.state.rawValue)" + detail(peer.reason))
             }
@@ -22,4 +23,9 @@ enum Readiness {
     }
 
     private static func detail(_ reason: String?) -> String { reason.map { " (\($0))" } ?? "" }
+}
+
+extension ServerStatus {
+    /// The voters, or with etcd the servers that the cluster lists.
+    package var members: [String] { servers ?? voters }
 }

@@ -10,25 +10,29 @@ package struct SetupPlan: Sendable {
     private let configuration: String
     private let secret: String
     private var hasLowPort = false
+    private var etcdFiles: [EtcdProfile.File: String] = [:]
 
     /// Plans `gotunnelctl init`.
     /// - Parameter newSecret: the cluster secret, unless the machine has one.
     package static func initialise(
-        _ existing: Installation, name: String, addresses: ControllerAddresses, kubernetes: Bool, newSecret: String
+        _ existing: Installation, name: String, addresses: ControllerAddresses, kubernetes: Bool, newSecret: String,
+        etcd: EtcdProfile? = nil
     ) throws(SetupError) -> SetupPlan {
         guard existing.record?.origin == nil, existing.pendingJoin == nil else {
             throw SetupError(.configuration, "this machine has joined a cluster; to start a new one, run gotunnelctl leave first")
         }
         // Dropping the egress socket would cut the apiserver off from its kubelets.
         let record = SetupRecord(name: name, addresses: [], kubernetes: kubernetes || existing.record?.kubernetes == true)
-        let plan = try controller(existing, record: record, addresses: addresses, secret: existing.secret ?? newSecret)
+        let plan = try controller(
+            existing, record: record, addresses: addresses, secret: existing.secret ?? newSecret, etcd: etcd)
         // An interrupted run leaves this very configuration without a record.
         if existing.record == nil, let found = existing.configuration, found != plan.configuration { throw existing.handWritten }
         return plan
     }
 
+    /// - Parameter etcd: nil keeps the engine of an earlier run.
     package static func controller(
-        _ existing: Installation, record: SetupRecord, addresses: ControllerAddresses, secret: String
+        _ existing: Installation, record: SetupRecord, addresses: ControllerAddresses, secret: String, etcd: EtcdProfile? = nil
     ) throws(SetupError) -> SetupPlan {
         guard existing.secret == nil || existing.secret == secret else {
             throw SetupError(
@@ -39,12 +43,16 @@ package struct SetupPlan: Sendable {
             try existing.requireEdited("server.cluster.advertise", is: edited.cluster?.advertise == addresses.peer)
             let hasKubernetes = edited.kubernetes != nil && edited.egress != nil
             try existing.requireEdited("server.kubernetes and server.egress", is: hasKubernetes || !record.kubernetes)
+            try existing.requireEdited(
+                "server.cluster.etcd", is: etcd == nil || edited.cluster?.etcd?.endpoints == etcd?.endpoints)
         }
         var record = record
         record.controller = addresses.options
+        record.etcd = etcd?.redacted ?? existing.record?.etcd
         let text = ConfigurationText.server(record, addresses, on: existing.machine)
         var plan = SetupPlan(existing, record: record, configuration: text, secret: secret)
         plan.hasLowPort = addresses.listen.port < 1_024
+        plan.etcdFiles = etcd?.files ?? [:]
         return plan
     }
 
@@ -81,6 +89,9 @@ package struct SetupPlan: Sendable {
         if machine.usesSystemd, hasLowPort {
             steps.append(.file(machine.lowPortDropIn, contents: ConfigurationText.lowPortDropIn, mode: 0o644, ifDifferent: .keep))
         }
+        steps += EtcdProfile.File.allCases.compactMap { file in
+            etcdFiles[file].map { .file(machine.secret(file), contents: $0, mode: 0o600, ifDifferent: .replace) }
+        }
         // The record comes after all other files: once it exists, a second run does not ask the servers again.
         steps += extra.before
         steps.append(.file(machine.record(of: role), contents: try record.text, mode: 0o644, ifDifferent: .replace))
@@ -91,7 +102,7 @@ package struct SetupPlan: Sendable {
 
     private var wait: Step {
         let admin = AdminClient(socket: existing.machine.adminSocket(of: existing.role), timeout: .seconds(5))
-        let goal = existing.role == .server ? "is a voter and has a leader" : "is connected"
+        let goal = existing.role == .client ? "is connected" : record.etcd == nil ? "is a voter and has a leader" : "has a leader"
         return .wait("\(record.name) \(goal)", timeout: Self.startTimeout) {
             do {
                 return Readiness.obstacle(in: try await admin.status())

@@ -25,6 +25,8 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var kubernetes: Bool
     /// The host name in the apiserver's URL.
     package var apiserverHost: String?
+    /// Without the contents of its files; nil for the embedded engine.
+    package var etcd: EtcdProfile?
     /// Of the configuration as it was written, to detect edits.
     package var checksum: String?
 
@@ -50,12 +52,18 @@ package struct SetupRecord: Codable, Sendable, Equatable {
 }
 
 extension Machine {
+    func secret(_ file: EtcdProfile.File) -> String { secret(file.secretName) }
+
     package func record(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).setup" }
 
     var lowPortDropIn: String { path("/etc/systemd/system/gotunnel-server.service.d/gotunnelctl-low-port.conf") }
 
     /// Holds a join's token from before the request until the machine is set up.
     func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).joining" }
+}
+
+extension EtcdProfile.File {
+    var secretName: String { "etcd-\(self)" }
 }
 
 extension Role {

@@ -13,11 +13,11 @@ struct EtcdDecoder {
     func decode(isSelected: Bool) -> EtcdSettings {
         let endpoints = section.list("endpoints", isSelected ? .etcdEndpoint : .argument, most: isSelected ? 16 : 1_000) ?? []
         let etcd = EtcdSettings(
-            endpoints: endpoints.compactMap { Rule.normalEndpoint($0.value) },
+            endpoints: endpoints.compactMap { EtcdSettings.endpoint($0.value) },
             ca: section.file("ca", "/etc/gotunnel/etcd-ca.crt", context),
             certificate: section.file("certificate", "/etc/gotunnel/etcd.crt", context),
             key: section.file("key", "/etc/gotunnel/etcd.key", isPrivate: true, context),
-            prefix: section.value("prefix", isSelected ? .etcdPrefix : .argument) ?? "/gotunnel/",
+            prefix: section.value("prefix", isSelected ? .etcdPrefix : .argument) ?? EtcdSettings.defaultPrefix,
             user: section.value("user", .argument), password: section.secretSource("password", "password_file", context)?.value)
         if isSelected { validate(endpoints) }
         section.finish()
@@ -48,16 +48,9 @@ struct EtcdDecoder {
 
 extension Rule where Value == String {
     static let etcdEndpoint = Rule(
-        "a URL with a port and no path", example: "\"https://10.0.0.21:2379\"", reading: normalEndpoint)
+        "a URL with a port and no path", example: "\"https://10.0.0.21:2379\"", reading: EtcdSettings.endpoint)
 
-    /// Without the slash, `/gotunnel` would also cover the keys of `/gotunnel-test`.
-    static let etcdPrefix = Rule("a prefix that ends with /", example: "/gotunnel/") { text in
-        text.hasSuffix("/") && (2...200).contains(text.utf8.count) ? text : nil
-    }
-
-    fileprivate static func normalEndpoint(_ text: String) -> String? {
-        guard let scheme = ["https://", "http://"].first(where: text.hasPrefix) else { return nil }
-        let authority = text.dropFirst(scheme.count).dropLast(text.hasSuffix("/") ? 1 : 0)
-        return HostPort(String(authority)).map { "\(scheme)\($0)" }
+    static let etcdPrefix = Rule("a prefix that ends with /", example: EtcdSettings.defaultPrefix) { text in
+        EtcdSettings.isValid(prefix: text) ? text : nil
     }
 }

@@ -44,4 +44,29 @@ package struct EtcdSettings: Sendable, Equatable {
     /// For an etcd with authentication, whose JSON gateway takes no user name from the certificate.
     package var user: String?
     package var password: SecretSource?
+
+    package static let defaultPrefix = "/gotunnel/"
+
+    package init(
+        endpoints: [String], ca: String?, certificate: String?, key: String?, prefix: String, user: String?,
+        password: SecretSource?
+    ) {
+        self.endpoints = endpoints
+        self.ca = ca
+        self.certificate = certificate
+        self.key = key
+        self.prefix = prefix
+        self.user = user
+        self.password = password
+    }
+
+    /// Nil unless `text` is a URL with a port and no path.
+    package static func endpoint(_ text: String) -> String? {
+        guard let scheme = ["https://", "http://"].first(where: text.hasPrefix) else { return nil }
+        let authority = text.dropFirst(scheme.count).dropLast(text.hasSuffix("/") ? 1 : 0)
+        return HostPort(String(authority)).map { "\(scheme)\($0)" }
+    }
+
+    /// Without the slash, `/gotunnel` would also cover the keys of `/gotunnel-test`.
+    package static func isValid(prefix: String) -> Bool { prefix.hasSuffix("/") && (2...200).contains(prefix.utf8.count) }
 }

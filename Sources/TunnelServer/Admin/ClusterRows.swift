@@ -13,7 +13,10 @@ extension ClusterView {
         }
     }
 
-    var voters: [ServerName] { self.leadership?.engine == .embedded ? self.leadership?.voters.voters.map(\.name) ?? [] : [] }
+    /// The names in the voter set; nil if the other engine runs.
+    func servers(under engine: EngineKind) -> [ServerName]? {
+        self.leadership?.engine == engine ? self.leadership?.voters.voters.map(\.name) : nil
+    }
 
     /// The other servers sorted by name, followed by the configured addresses that have not answered yet.
     func peers(besides own: ServerName, _ directory: ClusterDirectory) -> [PeerStatus] {

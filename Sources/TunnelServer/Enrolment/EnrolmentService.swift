@@ -82,9 +82,13 @@ final class EnrolmentService: EnrolmentHost {
             ("server.services", !ownServices.isEmpty), ("server.clients", settings.clients != nil),
             ("server.tokens", !settings.tokens.isEmpty), ("server.tls.client_ca", settings.tls?.clientCA != nil),
         ]
-        return JoinAnswer.Controller(
+        var controller = JoinAnswer.Controller(
             clusterSecret: try secret.read(in: self.configEnvironment).reveal(), peers: self.shared.peerAddresses.map(\.text),
             kubeconfig: kubeconfig.map { String(decoding: $0.bytes, as: UTF8.self) }, settingsToCopy: toCopy.filter(\.1).map(\.0))
+        if self.shared.directory.leadership?.engine == .etcd, let etcd = settings.cluster?.etcd {
+            controller.etcd = try EtcdProfile(etcd, in: self.configEnvironment)
+        }
+        return controller
     }
 
     private func leave(_ peer: AuthenticatedPeer) async throws {

@@ -18,6 +18,8 @@ extension GotunnelServer {
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {
         // A hook of the next process must not run beside one of this process.
         await self.cluster.hooks.waitUntilIdle()
+        // While the listeners still accept: no stream waits for etcd.
+        await self.cluster.engine.disconnectFromEtcd()
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.freezeEgress()
         await self.cluster.pause(within: PeerSession.restartWindow)

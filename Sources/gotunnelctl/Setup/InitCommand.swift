@@ -27,13 +27,16 @@ struct Init: AsyncParsableCommand {
     @Option(help: ArgumentHelp("This controller's name; by default the host name.", valueName: "name"))
     var name: String?
 
+    @OptionGroup(title: "Engine options") var engine: EngineOptions
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
         let existing = try await options.inspect(.server)
+        let etcd = try engine.etcd(over: existing)
+        if etcd != nil { Console.remark(EngineOptions.etcdWarning) }
         let plan = try SetupPlan.initialise(
             existing, name: existing.name(requested: name), addresses: addresses.addresses(for: existing),
-            kubernetes: kubernetes, newSecret: Token.newText())
+            kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd)
         let startCommand = try existing.startCommand()
         let extra = plan.record.kubernetes ? try await ControllerSteps.setUp(existing.machine) : ExtraSteps()
         let report = SetupReport(options)
@@ -44,13 +47,19 @@ struct Init: AsyncParsableCommand {
             (report.summary.invitation, report.summary.command) = (invitation.string, command)
             controllers = "To add up to two controllers within an hour, run this on each. Keep it secret.\n\n  \(command)"
         }
+        if report.summary.running == true { report.summary.advice = try await status(of: existing)?.engineWarning }
         try report.finish([state, controllers, "To add a worker:\n\n  \(existing.command("invite NAME"))"])
+    }
+
+    private func status(of existing: Installation) async throws -> ServerStatus? {
+        let status = try await AdminClient(socket: existing.machine.adminSocket(of: .server)).status()
+        return if case .server(let server) = status { server } else { nil }
     }
 
     /// Nil once the cluster has grown: repeating `init` must not leave invitations that no machine needs.
     private func inviteControllers(_ existing: Installation) async throws -> InviteResult? {
         let admin = AdminClient(socket: existing.machine.adminSocket(of: .server))
-        guard case .server(let status) = try await admin.status(), status.voters.count == 1 else { return nil }
+        guard try await status(of: existing)?.members.count == 1 else { return nil }
         return try await admin.invite(InviteRequest(name: nil, controller: true, uses: Self.furtherControllers))
     }
 }

@@ -100,7 +100,9 @@ private struct Joining {
         extra = try await kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
         if assumed.kubernetes { extra.first = [] }
         report.summary.advice = answer.advice
-        try await setUp(request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, extra: extra)
+        try await setUp(
+            request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, etcd: answer.controller?.etcd,
+            extra: extra)
     }
 
     private var summary: String { "join as the \(existing.role.machine) \(request.name)" }
@@ -135,9 +137,11 @@ private struct Joining {
         return try await ControllerSteps.join(existing.machine, kubeconfig: kubeconfig)
     }
 
-    private func setUp(_ existing: Installation, _ record: SetupRecord, secret: String, extra: ExtraSteps) async throws {
+    private func setUp(
+        _ existing: Installation, _ record: SetupRecord, secret: String, etcd: EtcdProfile? = nil, extra: ExtraSteps
+    ) async throws {
         let plan =
-            try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret) }
+            try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret, etcd: etcd) }
             ?? SetupPlan.worker(existing, record: record, token: secret)
         var paragraphs = [try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)]
         if addresses == nil, record.kubernetes { paragraphs.append("To make it a node, run kubeadm join as usual.") }
@@ -153,7 +157,9 @@ extension JoinAnswer {
         if !controller.settingsToCopy.isEmpty {
             lines.append("Copy these settings from \(server), then reload: \(controller.settingsToCopy.joined(separator: ", ")).")
         }
-        if controller.peers.count == 1 { lines.append("Add a third controller: two have no quorum while either is down.") }
+        if controller.peers.count == 1, controller.etcd == nil {
+            lines.append("Add a third controller: two have no quorum while either is down.")
+        }
         return lines.isEmpty ? nil : lines.map { PrintableText.clean($0, limit: 500) }.joined(separator: "\n")
     }
 }
