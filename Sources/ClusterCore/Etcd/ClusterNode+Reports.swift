@@ -2,14 +2,6 @@ import ClusterAPI
 import Support
 import TunnelWire
 
-/// When a server reports to its peers, and fetches their state.
-struct ReportSchedule: Sendable {
-    var nextAt: Instant
-    var lastSent: EngineReport?
-    /// Where a peer was at the previous report. Its state is fetched only if etcd has not delivered it since.
-    var awaited: StatePosition?
-}
-
 /// The servers tell each other who leads and how far their copies are. That is how a server learns of a migration that it has
 /// missed, stays current while it is cut off from etcd, and gets what a restored snapshot lacks.
 extension ClusterNode {

@@ -36,3 +36,11 @@ struct PeerReports: Sendable {
         for (name, entry) in self.entries where entry.expires <= now { self.entries[name]?.isFresh = false }
     }
 }
+
+/// When a server reports to its peers, and fetches their state.
+struct ReportSchedule: Sendable {
+    var nextAt: Instant
+    var lastSent: EngineReport?
+    /// Where a peer was at the previous report. Its state is fetched only if etcd has not delivered it since.
+    var awaited: StatePosition?
+}

@@ -11,7 +11,7 @@ import TunnelWire
 
 /// Connects the cluster engine with the rest of the server, and starts and stops it.
 final class ServerCluster: Sendable {
-    let engine: EmbeddedCluster
+    let engine: ClusterService
     let hooks: LeaderHooks
     private let effects: ClusterEffects
     private let reservations: ReservationWriter
@@ -22,7 +22,7 @@ final class ServerCluster: Sendable {
     private let etcd: Mutex<EtcdAccess?>
 
     init(
-        _ engine: EmbeddedCluster, plan: ClusterPlan, shared: SharedState, loops: PerLoop<ServerLoop>, links: LinkServer,
+        _ engine: ClusterService, plan: ClusterPlan, shared: SharedState, loops: PerLoop<ServerLoop>, links: LinkServer,
         announcer: Announcer
     ) {
         let (settings, directory, logger) = (shared.settings.current, shared.directory, shared.logger)

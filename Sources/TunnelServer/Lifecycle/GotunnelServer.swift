@@ -55,7 +55,7 @@ package final class GotunnelServer: Service {
             etcd: try EtcdAccess.load(settings.cluster, in: configEnvironment), using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
         let proof = PeerProof(party: party, tls: credentials.peerTLS, credential: credentials.peer)
-        let engine = try await EmbeddedCluster(
+        let engine = try await ClusterService(
             plan.configuration, stored: plan.stored, file: plan.file, proof: proof, logger: logger)
         let shared = SharedState(
             settings, cluster: engine, routing: routing, proof: proof, inherited: inheritedState, logger: logger)
@@ -72,7 +72,7 @@ package final class GotunnelServer: Service {
 
     private init(
         _ path: String, _ configEnvironment: ConfigEnvironment, _ credentials: ServerCredentials, _ plan: ClusterPlan,
-        engine: EmbeddedCluster, shared: SharedState, egress: EgressListeners, lock: StateLock, threads: Int
+        engine: ClusterService, shared: SharedState, egress: EgressListeners, lock: StateLock, threads: Int
     ) async throws {
         let (settings, group) = (shared.settings.current, MultiThreadedEventLoopGroup(numberOfThreads: threads))
         let loops = try await ServerLoop.make(on: group, shared)

@@ -9,7 +9,7 @@ import TunnelWire
 
 /// The control plane, on a thread of its own: gossip among the servers, and consensus by Raft among them or through etcd. One
 /// object runs both engines, because a running cluster can migrate between them.
-package final class EmbeddedCluster: ClusterEngine {
+package final class ClusterService: ClusterEngine {
     /// Accepts the control links that peers dial.
     package let controlHost: NIOLoopBound<any ControlHost>
     private let runtime: NIOLoopBound<ClusterRuntime>
