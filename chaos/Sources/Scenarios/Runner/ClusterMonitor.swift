@@ -108,6 +108,7 @@ extension ClusterView.Server {
             alive: status.peers.filter { $0.state == .alive }.map(\.name).sorted(), clients: status.clients,
             streams: status.streams, ports: ports)
         self.pendingPorts = pending.isEmpty ? nil : pending
+        self.etcdProblem = status.waiting.flatMap { $0.contains("etcd is unavailable") ? $0 : nil }
     }
 }
 
