@@ -74,7 +74,7 @@ extension ClusterNode {
     mutating func administer(
         _ id: UInt64, _ command: ClusterCommand, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
-        if case .write = command, let obstacle = self.obstacleToRecords {
+        if case .write = command, let obstacle = self.obstacleToRecords(upgraded: self.upgraded.filter(self.isReachable)) {
             return self.actions.append(.answered(id: id, .refused(obstacle)))
         }
         // The leader may be too old to understand the request.
@@ -92,11 +92,12 @@ extension ClusterNode {
     }
 
     /// Why the first record cannot be written yet: a server of version 0.1.0 could not read the state any more.
-    var obstacleToRecords: String? {
+    /// - Parameter upgraded: the peers that are taken to run a later version.
+    func obstacleToRecords(upgraded: Set<ServerName>) -> String? {
         guard self.assignments.state.records == nil else { return nil }
         let present = self.members.filter { $0.state != .dead && $0.state != .left }.map(\.name)
         let others = Set(present + self.assignments.state.voters.voters.map(\.name)).subtracting([self.configuration.name])
-        guard let name = others.sorted().first(where: { !self.upgraded.contains($0) }) else { return nil }
+        guard let name = others.subtracting(upgraded).min() else { return nil }
         return self.isReachable(name)
             ? "the server \(name) runs version 0.1.0, which has no enrolment: upgrade it first"
             : "the server \(name) is not connected, so its version is unknown: start it, or run gotunnelctl cluster remove \(name)"

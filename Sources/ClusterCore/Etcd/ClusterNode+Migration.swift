@@ -23,7 +23,8 @@ extension ClusterNode {
     }
 
     private var obstacleToMigration: String? {
-        if let obstacle = self.obstacleToRecords { return obstacle }
+        // A server that is down need not hold up the migration, if its version is known.
+        if let obstacle = self.obstacleToRecords(upgraded: self.upgraded) { return obstacle }
         var problems = self.etcd.reports.fresh.mapValues(\.etcdProblem)
         if self.configuration.engine == .etcd { problems.updateValue(self.etcdProblem, forKey: self.configuration.name) }
         for name in [self.configuration.name] + self.linked.keys.sorted() {
