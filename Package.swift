@@ -98,13 +98,29 @@ let package = Package(
                 "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
+            "ClusterEtcd",
+            [
+                "ClusterAPI", "ClusterCore", "Identity", "Settings", "Support", "TunnelWire", "AsyncHTTPClient", "Logging",
+                "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
+            ]),
+        library(
             "Daemon",
             [
                 "AdminModel", "AdminServer", "CMemory", "Identity", "Observability", "Settings", "Support", "Systemd",
                 "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore",
                 "ServiceLifecycle", "UnixSignals",
             ]),
-        library("Enrolment", ["ClusterAPI", "Identity", "Support", "TunnelTransport", "TunnelWire", "NIOCore"]),
+        library(
+            "DaemonCommands",
+            ["Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelWire", "ArgumentParser"]),
+        library(
+            "Doctor",
+            [
+                "AdminClient", "AdminModel", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings", "Support",
+                "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL",
+                "NIOTLS", "X509", "Yams",
+            ]),
+        library("Enrolment", ["ClusterAPI", "Identity", "Settings", "Support", "TunnelTransport", "TunnelWire", "NIOCore"]),
         library("Identity", ["Support", "Crypto", "SwiftASN1", "X509"]),
         library("Intercept", ["Settings", "NIOCore"]),
         library("Kubernetes", ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
@@ -128,8 +144,8 @@ let package = Package(
         library(
             "TunnelServer",
             [
-                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Enrolment", "Identity",
-                "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession",
+                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "ClusterEtcd", "Daemon", "Enrolment",
+                "Identity", "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession",
                 "TunnelTransport", "TunnelWire", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
                 "ServiceLifecycle",
             ]),
@@ -141,15 +157,13 @@ let package = Package(
                 "NIOConcurrencyHelpers", "NIOCore", "NIOPosix", "NIOTLS",
             ]),
         library("TunnelWire", ["NIOCore"]),
-        program(
-            "gotunnel-client", ["Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelWire", "ArgumentParser"]),
-        program(
-            "gotunnel-server", ["Daemon", "Settings", "Support", "TLSProviders", "TunnelServer", "TunnelWire", "ArgumentParser"]),
+        program("gotunnel-client", ["DaemonCommands", "ArgumentParser"]),
+        program("gotunnel-server", ["DaemonCommands", "ArgumentParser"]),
         program(
             "gotunnelctl",
             [
-                "AdminClient", "AdminModel", "Daemon", "Enrolment", "Identity", "KubernetesSetup", "Provisioning", "Settings",
-                "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "ArgumentParser",
+                "AdminClient", "AdminModel", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity", "KubernetesSetup",
+                "Provisioning", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "ArgumentParser",
             ]),
 
         // The test harness.
@@ -188,6 +202,8 @@ let package = Package(
         // Tests.
         tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
         tests("ClusterCoreTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
+        tests("ClusterEtcdTests", ["ClusterAPI", "ClusterCore", "ClusterEtcd", "Support", "TunnelWire", "NIOCore"]),
+        tests("DoctorTests", ["AdminModel", "Doctor", "Kubernetes", "Settings", "Support", "TunnelWire"]),
         tests("EnrolmentTests", ["ClusterAPI", "Enrolment", "Identity", "Support", "TunnelWire"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
@@ -206,6 +222,12 @@ let package = Package(
         tests("SimulationTests", ["ClusterAPI", "ClusterCore", "Simulation", "Support", "TunnelWire"]),
         tests("SupportTests", ["Support"]),
         tests("SystemdTests", ["Support", "Systemd", "Logging"]),
+        tests(
+            "TLSTests",
+            [
+                "COpenSSL", "Identity", "Settings", "TLSAPI", "TLSProviders", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded",
+                "NIOTLS",
+            ]),
         tests("TestKitTests", ["AdminModel", "Support", "TestKit"]),
         tests(
             "TunnelClientTests",
@@ -223,7 +245,7 @@ let package = Package(
         tests(
             "TunnelTransportTests",
             [
-                "Identity", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto",
+                "Identity", "Settings", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto",
                 "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests("TunnelWireTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),

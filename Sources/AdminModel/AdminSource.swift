@@ -72,20 +72,6 @@ extension AdminSource {
     }
 }
 
-/// The result of an action: messages for the operator, such as what a reload changed and what needs a restart.
-package struct ActionResult: Codable, Sendable, Equatable {
-    package var ok = true
-    package var messages: [String]
-
-    package init(_ messages: String...) {
-        self.messages = messages
-    }
-
-    package init(messages: [String]) {
-        self.messages = messages
-    }
-}
-
 /// An error response: `{"error": "…"}` with an HTTP status code.
 package struct AdminError: Error, Sendable, Equatable, CustomStringConvertible {
     /// HTTP status code, 400 to 599.

@@ -12,7 +12,7 @@ struct GotunnelCtl: AsyncParsableCommand {
             Commands that talk to a running process use its admin socket: --socket PATH, else the server's default, \
             else the client's.
 
-            Exit codes: 0 success, 64 usage error, 69 not running or not supported, 70 internal error, \
+            Exit codes: 0 success, 1 doctor found a fault, 64 usage error, 69 not running or not supported, 70 internal error, \
             74 output error, 75 try again later, 77 permission denied, 78 invalid configuration.
             """,
         version: "gotunnelctl \(Version.current)\n\(TLSProviderName.versions)",
