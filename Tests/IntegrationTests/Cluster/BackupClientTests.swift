@@ -1,5 +1,4 @@
 import Glibc
-import Synchronization
 import TestKit
 import Testing
 
@@ -102,17 +101,17 @@ extension Integration.Cluster {
 
         /// Connects to these ports of every server, again and again, from before `body` until after it. No connection may fail.
         private static func probing(_ ports: [Int], _ group: ServerGroup, _ body: () async throws -> Void) async throws {
-            let isOver = Mutex(false)
+            let isOver = MutexBox(false)
             try await withThrowingTaskGroup(of: Void.self) { probes in
                 for host in group.servers.map(\.bind) {
                     for port in ports {
                         probes.addTask {
-                            while !isOver.withLock({ $0 }) { _ = try await NamedBackend.ask(host: host, port: port) }
+                            while !isOver.with({ $0 }) { _ = try await NamedBackend.ask(host: host, port: port) }
                         }
                     }
                 }
                 do {
-                    defer { isOver.withLock { $0 = true } }
+                    defer { isOver.with { $0 = true } }
                     try await body()
                 }
                 try await probes.waitForAll()
