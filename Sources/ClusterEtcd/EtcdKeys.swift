@@ -96,22 +96,24 @@ extension AssignmentState {
     var keyCount: Int { self.grants.count + self.rested.count + (self.records?.count ?? 0) }
 
     /// What turns the ports and records of `old` into these.
-    func keyChanges(since old: AssignmentState) -> [KeyChange] {
-        Self.changes(from: old.grants, to: self.grants, EtcdKey.port) { $0.write(into: &$1) }
-            + Self.changes(from: old.rested, to: self.rested, EtcdKey.freed) { $0.write(into: &$1) }
-            + Self.changes(from: old.records ?? [:], to: self.records ?? [:], EtcdKey.record) { $1.writeBytes($0) }
+    /// - Parameter limit: the most changes of each kind, so that a long upload does not encode all the rest at each step.
+    func keyChanges(since old: AssignmentState, limit: Int) -> [KeyChange] {
+        Self.changes(from: old.grants, to: self.grants, limit, EtcdKey.port) { $0.write(into: &$1) }
+            + Self.changes(from: old.rested, to: self.rested, limit, EtcdKey.freed) { $0.write(into: &$1) }
+            + Self.changes(from: old.records ?? [:], to: self.records ?? [:], limit, EtcdKey.record) { $1.writeBytes($0) }
     }
 
-    private static func changes<Key: Comparable, Value: Equatable>(
-        from old: [Key: Value], to new: [Key: Value], _ name: (Key) -> EtcdKey, encode: (Value, inout ByteBuffer) -> Void
+    private static func changes<Key, Value: Equatable>(
+        from old: [Key: Value], to new: [Key: Value], _ limit: Int, _ name: (Key) -> EtcdKey,
+        encode: (Value, inout ByteBuffer) -> Void
     ) -> [KeyChange] {
-        guard old != new else { return [] }
-        let changed = new.keys.filter { old[$0] != new[$0] } + old.keys.filter { new[$0] == nil }
-        return changed.sorted().map { key in
-            guard let value = new[key] else { return KeyChange(key: name(key)) }
+        var changes: [KeyChange] = []
+        for (key, value) in new where old[key] != value {
             var buffer = ByteBuffer()
             encode(value, &buffer)
-            return KeyChange(key: name(key), value: buffer)
+            changes.append(KeyChange(key: name(key), value: buffer))
+            if changes.count == limit { return changes }
         }
+        return changes + old.keys.filter { new[$0] == nil }.prefix(limit - changes.count).map { KeyChange(key: name($0)) }
     }
 }

@@ -101,7 +101,8 @@ struct EtcdSession: Sendable {
         view.confirmedRound = self.confirmedRound
         view.endpoint = self.watchedRevision == nil ? nil : self.endpoint
         if let lease = self.lease, let mirror = self.mirror, self.holdsLeaderKey {
-            view.lease = EtcdView.Lease(revision: UInt64(clamping: mirror.revisions.leader), until: lease.until, grantedAt: lease.grantedAt)
+            view.lease = EtcdView.Lease(
+                revision: UInt64(clamping: mirror.revisions.leader), until: lease.until, grantedAt: lease.grantedAt)
         }
         if self.failures > self.endpoints.count {
             let reasons = self.endpoints.compactMap { endpoint in self.reasons[endpoint].map { "\(endpoint): \($0)" } }
@@ -163,7 +164,7 @@ struct EtcdSession: Sendable {
     /// A write that needs several transactions marks the head as incomplete until the last one.
     private static func transaction(for write: EtcdGoal.Write, _ mirror: EtcdMirror) -> EtcdCall? {
         if let head = mirror.contents.head, head.isComplete, head.position == write.position { return nil }
-        let changes = write.state.keyChanges(since: mirror.entries)
+        let changes = write.state.keyChanges(since: mirror.entries, limit: Self.changesPerTransaction + 1)
         let head =
             changes.count > Self.changesPerTransaction
             ? HeadValue(incomplete: write.state.cluster, at: write.base) : HeadValue(write.state, at: write.ballot)

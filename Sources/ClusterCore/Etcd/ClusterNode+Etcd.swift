@@ -85,7 +85,8 @@ extension ClusterNode {
         let isOwn = state == .usable && self.assignments.state.cluster != nil
         guard isOwn || isRequested || (state == .empty && self.areAllPeersNew) else { return false }
         return self.configuration.mutation(.leadAlone)
-            || self.etcd.mayCampaign(as: self.configuration.name, at: self.assignments.position, servers: self.otherServers, now: now)
+            || self.etcd.mayCampaign(
+                as: self.configuration.name, at: self.assignments.position, servers: self.otherServers, now: now)
     }
 
     /// An empty prefix may be a mistyped one, so a cluster is bootstrapped there only if no configured peer has one already.
@@ -122,6 +123,7 @@ extension ClusterNode {
             let hint = "; check server.cluster.etcd, and if etcd has lost its data, run gotunnelctl cluster init on one server"
             return problem + (state.isReplaceable ? hint : "")
         }
+        if self.holdsLeaderKey { return "this server is writing its copy of the state to etcd" }
         guard let holder = self.etcd.view?.contents?.leader, holder != self.configuration.name, !self.isReachable(holder) else {
             return "one is being elected in etcd"
         }
