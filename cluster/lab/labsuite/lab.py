@@ -135,7 +135,7 @@ def manifest(objects: Sequence[dict[str, Any]]) -> str:
 
 @contextlib.contextmanager
 def temporary_objects(objects: Sequence[dict[str, Any]]) -> Iterator[None]:
-    kubectl("create", "-f", "-", stdin=manifest(objects))
+    kubectl("create", "--validate=false", "-f", "-", stdin=manifest(objects))
     try:
         yield
     finally:

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from . import (
     container_checks,
+    doctor_checks,
     fault_checks,
     kubelet_checks,
     lifecycle_checks,
@@ -39,7 +40,7 @@ _BASICS: tuple[Check, ...] = (
     kubelet_checks.port_forward,
     service_checks.proxy,
     kubelet_checks.kubelet_log,
-    setup_checks.doctor,
+    doctor_checks.doctor,
     routing_checks.routes,
     routing_checks.refusals,
     routing_checks.least_privilege,
@@ -64,7 +65,8 @@ CHECKS: dict[Lab, tuple[Check, ...]] = {
     ),
     NAME: (
         *_EVERYWHERE,
-        setup_checks.doctor,
+        doctor_checks.doctor,
+        doctor_checks.doctor_faults,
         lifecycle_checks.controller_change,
         lifecycle_checks.interception_rules,
         lifecycle_checks.offline_worker,

@@ -75,7 +75,7 @@ def start(probes: list[Probe]) -> None:
     }
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "probe"}, "stringData": files}
     wait_for("the default ServiceAccount exists", lambda: kubectl("get", "serviceaccount", "default"))
-    kubectl("create", "-f", "-", stdin=manifest([secret, *map(_service, probes), *map(_pod, probes)]))
+    kubectl("create", "--validate=false", "-f", "-", stdin=manifest([secret, *map(_service, probes), *map(_pod, probes)]))
     wait_for("all probes are ready", lambda: _ready_endpoints() >= {probe.name for probe in probes})
 
 

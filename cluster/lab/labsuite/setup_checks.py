@@ -55,8 +55,3 @@ def pods(lab: Lab) -> None:
         target = f"{probes.cluster_address(probe)}:80"
         for host in lab.controllers:
             tunnel.wait_for_route(host, target, f"client {probe.node}" if probe.node in WORKERS else "directly")
-
-
-def doctor(lab: Lab) -> None:
-    for host in lab.nodes:
-        kubelab("exec", host, "gotunnelctl", "doctor").output()
