@@ -108,6 +108,7 @@ extension Integration.HostileTests {
     /// An endless flood of messages after a valid handshake, and streams to destinations that the client does not offer.
     @Test("a server that floods", .timeLimit(.minutes(2)))
     func floodingServer() async throws {
+        let closedPort = UInt16(try Ports.free())
         try await self.attackClient(
             script: { server, link, _ in
                 try await server.welcome(link)
@@ -122,14 +123,19 @@ extension Integration.HostileTests {
                 for number in 0..<100 {
                     let places: [Destination] = [
                         .exposure(client: "victim", name: "secret-\(number)"), .service("anything"),
-                        .address(host: "169.254.169.254", port: 80), .exposure(client: "other", name: "web"),
+                        .address(host: "127.0.0.1", port: closedPort), .exposure(client: "other", name: "web"),
                     ]
                     let open = Open(destination: places[number % places.count], source: "\n\u{1B}[31mforged \(number)")
                     try await link.send(open.frame(stream: StreamID(number * 2 + 2)))
                 }
                 var refused = 0
-                while refused < 100, let (header, _) = try await link.nextFrame() {
-                    if header.type == .refused { refused += 1 }
+                while refused < 100, case (let header, var payload)? = try await link.nextFrame() {
+                    if header.type == .refused {
+                        guard try Refusal(reading: &payload).code != .connectionRefused else {
+                            throw TestError("the client dialled")
+                        }
+                        refused += 1
+                    }
                     if header.type == .opened { throw TestError("a stream that the client should refuse") }
                 }
                 try await link.send(Services([ServiceAnnouncement(name: "refused-\(refused)", isHealthy: true)]))
