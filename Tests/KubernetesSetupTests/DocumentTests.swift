@@ -130,4 +130,12 @@ import Testing
         #expect(LineDiff.lines(from: "a\nb\nc\n", to: "a\nx\nc\nd\n") == ["- b", "+ x", "+ d"])
         #expect(LineDiff.lines(from: "a\n", to: "a\n").isEmpty)
     }
+
+    @Test func aNewMountIsShownAsAWhole() throws {
+        let diff = try LineDiff.lines(from: Kubeadm.manifest(), to: Kubeadm.manifest(egress: true))
+        #expect(
+            diff[3...5] == [
+                "+     - mountPath: \(EgressSelector.path)", "+       name: egress-selector", "+       readOnly: true",
+            ])
+    }
 }

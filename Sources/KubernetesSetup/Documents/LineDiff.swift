@@ -10,6 +10,7 @@ enum LineDiff {
             case .insert(let offset, _, _): inserted.insert(offset)
             }
         }
+        (removed, inserted) = (self.slidDown(removed, in: old), self.slidDown(inserted, in: new))
         var result: [String] = []
         var (oldIndex, newIndex) = (0, 0)
         while oldIndex < old.count || newIndex < new.count {
@@ -24,5 +25,18 @@ enum LineDiff {
             }
         }
         return result
+    }
+
+    /// Of equivalent changes, the latest. Otherwise a new list item could seem to begin with the last line of the one before it.
+    private static func slidDown(_ changed: Set<Int>, in lines: [Substring]) -> Set<Int> {
+        var changed = changed
+        for start in lines.indices where changed.contains(start) && !changed.contains(start - 1) {
+            guard let next = lines[start...].indices.first(where: { !changed.contains($0) }), lines[next] == lines[start] else {
+                continue
+            }
+            changed.remove(start)
+            changed.insert(next)
+        }
+        return changed
     }
 }
