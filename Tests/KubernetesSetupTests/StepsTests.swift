@@ -6,18 +6,12 @@ import Testing
 
 /// The plans that need no apiserver, carried out in a temporary root. The lab tests the others.
 @Suite final class StepsTests {
-    private struct SilentConsole: SetupConsole {
-        func report(_ summary: String, _ outcome: Outcome) {}
-        func show(_ details: String) {}
-        func confirm(_ question: String) {}
-    }
-
     private let machine = Machine(root: NSTemporaryDirectory() + UUID().uuidString, hostName: "c2", usesSystemd: false)
 
     deinit { try? FileManager.default.removeItem(atPath: self.machine.root) }
 
     private func run(_ steps: [Step]) async throws {
-        var executor = Executor(machine: self.machine, isDryRun: false, console: SilentConsole())
+        var executor = Executor(machine: self.machine, isDryRun: false, console: nil)
         try await executor.run(steps)
     }
 
