@@ -34,7 +34,9 @@ struct DoctorCommand: AsyncParsableCommand {
     func run() async throws {
         let report: DoctorReport
         do {
-            let files = try ConfigSource.locate(config).map { ConfigurationCheck(path: $0, in: ConfigSource.configEnvironment(of: $0)) }
+            let files = try ConfigSource.locate(config).map {
+                ConfigurationCheck(path: $0, in: ConfigSource.configEnvironment(of: $0))
+            }
             report = await Examination.report(on: files, timeout: .seconds(timeout))
         } catch let error as SettingsError {
             report = Examination.report(on: error)

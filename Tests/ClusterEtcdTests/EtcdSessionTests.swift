@@ -83,6 +83,8 @@ struct EtcdSessionTests {
         #expect(self.session.view.problem?.contains("another program") == true && self.etcd.revision == 2)
     }
 
-    @Test("only the keys that gotunnel writes are read", arguments: ["", "ports/0", "ports/01", "ports/70000", "head/x", "records/"])
+    @Test(
+        "only the keys that gotunnel writes are read",
+        arguments: ["", "ports/0", "ports/01", "ports/70000", "head/x", "records/"])
     func foreignKeys(name: String) { #expect(EtcdKey(name: name) == nil) }
 }

@@ -6,11 +6,14 @@ import Testing
 @testable import Doctor
 
 @Suite struct ServerDiagnosisTests {
-    private static func identity(_ name: String = "c1", cluster: String = "aa", installation: String? = nil) -> ProbeOutcome.Identity {
+    private static func identity(
+        _ name: String = "c1", cluster: String = "aa", installation: String? = nil
+    ) -> ProbeOutcome.Identity {
         .init(name: name, software: "gotunnel-server/0.2.0", cluster: cluster, installation: installation ?? name)
     }
 
-    private static func answer(_ identity: ProbeOutcome.Identity = identity(), clock: ClosedRange<Double> = 0...0) -> ProbeOutcome {
+    private static func answer(_ identity: ProbeOutcome.Identity = identity(), clock: ClosedRange<Double> = 0...0) -> ProbeOutcome
+    {
         .answered(.init(identity: identity, certificate: "00", clockOffset: clock))
     }
 
@@ -20,7 +23,8 @@ import Testing
     ) throws -> [Finding] {
         let servers = try outcomes.enumerated().map { index, outcome in
             let address = try address("10.0.0.\(index + 1):17000")
-            return ServerFacts(target: .init(address: address, kind: kind), endpoints: [.init(address: address, outcome: outcome)])
+            return ServerFacts(
+                target: .init(address: address, kind: kind), endpoints: [.init(address: address, outcome: outcome)])
         }
         return ServerDiagnosis(servers: servers, own: own).findings
     }

@@ -102,9 +102,11 @@ struct ServerDiagnosis {
             return subject.finding(
                 .identity, .fault, "\(identity.name) answers, not \(own.name)", remedy: "correct server.addr or server.advertise")
         }
-        if let twin = others.first(where: { $0.server.name == identity.name && $0.server.installation != identity.installation }) {
+        if let twin = others.first(where: { $0.server.name == identity.name && $0.server.installation != identity.installation })
+        {
             return subject.finding(
-                .identity, .fault, "the server at \(twin.label) is also called \(identity.name)", remedy: "give each its own name")
+                .identity, .fault, "the server at \(twin.label) is also called \(identity.name)", remedy: "give each its own name"
+            )
         }
         let expected = self.own?.cluster ?? others.map(\.server.cluster).first { !$0.isEmpty }
         guard let expected, !identity.cluster.isEmpty, identity.cluster != expected else { return nil }

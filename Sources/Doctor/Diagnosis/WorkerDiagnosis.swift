@@ -48,7 +48,8 @@ enum WorkerDiagnosis {
         case .connected: Finding(.kubelet, .ok, about: subject, "answers")
         case .unreachable(let reason):
             Finding(.kubelet, .warning, about: subject, "\(reason), which is normal before kubeadm join", remedy: remedy)
-        case .handshakeFailed(let reason): Finding(.kubelet, .fault, about: subject, "no TLS handshake: \(reason)", remedy: remedy)
+        case .handshakeFailed(let reason):
+            Finding(.kubelet, .fault, about: subject, "no TLS handshake: \(reason)", remedy: remedy)
         case .rejected(let error): Finding(.kubelet, .fault, about: subject, "\(error)", remedy: remedy)
         }
     }
