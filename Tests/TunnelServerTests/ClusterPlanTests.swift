@@ -25,7 +25,7 @@ import TunnelWire
         let settings = try #require(SettingsLoader.check(text: text, name: "server.yaml", in: configEnvironment).server)
         var rng = SystemRandomNumberGenerator()
         return try ClusterPlan.load(
-            settings, installation: self.installation, instance: self.installation, software: "", using: &rng)
+            settings, installation: self.installation, instance: self.installation, software: "", etcd: nil, using: &rng)
     }
 
     /// Writes the state of a cluster of one that has assigned a dynamic port.
