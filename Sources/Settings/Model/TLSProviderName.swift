@@ -4,7 +4,8 @@ import Glibc
 package enum TLSProviderName: String, Sendable, CaseIterable {
     case boringssl, openssl
 
-    private static let preferred = TLSProviderName.openssl
+    /// OpenSSL 3.0 is slower, and has no post-quantum key exchange (docs/tls.md).
+    private static let preferred = TLSProviderName.boringssl
 
     package static let `default`: TLSProviderName = {
         #if FAULTS
