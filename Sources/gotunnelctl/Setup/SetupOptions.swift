@@ -94,7 +94,9 @@ extension Installation {
         let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
         let searched = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)
         let places = [URL(filePath: own).deletingLastPathComponent().path] + searched
-        guard let program = places.map({ "\($0)/\(role.daemon)" }).first(where: FileManager.default.isExecutableFile) else {
+        let installed = places.map { "\($0)/\(role.daemon)" }.first(where: FileManager.default.isExecutableFile)
+        // Files under another root may be meant for an image or a pod.
+        guard let program = installed ?? (machine.root.isEmpty ? nil : role.daemon) else {
             throw SetupError(.unavailable, "\(role.daemon) is not installed; install its package, then repeat this command")
         }
         return "\(program.shellWord) --config \(configurationPath.shellWord)"
