@@ -103,9 +103,18 @@ import TunnelWire
         #expect(throws: IdentityProblem.self) { try renamed.load(mayBeRenamed: true) }
     }
 
+    @Test(arguments: [(nil, 1), (["worker/w1": [1, 2]], 2)] as [([String: [UInt8]]?, Int)])
+    func onlyRecordsNeedFormat2(records: [String: [UInt8]]?, format: Int) throws {
+        var stored = StoredState(generation: 1)
+        stored.state.records = records
+        try self.file.write(stored, id: self.voter)
+        #expect(try Data(contentsOf: URL(filePath: self.file.path)).starts(with: "gotunnel cluster state \(format)\n".utf8))
+        #expect(try self.file.load()?.state == stored)
+    }
+
     @Test func anotherVersionIsRefused() throws {
-        try self.replace(Data("gotunnel cluster state 2\nwhatever this version writes, it is long enough to be one".utf8))
-        #expect(self.problem()?.contains("was written by another version (format 2)") == true)
+        try self.replace(Data("gotunnel cluster state 3\nwhatever this version writes, it is long enough to be one".utf8))
+        #expect(self.problem()?.contains("was written by another version (format 3)") == true)
         try self.replace(Data("something else".utf8))
         #expect(self.problem()?.contains("has an invalid header") == true)
     }

@@ -88,7 +88,7 @@ import TunnelWire
     }
 
     @Test(arguments: [
-        "", "00", "06", "03 06", "04 09", "04 00", "05 03", "04 06 0000000000000001 08", "04 07 0000000000000001 04",
+        "", "00", "06", "03 06", "04 09", "04 00", "05 03", "04 06 0000000000000001 08", "04 07 0000000000000001 05",
     ])
     func whatIsNoMessageIsRefused(digits: String) {
         #expect(refusal(try self.read(hex(digits))) == .malformed)
