@@ -132,7 +132,10 @@ enum ClusterExposures {
         case .fixed(let port, _): row.port = row.port ?? Int(port)
         case .assigned: row.port = row.port ?? assigned.map(Int.init)
         }
-        if exposure.isHealthy {
+        if exposure.isHealthy, exposure.port == .assigned, row.port == nil {
+            // It is published as healthy while the leader is asked, so that all servers listen as soon as it has a port.
+            row.reason = row.reason ?? ExposureResult.awaitsPort
+        } else if exposure.isHealthy {
             row.isHealthy = true
         } else {
             // Only the server that the client is linked to knows why the port is missing or refused.
