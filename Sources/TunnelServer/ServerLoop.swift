@@ -73,11 +73,11 @@ final class ServerLoop {
     // MARK: Streams
 
     /// Of all sessions, with clients and with servers.
-    var drivers: [SessionDriver] { self.sessions.all.map(\.driver) + self.relay.drivers }
+    var drivers: [SessionDriver] { self.sessions.unordered.map(\.driver) + self.relay.drivers }
 
     /// The streams of clients, and the relayed ones that begin or end here. One that passes from session to session counts once.
     func streamCount(includingEgress: Bool) -> Int {
-        let ofClients = self.sessions.all.map { session in
+        let ofClients = self.sessions.unordered.map { session in
             session.driver.streamCount { destination, _ in includingEgress || !destination.isAddress }
         }
         let ofPeers = self.relay.drivers.map { driver in
@@ -132,7 +132,7 @@ final class ServerLoop {
             let name = service.settings.name
             let hasHealthyPeer = !self.shared.directory.servers(offering: name, healthy: true).isEmpty
             // Servers that are not a cluster know of each other only through their clients.
-            let sessions = self.sessions.all.map { ($0.driver, $0.routing.healthyElsewhere.contains(name)) }
+            let sessions = self.sessions.unordered.map { ($0.driver, $0.routing.healthyElsewhere.contains(name)) }
             var count = 0
             for (driver, hasAlternative) in sessions + self.relay.inbound.values.map({ ($0.driver, false) }) {
                 count += driver.resetUnanswered(to: .service(name), after: service.settings.health.resetAfter) { lease in

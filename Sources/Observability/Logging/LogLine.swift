@@ -38,7 +38,7 @@ enum LogLine {
     private static func appendText(_ event: LogEvent, _ metadata: Logger.Metadata, to out: inout [UInt8]) {
         out += event.level.name.utf8
         out.append(UInt8(ascii: " "))
-        out += PrintableText.clean(event.message.description.replacing("\n", with: " "), limit: messageLimit).utf8
+        out += message(of: event).utf8
         for (key, value) in metadata.sorted(by: { $0.key < $1.key }) {
             out.append(UInt8(ascii: " "))
             out += PrintableText.key(key).utf8
@@ -54,6 +54,11 @@ enum LogLine {
         }
     }
 
+    private static func message(of event: LogEvent) -> String {
+        let bytes = event.message.description.utf8.map { $0 == UInt8(ascii: "\n") ? UInt8(ascii: " ") : $0 }
+        return PrintableText.clean(String(decoding: bytes, as: UTF8.self), limit: messageLimit)
+    }
+
     private static func needsQuotes(_ byte: UInt8) -> Bool {
         byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "=") || byte == UInt8(ascii: "\\")
     }
@@ -63,7 +68,7 @@ enum LogLine {
         var out = Array("{\"time\":\"".utf8)
         time.append(to: &out)
         out += "\",\"level\":\"\(event.level.rawValue)\",\"message\":".utf8
-        appendJSONString(PrintableText.clean(event.message.description.replacing("\n", with: " "), limit: messageLimit), to: &out)
+        appendJSONString(message(of: event), to: &out)
         let end = Array(",\"truncated\":true}\n".utf8)
         for (key, value) in metadata.sorted(by: { $0.key < $1.key }) {
             let key = PrintableText.key(key)

@@ -51,9 +51,9 @@ final class ServerLinks {
     /// Nil if learned servers are not persisted.
     private let file: LearnedServersFile?
     private let resolver = NameResolver.ofServers
-    private var timer: Scheduled<Void>?
-    private var upkeep: Scheduled<Void>?
-    private static let upkeepInterval = TimeAmount.hours(1)
+    private let timer = TimerQueue.Timer()
+    private let upkeep = TimerQueue.Timer()
+    private static let upkeepInterval = Duration.seconds(3_600)
     private var isPlanning = false
     private(set) var isStopped = false
     /// The time that streams get to finish; nil unless the client is draining.
@@ -98,7 +98,7 @@ final class ServerLinks {
     }
 
     private func planUpkeep() {
-        self.upkeep = self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.upkeepInterval) { [weak self] in
+        self.environment.timers.set(self.upkeep, at: self.now + Self.upkeepInterval) { [weak self] in
             self?.renewDirectory()
             self?.planUpkeep()
         }
@@ -137,8 +137,7 @@ final class ServerLinks {
     /// Closes every session and stops dialling.
     func stop() {
         self.isStopped = true
-        self.timer?.cancel()
-        self.upkeep?.cancel()
+        for timer in [self.timer, self.upkeep] { self.environment.timers.cancel(timer) }
         self.movePause?.cancel()
         self.moveEnd?.cancel()
         self.savePause?.cancel()
@@ -232,7 +231,8 @@ final class ServerLinks {
     /// Freezes and removes every session.
     func freeze(closeFrame: Close) -> [(about: FrozenLink, driver: FrozenDriver)] {
         self.isStopped = true
-        for timer in [self.timer, self.upkeep, self.movePause, self.moveEnd, self.savePause] { timer?.cancel() }
+        for timer in [self.timer, self.upkeep] { self.environment.timers.cancel(timer) }
+        for timer in [self.movePause, self.moveEnd, self.savePause] { timer?.cancel() }
         if self.isSaveDue { self.save() }
         defer { self.table = [:] }
         return self.connections.compactMap { $0.freeze(closeFrame: closeFrame) }
@@ -252,12 +252,8 @@ final class ServerLinks {
     }
 
     private func planTimer() {
-        self.timer?.cancel()
-        guard !self.isStopped, let next = self.plan.nextTimer else { return }
-        let wait = max(0, next.nanoseconds - self.now.nanoseconds)
-        self.timer = self.environment.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(wait)) { [weak self] in
-            self?.runPlan()
-        }
+        guard !self.isStopped, let next = self.plan.nextTimer else { return self.environment.timers.cancel(self.timer) }
+        self.environment.timers.set(self.timer, at: next) { [weak self] in self?.runPlan() }
     }
 
     // MARK: Persistence

@@ -29,6 +29,8 @@ final class ClusterDirectory: Sendable {
         /// The clients of this server.
         var own: [String: ClientRecord] = [:]
         var owners: [String: [ServerName: ClientRecord]] = [:]
+        /// The clients that `repeatChallenges` has to look at: those that have changed or were challenged the last time.
+        var unchecked: Set<String> = []
         /// Registrations whose server turned out not to hold the client; ignored for a while.
         var stale: [String: [ServerName: ClientRecord]] = [:]
         var services: [String: [ServerName: ServiceRecord]] = [:]
@@ -183,7 +185,10 @@ final class ClusterDirectory: Sendable {
 
     /// - Parameter record: what a client of this server has registered; nil when its session has ended.
     func publish(client: String, _ record: ClientRecord?) {
-        self.state.withLock { $0.own[client] = record }
+        self.state.withLock { state in
+            state.own[client] = record
+            state.unchecked.insert(client)
+        }
         self.setPorts(of: client, at: self.name, record)
         self.post(.publish(RegistryKey(.client, client), record.map { .client($0) }))
     }
@@ -216,11 +221,12 @@ final class ClusterDirectory: Sendable {
     /// Repeats the challenges that are still due, because one can be lost with its link. To be called periodically.
     func repeatChallenges() {
         let stale = self.state.withLock { state in
-            state.own.flatMap { client, own in
-                (state.owners[client] ?? [:]).filter { $0.value.isSuperseded(by: own) }.map {
-                    (client, Owner(server: $0, record: $1))
-                }
+            let stale = state.unchecked.flatMap { client -> [(String, Owner)] in
+                guard let own = state.own[client], let owners = state.owners[client] else { return [] }
+                return owners.filter { $0.value.isSuperseded(by: own) }.map { (client, Owner(server: $0, record: $1)) }
             }
+            state.unchecked = Set(stale.map(\.0))
+            return stale
         }
         for (client, owner) in stale { self.challenge(owner, of: client) }
     }
@@ -298,6 +304,7 @@ final class ClusterDirectory: Sendable {
             if state.owners[client]?.isEmpty == true { state.owners[client] = nil }
             state.stale[client]?[owner] = nil
             if state.stale[client]?.isEmpty == true { state.stale[client] = nil }
+            state.unchecked.insert(client)
             return (state.listeners.client, state.own[client])
         }
         // The older of two instances of a worker may have died silently. This server had not seen that registration when the

@@ -30,6 +30,9 @@ final class NameTable {
     /// Sorted by name.
     var all: [ClientSession] { self.entries.keys.sorted().flatMap(self.sessions(named:)) }
 
+    /// Cheap enough to be called every second.
+    var unordered: some Sequence<ClientSession> { self.entries.values.lazy.flatMap(\.sessions) }
+
     /// The holder comes last, so that ending the sessions in this order promotes none.
     func sessions(named name: String) -> [ClientSession] {
         let sessions = self.entries[name]?.sessions ?? []

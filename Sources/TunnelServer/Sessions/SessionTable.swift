@@ -49,6 +49,7 @@ final class SessionTable: LinkHost {
 
     /// Including backups; sorted by client name.
     var all: [ClientSession] { self.names.all }
+    var unordered: some Sequence<ClientSession> { self.names.unordered }
 
     /// Including backups.
     func all(named name: String) -> [ClientSession] { self.names.sessions(named: name) }

@@ -60,7 +60,8 @@ final class LinkHandler: ChannelInboundHandler {
     private static let pollInterval = TimeAmount.milliseconds(2)...TimeAmount.milliseconds(32)
 
     init(allocator: ByteBufferAllocator) {
-        self.joined = allocator.buffer(capacity: Self.joinedTotal)
+        // Grows on demand: most links of a fleet carry only heartbeats.
+        self.joined = allocator.buffer(capacity: 128)
     }
 
     func setOwner(_ owner: any LinkOwner) { self.owner = owner }

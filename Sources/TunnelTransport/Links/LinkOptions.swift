@@ -19,7 +19,8 @@ enum LinkOptions {
     static let messagesPerRead: UInt = 4
     /// Do not retry a partial write: the send buffer is full, and the kernel signals when it has room.
     static let writeSpin: UInt = 0
-    static let readAllocator = AdaptiveRecvByteBufferAllocator(minimum: 2_048, initial: 16_384, maximum: 65_536)
+    /// A link keeps its read buffer, so it starts with one that just holds a ClientHello.
+    static let readAllocator = AdaptiveRecvByteBufferAllocator(minimum: 2_048, initial: 2_048, maximum: 65_536)
 }
 
 extension ClientBootstrap {

@@ -116,20 +116,13 @@ extension SessionDriver {
 
     private func planTimer(_ ofSession: Instant?) {
         guard !self.isEnded, var wanted = Instant.earlier(ofSession, self.openings.first?.deadline) else { return }
-        let isExhausted = self.session.pressure == .exhausted
-        if !isExhausted, let timerAt = self.timerAt, timerAt <= wanted { return }
-        if isExhausted { wanted = min(wanted, self.environment.now + Self.pressurePoll) }
-        if let timerAt = self.timerAt, timerAt <= wanted { return }
-        self.timer?.cancel()
-        self.timerAt = wanted
-        // A callback, unlike a task, is not allocated, and every delayed ACK needs one. It fails only if the loop is shutting
-        // down.
-        self.timer = try? self.loop.scheduleCallback(at: .uptimeNanoseconds(UInt64(clamping: wanted.nanoseconds)), handler: self)
+        if self.session.pressure == .exhausted { wanted = min(wanted, self.environment.now + Self.pressurePoll) }
+        // Firing early is harmless, and most calls only move the deadline later.
+        if let deadline = self.timer.deadline, deadline <= wanted { return }
+        self.environment.timers.set(self.timer, at: wanted) { self.timerFired() }
     }
 
-    fileprivate func timerFired() {
-        // Keep `timer`: it may be a later one, scheduled when this one was already due and could not be cancelled.
-        self.timerAt = nil
+    private func timerFired() {
         #if FAULTS
         self.timerFirings += 1
         #endif
@@ -150,8 +143,4 @@ extension SessionDriver {
             self.pump()
         }
     }
-}
-
-extension SessionDriver: NIOScheduledCallbackHandler {
-    package func handleScheduledCallback(eventLoop: some EventLoop) { self.timerFired() }
 }

@@ -62,8 +62,7 @@ package final class SessionDriver {
     var lastHeartbeat: HeartbeatReport?
     /// Locally opened streams that are not answered yet, oldest first.
     var openings: Deque<(id: StreamID, deadline: Instant)> = []
-    var timer: NIOScheduledCallback?
-    var timerAt: Instant?
+    let timer = TimerQueue.Timer()
     var isPumping = false
     var isPumpPlanned = false
     /// Local reads since the last scheduled pump, and whether the last iteration that had any reads had exactly one.
@@ -99,7 +98,7 @@ package final class SessionDriver {
     func retire() {
         self.isEnded = true
         self.isHandedOff = true
-        self.timer?.cancel()
+        self.environment.timers.cancel(self.timer)
         self.dirty = []
         self.requested = []
         self.openings = []
@@ -170,7 +169,7 @@ package final class SessionDriver {
     package func end(_ reason: SessionEnd) {
         guard !self.isEnded else { return }
         self.isEnded = true
-        self.timer?.cancel()
+        self.environment.timers.cancel(self.timer)
         self.dirty = []
         self.requested = []
         self.openings = []

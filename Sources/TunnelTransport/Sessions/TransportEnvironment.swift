@@ -9,6 +9,7 @@ package final class TransportEnvironment {
     package let pool: BufferPool
     package let budget: MemoryBudget
     package let metrics: TransportMetrics
+    package let timers: TimerQueue
     /// See ``HedgedOpener``.
     let isHedging: Bool
     let sizing = ReadSizing()
@@ -18,6 +19,7 @@ package final class TransportEnvironment {
         self.eventLoop = eventLoop
         self.isHedging = isHedging
         self.pool = BufferPool()
+        self.timers = TimerQueue(eventLoop: eventLoop)
         self.budget = budget
         self.metrics = metrics
         self.dialer = TargetDialer(eventLoop: eventLoop, allocator: StreamReadAllocator(pool: self.pool, sizing: self.sizing))
