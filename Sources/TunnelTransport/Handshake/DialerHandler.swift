@@ -51,17 +51,17 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.seen = seen
     }
 
-    /// Called on the connection that won, when a name has several addresses. `completion` is called once.
+    /// `completion` is called once.
     func whenDone(_ completion: @escaping (Result<DialedLink, HandshakeError>) -> Void) {
         if let failure = self.failure { return completion(.failure(failure)) }
         self.completion = completion
     }
 
-    func channelActive(context: ChannelHandlerContext) {
+    func handlerAdded(context: ChannelHandlerContext) {
+        guard context.channel.isActive else { return self.channelInactive(context: context) }
         self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: self.setup.limit) {
             self.fail(context, HandshakeError(.timeout, "no answer within \(self.setup.limit.text)"))
         }
-        context.fireChannelActive()
     }
 
     func handlerRemoved(context: ChannelHandlerContext) { self.timer?.cancel() }

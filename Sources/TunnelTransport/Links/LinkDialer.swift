@@ -1,7 +1,5 @@
-import Glibc
 import Identity
 import NIOCore
-import NIOPosix
 import TunnelWire
 
 /// Dials links of one client, or of one server to its peers: TCP, TLS, handshake.
@@ -19,6 +17,8 @@ package struct LinkDialer {
     package var limiter: DialLimiter?
     /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
     var maxSegment: Int?
+    /// Adds a protocol between the connection, which may go through a proxy, and the link's TLS.
+    package var front: (@Sendable (any LinkConnector) -> any LinkConnector)?
 
     /// - Parameter localAddress: the source address; nil lets the kernel choose.
     package init(
@@ -76,33 +76,31 @@ package struct LinkDialer {
         let setup = DialerHandler.Setup(
             party: self.party, credential: self.credential, pins: self.pins, ticket: ticket, received: received,
             limit: self.handshakeLimit, purpose: self.purpose, vet: NIOLoopBound(vet, eventLoop: self.eventLoop))
-        let tls = self.tls
         let hostName = self.purpose.hostName(of: self.party)
-        var bootstrap = ClientBootstrap(group: self.eventLoop)
-            .linkOptions()
-            .connectTimeout(timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout)
-            .channelInitializer { channel in
-                // Runs once per connection attempt when a name has several addresses, so each needs its own handlers.
-                channel.eventLoop.makeCompletedFuture {
-                    let seen = SeenCertificate()
-                    let operations = channel.pipeline.syncOperations
-                    try tls.addDialer(to: operations, hostName: hostName, seen: seen)
-                    try operations.addHandler(DialerHandler(setup: setup, seen: seen))
-                }
-            }
-        if let size = self.maxSegment {
-            bootstrap = bootstrap.channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: size)
-        }
-        if let localAddress = self.localAddress { bootstrap = bootstrap.bind(to: localAddress) }
-        bootstrap.reach(host: host, port: port, on: self.eventLoop, by: .ofServers).assumeIsolated().whenComplete { result in
+        let request = ConnectorRequest(
+            host: host, port: port, eventLoop: self.eventLoop,
+            connectTimeout: timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout,
+            handshakeTimeout: self.handshakeLimit, localAddress: self.localAddress, maxSegment: self.maxSegment)
+        self.attempt(request, setup, hostName: hostName, completion: completion)
+    }
+
+    /// One connection and its handshake.
+    private func attempt(
+        _ request: ConnectorRequest, _ setup: DialerHandler.Setup, hostName: String,
+        completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
+    ) {
+        let connector = TCPConnector()
+        (self.front?(connector) ?? connector).connect(request).assumeIsolated().whenComplete { result in
             do {
-                try result.get().pipeline.syncOperations.handler(type: DialerHandler.self).whenDone(completion)
+                let pipeline = try result.get().pipeline.syncOperations
+                let seen = SeenCertificate()
+                let handler = DialerHandler(setup: setup, seen: seen)
+                try self.tls.addDialer(to: pipeline, hostName: hostName, seen: seen)
+                try pipeline.addHandler(handler)
+                handler.whenDone(completion)
             } catch {
-                let failure = ConnectFailure(error)
-                var handshakeError = HandshakeError(.disconnected, failure.reason)
-                handshakeError.isConnectFailure = true
-                handshakeError.isConnectionRefused = failure.code == .connectionRefused
-                completion(.failure(handshakeError))
+                try? result.get().close(promise: nil)
+                completion(.failure(HandshakeError(connecting: error)))
             }
         }
     }

@@ -1,0 +1,54 @@
+import Glibc
+import NIOCore
+import NIOPosix
+
+/// Obtains the byte stream that a link's TLS runs on. A connector may be built on another: a proxy on TCP, WebSocket on either.
+package protocol LinkConnector: Sendable {
+    /// Call on `request.eventLoop`.
+    ///
+    /// - Returns: an active TCP channel. A handler added to the end of its pipeline exchanges bytes with the server, which never
+    ///   speaks first. A `HandshakeError` is reported as it is, and any other error as a failure to connect.
+    func connect(_ request: ConnectorRequest) -> EventLoopFuture<any Channel>
+}
+
+/// Where a connector connects to, and the options of the TCP connection at the bottom.
+package struct ConnectorRequest: Sendable {
+    /// A name, or an IP address without brackets.
+    package var host: String
+    package var port: Int
+    package var eventLoop: any EventLoop
+    /// For the TCP connection, including the name lookup.
+    package var connectTimeout: TimeAmount
+    /// For each exchange that follows it, such as a proxy's.
+    package var handshakeTimeout: TimeAmount
+    /// The source address; nil lets the kernel choose.
+    package var localAddress: SocketAddress?
+    /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
+    package var maxSegment: Int?
+}
+
+/// A direct TCP connection.
+struct TCPConnector: LinkConnector {
+    func connect(_ request: ConnectorRequest) -> EventLoopFuture<any Channel> {
+        var bootstrap = ClientBootstrap(group: request.eventLoop).linkOptions().connectTimeout(request.connectTimeout)
+        if let size = request.maxSegment {
+            bootstrap = bootstrap.channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: size)
+        }
+        if let localAddress = request.localAddress { bootstrap = bootstrap.bind(to: localAddress) }
+        return bootstrap.reach(host: request.host, port: request.port, on: request.eventLoop, by: .ofServers)
+    }
+}
+
+extension HandshakeError {
+    /// The error of a connector.
+    init(connecting error: any Error) {
+        if let error = error as? HandshakeError {
+            self = error
+            return
+        }
+        let failure = ConnectFailure(error)
+        self.init(.disconnected, failure.reason)
+        self.isConnectFailure = true
+        self.isConnectionRefused = failure.code == .connectionRefused
+    }
+}
