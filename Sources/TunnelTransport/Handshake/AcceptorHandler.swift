@@ -237,8 +237,8 @@ extension Welcome {
 }
 
 extension ChannelHandlerContext {
-    /// The remote address, for logs.
-    var addressText: String { self.remoteAddress?.shortText ?? "unknown" }
+    /// The address of the link's other end, for logs.
+    var addressText: String { self.channel.linkOrigin.source?.shortText ?? "unknown" }
 }
 
 extension RandomNumberGenerator {

@@ -7,7 +7,7 @@ import TunnelWire
 import Glibc
 #endif
 
-/// The first handler of an accepted connection. Waits for a gate slot, reads the ClientHello, and starts the handshake on the
+/// The first handler of an accepted link. Waits for a gate slot, reads the ClientHello, and starts the handshake on the
 /// event loop that its SNI selects.
 final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
@@ -18,16 +18,42 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     private let server: LinkServer
     private var deadline: HandshakeDeadline?
     private var pass: HandshakePass?
+    /// What was read along with a front's header, while the link waits for a slot of its original source.
+    private var early: ByteBuffer?
+    /// Counts the requests for a slot, because the answer to an earlier one may still be on its way.
+    private var attempt = 0
     private var isOver = false
+
+    /// Room for a ClientHello, after which a dialer waits for the answer.
+    private static let earlyLimit = 32_768
 
     init(server: LinkServer) { self.server = server }
 
     func channelActive(context: ChannelHandlerContext) {
-        let channel = context.channel
+        let sni = SNIHandler { [channel = context.channel] result in self.placed(channel, by: result) }
+        try? context.pipeline.syncOperations.addHandler(ByteToMessageHandler(sni))
+        self.enterGate(context)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.deadline == nil, !self.isOver else { return context.fireChannelRead(data) }
+        self.early.setOrWriteImmutableBuffer(self.unwrapInboundIn(data))
+        if self.early?.readableBytes ?? 0 > Self.earlyLimit {
+            self.fail(context, HandshakeError(.tls, "more data than a TLS ClientHello before the handshake"))
+        }
+    }
+
+    /// Asks for a slot of the link's source, in place of any that it holds as its front.
+    private func enterGate(_ context: ChannelHandlerContext) {
+        self.pass?.release()
+        self.deadline.take()?.finish()
+        self.attempt += 1
+        let (channel, attempt) = (context.channel, self.attempt)
+        try? channel.syncOptions?.setOption(.autoRead, value: false)
         let entry = NIOLoopBound(self, eventLoop: context.eventLoop)
-        let source = context.remoteAddress?.ipAddress ?? "unix"
+        let source = channel.linkOrigin.source?.ipAddress ?? "unix"
         self.pass = self.server.gate.enter(source: source) {
-            channel.eventLoop.execute { entry.value.proceed(channel) }
+            channel.eventLoop.execute { entry.value.proceed(channel, attempt: attempt) }
         } evict: {
             channel.eventLoop.execute { channel.pipeline.fireUserInboundEventTriggered(Evicted()) }
         }
@@ -37,18 +63,13 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     /// Starts the handshake timeout and reading, once the connection has a slot.
-    private func proceed(_ channel: any Channel) {
-        guard !self.isOver, channel.isActive else { return }
+    private func proceed(_ channel: any Channel, attempt: Int) {
+        guard !self.isOver, attempt == self.attempt, channel.isActive else { return }
         let deadline = HandshakeDeadline(pass: self.pass.take(), limit: self.server.handshakeLimit)
         deadline.start(on: channel)
         self.deadline = deadline
-        let sni = SNIHandler { result in self.placed(channel, by: result) }
-        do {
-            try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(sni))
-            try channel.syncOptions?.setOption(.autoRead, value: true)
-        } catch {
-            channel.close(promise: nil)
-        }
+        try? channel.syncOptions?.setOption(.autoRead, value: true)
+        if let early = self.early.take() { channel.replay(early) }
     }
 
     /// Continues on the event loop that the ClientHello selects.
@@ -68,7 +89,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
             return channel.eventLoop.makeSucceededVoidFuture()
         } catch {
             deadline.finish()
-            let address = channel.remoteAddress?.shortText ?? "unknown"
+            let address = channel.linkOrigin.source?.shortText ?? "unknown"
             self.server.failed(HandshakeError(.disconnected, "connection closed after the TLS ClientHello"), address: address)
             channel.close(promise: nil)
             return channel.eventLoop.makeFailedFuture(error)
@@ -79,6 +100,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         switch event {
         case is HandshakeDeadline.Expired:
             self.fail(context, HandshakeError(.timeout, "no TLS ClientHello within \(self.server.handshakeLimit.text)"))
+        case is OriginHandler.SourceChanged where !self.isOver: self.enterGate(context)
         case is Evicted:
             self.fail(
                 context,
@@ -88,7 +110,8 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        self.fail(context, HandshakeError(.disconnected, "connection lost before the TLS ClientHello"))
+        self.fail(
+            context, error as? HandshakeError ?? HandshakeError(.disconnected, "connection lost before the TLS ClientHello"))
     }
 
     func channelInactive(context: ChannelHandlerContext) {
@@ -137,7 +160,8 @@ private final class MovingHandler: ChannelInboundHandler {
             self.fail(context, HandshakeError(.overload, "no file descriptors left to accept the connection"))
             return context.close(promise: nil)
         }
-        self.server.adopt(duplicate, clientHello: clientHello, rest: self.rest, home: self.home, address: context.addressText)
+        self.server.adopt(
+            duplicate, clientHello: clientHello, rest: self.rest, home: self.home, origin: context.channel.linkOrigin)
         context.close(promise: nil)
     }
 

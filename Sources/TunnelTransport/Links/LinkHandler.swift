@@ -82,7 +82,7 @@ final class LinkHandler: ChannelInboundHandler {
     /// Bytes to write before checking writability again.
     var batch: Int { self.unsent.queue.upperBound }
 
-    var remoteAddress: SocketAddress? { self.context?.remoteAddress }
+    var remoteAddress: SocketAddress? { self.context?.channel.linkOrigin.source }
 
     /// Sets a socket option, if the connection is still open.
     func setOption(_ option: ChannelOptions.Types.SocketOption, _ value: Int) {

@@ -28,7 +28,12 @@ extension ClientBootstrap {
         self.channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(.socketOption(.so_keepalive), value: 1)
             .channelOption(LinkOptions.notSentLowWaterOption, value: UnsentBound.range.upperBound)
-            .channelOption(.writeBufferWaterMark, value: LinkOptions.waterMark)
+            .linkBufferOptions()
+    }
+
+    /// The options that also apply to a socket pair.
+    func linkBufferOptions() -> ClientBootstrap {
+        self.channelOption(.writeBufferWaterMark, value: LinkOptions.waterMark)
             .channelOption(.maxMessagesPerRead, value: LinkOptions.messagesPerRead)
             .channelOption(.writeSpin, value: LinkOptions.writeSpin)
             .channelOption(.recvAllocator, value: LinkOptions.readAllocator)

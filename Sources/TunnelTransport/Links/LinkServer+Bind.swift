@@ -14,8 +14,18 @@ extension LinkServer {
             .linkChildOptions()
             .childChannelOption(.autoRead, value: false)
             .pausingWhenLowOnDescriptors(counting: self.metrics.acceptPauses) { channel in
-                try channel.pipeline.syncOperations.addHandler(EntryHandler(server: self))
+                try channel.pipeline.syncOperations.addHandlers(OriginHandler(), EntryHandler(server: self))
             }
         return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
+    }
+
+    /// Accepts a link that a peer forwards from `source`, and takes over `socket`, one end of a socket pair.
+    package func accept(forwarded socket: NIOBSDSocket.Handle, source: SocketAddress?, on loop: any EventLoop) {
+        self.open(socket, origin: LinkOrigin(source: source, carrier: .peer), on: loop) { channel in
+            try channel.pipeline.syncOperations.addHandler(EntryHandler(server: self))
+        }
+        .whenFailure {
+            self.failed(HandshakeError(.disconnected, ConnectFailure($0).reason), address: source?.shortText ?? "unknown")
+        }
     }
 }

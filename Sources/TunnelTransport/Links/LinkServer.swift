@@ -122,34 +122,44 @@ package final class LinkServer: Sendable {
 
     /// Continues a connection that was accepted on another loop.
     func adopt(
-        _ socket: NIOBSDSocket.Handle, clientHello: ByteBuffer, rest: HandshakeDeadline.Rest, home: Home, address: String
+        _ socket: NIOBSDSocket.Handle, clientHello: ByteBuffer, rest: HandshakeDeadline.Rest, home: Home, origin: LinkOrigin
     ) {
         let loop = self.eventLoop(of: home)
         loop.execute {
             let deadline = NIOLoopBound(HandshakeDeadline(rest), eventLoop: loop)
-            ClientBootstrap(group: loop)
-                .linkOptions()
-                .channelOption(.autoRead, value: false)
-                .channelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture {
-                        deadline.value.start(on: channel)
-                        try self.addHandlers(to: channel, deadline: deadline.value, home: home)
-                    }
+            self.open(socket, origin: origin, on: loop) { channel in
+                deadline.value.start(on: channel)
+                try self.addHandlers(to: channel, deadline: deadline.value, home: home)
+            }
+            .whenComplete { result in
+                switch result {
+                case .failure(let error):
+                    deadline.value.finish()
+                    let address = origin.source?.shortText ?? "unknown"
+                    self.failed(HandshakeError(.disconnected, ConnectFailure(error).reason), address: address)
+                case .success(let channel):
+                    channel.replay(clientHello)
+                    try? channel.syncOptions?.setOption(.autoRead, value: true)
                 }
-                .withConnectedSocket(socket)
-                .assumeIsolated()
-                .whenComplete { result in
-                    switch result {
-                    case .failure(let error):
-                        deadline.value.finish()
-                        self.failed(HandshakeError(.disconnected, ConnectFailure(error).reason), address: address)
-                    case .success(let channel):
-                        channel.pipeline.syncOperations.fireChannelRead(NIOAny(clientHello))
-                        channel.pipeline.syncOperations.fireChannelReadComplete()
-                        try? channel.syncOptions?.setOption(.autoRead, value: true)
-                    }
-                }
+            }
         }
+    }
+
+    /// Makes a channel, which does not read yet, of a socket whose front has nothing more to say.
+    func open(
+        _ socket: NIOBSDSocket.Handle, origin: LinkOrigin, on loop: any EventLoop,
+        setUp: @escaping @Sendable (any Channel) throws -> Void
+    ) -> EventLoopFuture<any Channel> {
+        let bootstrap = ClientBootstrap(group: loop)
+        return (origin.carrier == .peer ? bootstrap.linkBufferOptions() : bootstrap.linkOptions())
+            .channelOption(.autoRead, value: false)
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(OriginHandler(origin))
+                    try setUp(channel)
+                }
+            }
+            .withConnectedSocket(socket)
     }
 
     func failed(_ error: HandshakeError, address: String) {
