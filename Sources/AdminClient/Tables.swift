@@ -18,7 +18,7 @@ package enum Tables {
         var table = Table([.init("SERVICE"), .init("HEALTHY"), .init("TARGETS")])
         for row in rows {
             let targets = row.targets.map { $0.healthy ? $0.addr : "\($0.addr) (\($0.reason ?? "down"))" }
-            table.add([row.name, yes(row.healthy), targets.joined(separator: ", ")])
+            table.add([row.name + suffix(row.protocol), yes(row.healthy), targets.joined(separator: ", ")])
         }
         return table
     }
@@ -45,7 +45,7 @@ package enum Tables {
         ])
         for row in rows {
             table.add([
-                row.client, row.name, row.port.map { "\($0)" } ?? "", yes(row.healthy), row.servers.joined(separator: ","),
+                row.client, row.name, port(row.port, row.protocol, row.bind), yes(row.healthy), row.servers.joined(separator: ","),
                 row.reason ?? "",
             ])
         }
@@ -88,17 +88,25 @@ package enum Tables {
 
     package static func forwards(_ rows: [ForwardStatus]) -> Table {
         var table = Table([.init("FORWARD"), .init("SERVICE"), .init("HEALTHY"), .init("REASON")])
-        for row in rows { table.add([row.listen, row.service, yes(row.healthy), row.reason ?? ""]) }
+        for row in rows { table.add([row.listen + suffix(row.protocol), row.service, yes(row.healthy), row.reason ?? ""]) }
         return table
     }
 
     package static func exposures(_ rows: [ExposureStatus]) -> Table {
         var table = Table([.init("EXPOSURE"), .init("TARGET"), .init("PORT", .right), .init("HEALTHY"), .init("REASON")])
         for row in rows {
-            table.add([row.name, row.target, row.port.map { "\($0)" } ?? "", yes(row.healthy), row.reason ?? ""])
+            table.add([row.name, row.target, port(row.port, row.protocol, row.bind), yes(row.healthy), row.reason ?? ""])
         }
         return table
     }
+
+    /// `20022`, or in full `0.0.0.0:20053/udp`.
+    private static func port(_ number: Int?, _ portProtocol: String?, _ bind: String?) -> String {
+        guard let number else { return "" }
+        return (bind.map { $0.contains(":") ? "[\($0)]:" : "\($0):" } ?? "") + "\(number)" + suffix(portProtocol)
+    }
+
+    private static func suffix(_ portProtocol: String?) -> String { portProtocol.map { "/\($0)" } ?? "" }
 
     private static func yes(_ value: Bool) -> String { value ? "yes" : "NO" }
 }

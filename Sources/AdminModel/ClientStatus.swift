@@ -91,14 +91,17 @@ package struct ForwardStatus: Codable, Sendable, Equatable {
     package var healthy: Bool
     /// Why it is not healthy; `null` otherwise.
     @OrNull package var reason: String?
+    /// `udp`; left out for TCP.
+    package var `protocol`: String?
 
     private enum CodingKeys: String, CodingKey {
-        case listen, service, healthy, reason
+        case listen, service, healthy, reason, `protocol`
     }
 
-    package init(listen: String, service: String, healthy: Bool, reason: String? = nil) {
+    package init(listen: String, service: String, healthy: Bool, reason: String? = nil, isUDP: Bool = false) {
         self.listen = listen
         self.service = service
+        self.protocol = isUDP ? "udp" : nil
         self.healthy = healthy
         self._reason = OrNull(wrappedValue: reason)
     }
@@ -107,7 +110,7 @@ package struct ForwardStatus: Codable, Sendable, Equatable {
 /// One exposure as its own client sees it.
 package struct ExposureStatus: Codable, Sendable, Equatable {
     package var name: String
-    /// `host:port` on the client's side.
+    /// `host:port` or `unix:PATH` on the client's side.
     package var target: String
     /// The mapped port on the servers; `null` when it has none.
     @OrNull package var port: Int?
@@ -115,15 +118,21 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
     package var healthy: Bool
     /// Why it is not healthy, or what a server has refused; `null` otherwise.
     @OrNull package var reason: String?
+    /// `udp`; left out for TCP.
+    package var `protocol`: String?
+    /// The address that its port listens on; left out if the servers choose it.
+    package var bind: String?
 
     private enum CodingKeys: String, CodingKey {
-        case name, target, port, healthy, reason
+        case name, target, port, healthy, reason, `protocol`, bind
     }
 
-    package init(name: String, target: String, port: Int?, healthy: Bool, reason: String? = nil) {
+    package init(name: String, target: String, port: Int?, healthy: Bool, reason: String? = nil, isUDP: Bool = false, bind: String? = nil) {
         self.name = name
         self.target = target
         self._port = OrNull(wrappedValue: port)
+        self.protocol = isUDP ? "udp" : nil
+        self.bind = bind
         self.healthy = healthy
         self._reason = OrNull(wrappedValue: reason)
     }

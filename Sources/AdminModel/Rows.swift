@@ -67,18 +67,24 @@ package struct ExposureRow: Codable, Sendable, Equatable {
     package var servers: [String]
     /// Why it is not healthy or has no listener; left out otherwise.
     package var reason: String?
+    /// `udp`; left out for TCP.
+    package var `protocol`: String?
+    /// The address that its port listens on; left out if the servers choose it.
+    package var bind: String?
 
     private enum CodingKeys: String, CodingKey {
-        case client, name, port, healthy, servers, reason
+        case client, name, port, healthy, servers, reason, `protocol`, bind
     }
 
-    package init(client: String, name: String, port: Int?, healthy: Bool, servers: [String], reason: String? = nil) {
+    package init(client: String, name: String, port: Int?, healthy: Bool, servers: [String], reason: String? = nil, isUDP: Bool = false, bind: String? = nil) {
         self.client = client
         self.name = name
         self._port = OrNull(wrappedValue: port)
         self.healthy = healthy
         self.servers = servers
         self.reason = reason
+        self.protocol = isUDP ? "udp" : nil
+        self.bind = bind
     }
 }
 

@@ -126,9 +126,11 @@ package struct ServiceStatus: Codable, Sendable, Equatable {
     /// At least one target is healthy.
     package var healthy: Bool
     package var targets: [Target]
+    /// `udp`; left out for TCP.
+    package var `protocol`: String?
 
     private enum CodingKeys: String, CodingKey {
-        case name, healthy, targets
+        case name, healthy, targets, `protocol`
     }
 
     /// One address behind a service.
@@ -150,10 +152,11 @@ package struct ServiceStatus: Codable, Sendable, Equatable {
         }
     }
 
-    package init(name: String, healthy: Bool, targets: [Target]) {
+    package init(name: String, healthy: Bool, targets: [Target], isUDP: Bool = false) {
         self.name = name
         self.healthy = healthy
         self.targets = targets
+        self.protocol = isUDP ? "udp" : nil
     }
 }
 

@@ -3,7 +3,7 @@ import TunnelWire
 
 /// A mapped port that is kept for a client while it is away. Times are milliseconds since 1970.
 package struct PortReservation: Equatable, Sendable {
-    package var port: UInt16
+    package var port: ListenPort
     /// When the client first had the port. Among several clients' reservations the oldest wins.
     package var claimedAt: UInt64
     /// When it was last seen in use, or released. Of two copies the later one wins.
@@ -13,7 +13,7 @@ package struct PortReservation: Equatable, Sendable {
     /// The exposure that got this dynamic port while the server was standalone; nil for a fixed port.
     package var pickedFor: String?
 
-    package init(port: UInt16, claimedAt: UInt64, updatedAt: UInt64, isReleased: Bool = false, pickedFor: String? = nil) {
+    package init(port: ListenPort, claimedAt: UInt64, updatedAt: UInt64, isReleased: Bool = false, pickedFor: String? = nil) {
         self.port = port
         self.claimedAt = claimedAt
         self.updatedAt = updatedAt
@@ -36,10 +36,10 @@ package struct ReservationRecord: Equatable, Sendable {
         let ports = self.ports.prefix(Self.limit)
         buffer.writeInteger(UInt16(ports.count))
         for entry in ports {
-            buffer.writeInteger(entry.port)
+            buffer.writeInteger(entry.port.number)
             buffer.writeInteger(entry.claimedAt)
             buffer.writeInteger(entry.updatedAt)
-            buffer.writeInteger(UInt8(entry.isReleased ? 1 : 0) | UInt8(entry.pickedFor == nil ? 0 : 2))
+            buffer.writeInteger(UInt8(entry.isReleased ? 1 : 0) | UInt8(entry.pickedFor == nil ? 0 : 2) | UInt8(entry.port.isUDP ? 4 : 0))
             if let exposure = entry.pickedFor { buffer.writePackedName(exposure) }
         }
     }
@@ -56,7 +56,7 @@ package struct ReservationRecord: Equatable, Sendable {
             let flags = try buffer.readWire(UInt8.self, "reservation flags")
             self.ports.append(
                 PortReservation(
-                    port: port, claimedAt: claimedAt, updatedAt: updatedAt, isReleased: flags & 1 != 0,
+                    port: ListenPort(port, isUDP: flags & 4 != 0), claimedAt: claimedAt, updatedAt: updatedAt, isReleased: flags & 1 != 0,
                     pickedFor: flags & 2 != 0 ? try buffer.readPackedName("exposure") : nil))
         }
     }

@@ -142,8 +142,11 @@ package struct ExposureRecord: Equatable, Sendable {
     package var port: Port
     /// The health of its target, as reported by the client.
     package var isHealthy: Bool
+    /// Only a fixed port has other options than the default, and only servers with ``HelloCapability/routing`` can read them.
+    package var listener: ListenerOptions
 
-    package init(name: String, port: Port, isHealthy: Bool) {
+    package init(name: String, port: Port, isHealthy: Bool, listener: ListenerOptions = ListenerOptions()) {
+        self.listener = if case .fixed = port { listener } else { ListenerOptions() }
         self.name = name
         self.port = port
         self.isHealthy = isHealthy
@@ -155,9 +158,10 @@ package struct ExposureRecord: Equatable, Sendable {
         switch self.port {
         case .none: buffer.writeInteger(UInt8(0))
         case .fixed(let port, let claimedAt):
-            buffer.writeInteger(UInt8(1))
+            buffer.writeInteger(UInt8(self.listener.isDefault ? 1 : 3))
             buffer.writeInteger(port)
             buffer.writeInteger(claimedAt)
+            if !self.listener.isDefault { self.listener.write(into: &buffer) }
         case .assigned: buffer.writeInteger(UInt8(2))
         }
     }
@@ -165,14 +169,17 @@ package struct ExposureRecord: Equatable, Sendable {
     fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
         self.name = try buffer.readPackedName("exposure")
         self.isHealthy = try buffer.readWire(UInt8.self, "health") & 1 != 0
-        switch try buffer.readWire(UInt8.self, "kind of port") {
+        self.listener = ListenerOptions()
+        let kind = try buffer.readWire(UInt8.self, "kind of port")
+        switch kind {
         case 0: self.port = .none
-        case 1:
+        case 1, 3:
             let port = try buffer.readWire(UInt16.self, "port")
             guard port != 0 else { throw WireError(.malformed, "a fixed port 0") }
             self.port = .fixed(port, claimedAt: try buffer.readWire(UInt64.self, "claim"))
+            if kind == 3 { self.listener = try ListenerOptions(reading: &buffer) }
         case 2: self.port = .assigned
-        case let kind: throw WireError(.malformed, "unknown kind of port \(kind)")
+        default: throw WireError(.malformed, "unknown kind of port \(kind)")
         }
     }
 }

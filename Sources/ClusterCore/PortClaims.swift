@@ -7,7 +7,7 @@ struct CarriedPort: Hashable, Sendable {
     var holder: GrantHolder
 }
 
-/// An index of the ports in all registrations and reservations of the cluster.
+/// An index of the TCP ports in all registrations and reservations of the cluster.
 struct PortClaims: Sendable {
     private struct Entry: Hashable, Sendable {
         var owner: ServerName
@@ -33,7 +33,7 @@ struct PortClaims: Sendable {
         let entry = Entry(owner: owner, key: key)
         var wanted = Claim()
         if case .client(let client) = record {
-            for exposure in client.exposures {
+            for exposure in client.exposures where !exposure.listener.isUDP {
                 switch exposure.port {
                 case .none: break
                 case .fixed(let port, _): wanted.ports.append(port)
@@ -42,12 +42,12 @@ struct PortClaims: Sendable {
             }
         }
         if case .reservations(let reservations) = record {
-            for reservation in reservations.ports where !reservation.isReleased {
+            for reservation in reservations.ports where !reservation.isReleased && !reservation.port.isUDP {
                 if let exposure = reservation.pickedFor {
                     let holder = GrantHolder(client: key.name, exposure: exposure)
-                    wanted.carried.append(CarriedPort(port: reservation.port, holder: holder))
+                    wanted.carried.append(CarriedPort(port: reservation.port.number, holder: holder))
                 } else {
-                    wanted.ports.append(reservation.port)
+                    wanted.ports.append(reservation.port.number)
                 }
             }
         }

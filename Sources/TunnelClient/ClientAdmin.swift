@@ -64,7 +64,7 @@ struct ClientAdmin: AdminSource {
             let serving = entry.health.isHealthy ? servers.filter { entry.problems[$0] == nil } : []
             return ExposureRow(
                 client: name, name: status.name, port: status.port, healthy: status.healthy && !serving.isEmpty,
-                servers: serving, reason: status.reason)
+                servers: serving, reason: status.reason, isUDP: entry.listener.isUDP, bind: entry.listener.bind)
         }
     }
 

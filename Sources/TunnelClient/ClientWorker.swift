@@ -103,6 +103,11 @@ final class ClientWorker: ServerLinksDelegate {
 
     func sessionBegan(_ session: SessionDriver) { session.send(.register(self.exposures.registration())) }
 
+    /// The server may have been upgraded meanwhile, and has not kept what it could not read.
+    func sessionResumed(_ session: SessionDriver) {
+        if self.exposures.hasListenerOptions { session.send(.register(self.exposures.registration())) }
+    }
+
     func sessionEnded(server: String) { self.exposures.forget(server: server) }
 
     func registered(_ registered: Registered, by server: String, isBackup: Bool) {
@@ -111,7 +116,7 @@ final class ClientWorker: ServerLinksDelegate {
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         do throws(Refusal) {
-            let target = try self.target(of: open)
+            let target = try self.target(of: open, on: session)
             guard session.mayDial else { throw Refusal(.busy, "too many pending connections to targets") }
             session.dial(target, timeout: self.dialTimeout, for: id) { result in
                 switch result {
@@ -124,9 +129,11 @@ final class ClientWorker: ServerLinksDelegate {
         }
     }
 
-    private func target(of open: Open) throws(Refusal) -> DialTarget {
+    private func target(of open: Open, on session: SessionDriver) throws(Refusal) -> DialTarget {
         guard case .address(let host, let port) = open.destination else {
-            return try self.exposures.target(of: open, client: self.name)
+            return try self.exposures.target(of: open, client: self.name) {
+                self.links.connections.first { $0.session === session }?.peer?.name
+            }
         }
         let target = try self.destinations.target(host: host, port: port, isOwn: Self.isOwn)
         return DialTarget(host: target.host.description, port: target.port)

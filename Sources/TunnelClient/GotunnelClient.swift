@@ -141,7 +141,7 @@ package final class GotunnelClient: Service {
     package func end() async { try? await self.group.shutdownGracefully() }
 
     private func prefetchTargets() {
-        let hosts = self.settings.withLock { $0.exposures.map(\.target.host.description) }
+        let hosts = self.settings.withLock { $0.exposures.compactMap { $0.target.hostPort?.host.description } }
         NameResolver.ofTargets.prefetch(hosts, on: self.eventLoop)
     }
 

@@ -12,7 +12,7 @@ struct ServerRules: Sendable {
     var maximumClients: Int
     var streamsPerTarget: Int
     /// Where mapped ports listen.
-    var mappedPortAddress: String
+    var bind: BindPolicy
     /// The longest a dial to a target may take.
     var dialTimeout: Duration
     /// For new client sessions.
@@ -33,7 +33,7 @@ struct ServerRules: Sendable {
         self.direct = settings.egress?.direct ?? []
         self.maximumClients = settings.limits.clients
         self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit
-        self.mappedPortAddress = settings.exposures.bind.description
+        self.bind = BindPolicy(settings.exposures)
         self.dialTimeout = settings.dialTimeout
         self.session = SessionConfiguration()
         self.session.replayBuffer = settings.replayBuffer

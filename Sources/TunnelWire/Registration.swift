@@ -3,22 +3,33 @@ import NIOCore
 /// One exposure as its client declares it.
 package struct ExposureDeclaration: Equatable, Sendable {
     package var name: String
-    /// The TCP port that servers listen on for it; nil: reachable by name only.
+    /// The port that servers listen on for it; nil: reachable by name only.
     package var mappedPort: UInt16?
     /// The result of the client's health check of the target.
     package var isHealthy: Bool
     /// The servers choose the mapped port; `mappedPort` is then nil.
     package var wantsPort: Bool
+    /// A dynamic port always has the default.
+    package var listener: ListenerOptions
 
-    package init(name: String, mappedPort: UInt16?, isHealthy: Bool, wantsPort: Bool = false) {
+    package init(
+        name: String, mappedPort: UInt16?, isHealthy: Bool, wantsPort: Bool = false, listener: ListenerOptions = ListenerOptions()
+    ) {
         self.name = name
         self.mappedPort = mappedPort
         self.isHealthy = isHealthy
-        self.wantsPort = wantsPort && mappedPort == nil
+        self.wantsPort = wantsPort && mappedPort == nil && listener.isDefault
+        self.listener = listener
     }
+
+    /// The fixed port that it asks for.
+    package var listenPort: ListenPort? { self.mappedPort.map { ListenPort($0, isUDP: self.listener.isUDP) } }
 }
 
 /// REGISTER: all that a client exposes. It replaces what the client registered before.
+///
+/// The port of an exposure with listener options follows the list, where version 0.1.0 does not read. Such a server sees an
+/// exposure without a port, and so cannot open it as TCP or on another address.
 package struct Register: WirePayload, Equatable {
     package static let frameType = FrameType.register
 
@@ -36,8 +47,13 @@ package struct Register: WirePayload, Equatable {
         buffer.writeInteger(UInt16(self.exposures.count))
         for exposure in self.exposures {
             buffer.writeWireName(exposure.name)
+            let hasOptions = !exposure.listener.isDefault
+            buffer.writeInteger(hasOptions ? 0 : exposure.mappedPort ?? 0)
+            buffer.writeInteger(UInt8(exposure.isHealthy ? 1 : 0) | UInt8(exposure.wantsPort ? 2 : 0) | UInt8(hasOptions ? 4 : 0))
+        }
+        for exposure in self.exposures where !exposure.listener.isDefault {
             buffer.writeInteger(exposure.mappedPort ?? 0)
-            buffer.writeInteger(UInt8(exposure.isHealthy ? 1 : 0) | UInt8(exposure.wantsPort ? 2 : 0))
+            exposure.listener.write(into: &buffer)
         }
     }
 
@@ -45,13 +61,21 @@ package struct Register: WirePayload, Equatable {
         self.version = try buffer.readWire(UInt64.self, "registration version")
         let count = try buffer.readWireCount("exposures")
         self.exposures = []
-        for _ in 0..<count {
+        var withOptions: [Int] = []
+        for index in 0..<count {
             let name = try buffer.readWireName("exposure")
             let port = try buffer.readWire(UInt16.self, "mapped port")
             let flags = try buffer.readWire(UInt8.self, "exposure flags")
             self.exposures.append(
                 ExposureDeclaration(
                     name: name, mappedPort: port == 0 ? nil : port, isHealthy: flags & 1 != 0, wantsPort: flags & 2 != 0))
+            if flags & 4 != 0 { withOptions.append(index) }
+        }
+        for index in withOptions {
+            let (port, exposure) = (try buffer.readWire(UInt16.self, "mapped port"), self.exposures[index])
+            self.exposures[index] = ExposureDeclaration(
+                name: exposure.name, mappedPort: port == 0 ? nil : port, isHealthy: exposure.isHealthy,
+                listener: try ListenerOptions(reading: &buffer))
         }
     }
 
@@ -60,7 +84,7 @@ package struct Register: WirePayload, Equatable {
         var room = Limits.framePayload - 10
         return Array(
             exposures.prefix(Limits.listEntries).prefix { exposure in
-                room -= exposure.name.utf8.count + 4
+                room -= exposure.name.utf8.count + 4 + (exposure.listener.isDefault ? 0 : 2 + exposure.listener.encodedSize)
                 return room >= 0
             })
     }

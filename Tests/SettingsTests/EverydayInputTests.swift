@@ -46,7 +46,7 @@ import Testing
 
             """)
         #expect(settings.tokens.map(\.source) == [.inline(Secret(strongToken))])
-        #expect(settings.services.last?.targets.map(\.port) == [6_444] && settings.services.last?.hedgeDial == true)
+        #expect(settings.services.last?.targets.map(\.hostPort?.port) == [6_444] && settings.services.last?.hedgeDial == true)
     }
 
     @Test func encodingsOfWindows() throws {

@@ -84,7 +84,7 @@ import Testing
         #expect(settings.servers.map(\.description) == ["your-controller-public-ip:17000"])
         #expect(settings.token == .inline(Secret("your-very-secure-k8s-token-here")))
         let target = try #require(HostPort("127.0.0.1:6443"))
-        #expect(settings.exposures == [ExposureSettings(name: "port-6443", target: target, remotePort: 10_022)])
+        #expect(settings.exposures == [ExposureSettings(name: "port-6443", target: .network(target), remotePort: 10_022)])
         #expect(settings.forwards.isEmpty)
         #expect(
             checked.notices.map(\.rendered) == [

@@ -39,7 +39,7 @@ import TunnelWire
             }
         }
 
-        func reserver(_ port: UInt16 = 20_001) -> String? { self.table.reservations.holder(of: port)?.client }
+        func reserver(_ port: ListenPort = 20_001) -> String? { self.table.reservations.holder(of: port)?.client }
     }
 
     private var a = Server(name: "a")
@@ -134,7 +134,7 @@ import TunnelWire
             self.a.register("w1", ports, at: UInt64(round) * 10)
             self.b.hear("w1", ports, from: "old", at: UInt64(round) * 10)
         }
-        #expect(self.a.table.reservations.active(of: "w1").map(\.port) == Array(21_400..<21_600))
+        #expect(self.a.table.reservations.active(of: "w1").map(\.port.number) == Array(21_400..<21_600))
         #expect(self.a.table.reservations.record(of: "w1")?.ports.count == ReservationRecord.limit)
         #expect(self.b.table.reservations.active(of: "w1").count == Limits.exposures)
     }
@@ -153,7 +153,7 @@ import TunnelWire
             switch draw(4) {
             case 0: servers[index].register(client, [port], at: time)
             case 1: servers[index].lose(client, at: time)
-            case 2: _ = servers[index].table.release(port, time: time)
+            case 2: _ = servers[index].table.release(ListenPort(port), time: time)
             default:
                 let other = servers[draw(3)]
                 servers[index].merge(other, at: time)

@@ -4,7 +4,7 @@ import Testing
 @testable import TunnelServer
 
 @Suite struct ServiceStateTests {
-    private let targets = ["a:1", "b:1"].compactMap { HostPort($0) }
+    private let targets = ["a:1", "b:1"].compactMap { HostPort($0).map(TargetAddress.network) }
 
     private func service(_ health: String) throws -> ServiceState {
         let text =
@@ -13,7 +13,9 @@ import Testing
             try #require(SettingsLoader.check(text: text, name: "c", in: .current(environment: [:])).server?.services.first))
     }
 
-    private func next(_ service: inout ServiceState) -> [String] { service.nextTargets().map(\.address.host.description) }
+    private func next(_ service: inout ServiceState) -> [String] {
+        service.nextTargets().compactMap { $0.address.hostPort?.host.description }
+    }
 
     private func fail(_ index: Int, of service: inout ServiceState) {
         for _ in 0..<2 { _ = service.record(.check(failure: "500", wasSlow: false), of: self.targets[index]) }

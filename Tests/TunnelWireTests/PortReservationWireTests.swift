@@ -11,7 +11,7 @@ import TunnelWire
             ReservationRecord(
                 ports: (1...UInt16(ReservationRecord.limit)).map {
                     PortReservation(
-                        port: $0, claimedAt: 1, updatedAt: 2, isReleased: $0 > 254,
+                        port: ListenPort($0, isUDP: $0 > 500), claimedAt: 1, updatedAt: 2, isReleased: $0 > 254,
                         pickedFor: $0 <= 64 ? String(repeating: "abc.", count: 63) + "a" : nil)
                 })))
 

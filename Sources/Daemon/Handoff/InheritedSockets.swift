@@ -4,6 +4,7 @@ import Settings
 import Synchronization
 import Systemd
 import TunnelTransport
+import TunnelWire
 
 #if canImport(Glibc)
 import Glibc
@@ -27,7 +28,7 @@ package struct SocketRole: RawRepresentable, Hashable, Sendable {
     package static let egressTCP = SocketRole(rawValue: "egress-tcp")
     /// A client's transparent listener, by listen address.
     package static func intercept(_ address: String) -> SocketRole { SocketRole(rawValue: "intercept-\(address)") }
-    package static func port(_ number: UInt16) -> SocketRole { SocketRole(rawValue: "port-\(number)") }
+    package static func port(_ port: ListenPort) -> SocketRole { SocketRole(rawValue: "port-\(port)") }
     /// A client's forward, by listen address.
     package static func forward(_ address: String) -> SocketRole { SocketRole(rawValue: "forward-\(address)") }
 }

@@ -26,11 +26,15 @@ struct ClientDecoder {
         settings.links = section.value("links", .number(1...8, example: "2")) ?? settings.links
         let forwards = self.forwards()
         settings.forwards = forwards.map(\.settings)
-        let listeners = forwards.flatMap(\.listen) + [adminAddress].compactMap { $0 }
-        report.duplicates(listeners, what: "the address", hint: "give each listener its own address or port") {
-            $0.collides(with: $1)
+        for portProtocol in PortProtocol.allCases {
+            let listeners =
+                forwards.filter { $0.settings.portProtocol == portProtocol }.flatMap(\.listen)
+                + [portProtocol == .tcp ? adminAddress : nil].compactMap { $0 }
+            report.duplicates(listeners, what: "the address", hint: "give each listener its own address or port") {
+                $0.collides(with: $1)
+            }
         }
-        settings.exposures = exposures()
+        settings.exposures = ExposureDecoder.decode(section)
         decodePlace(into: &settings)
         decodeHeartbeat(into: &settings)
         settings.log = section.logSettings()
@@ -93,7 +97,7 @@ struct ClientDecoder {
         return token
     }
 
-    // MARK: Forwards and exposures
+    // MARK: Forwards
 
     private func forwards() -> [(settings: ForwardSettings, listen: [Found<HostPort>])] {
         let example = "{listen: \"127.0.0.1:6443\", service: apiserver}"
@@ -108,48 +112,11 @@ struct ClientDecoder {
             if !entry.has("service") {
                 report.problem(entry.line, entry.keyPath("service"), "a forward needs a service", "write service: apiserver")
             }
+            var forward = ForwardSettings(listen: listen?.map(\.value) ?? [], service: service ?? "unnamed")
+            forward.portProtocol = entry.portProtocol()
             entry.finish()
-            return (ForwardSettings(listen: listen?.map(\.value) ?? [], service: service ?? "unnamed"), listen ?? [])
+            return (forward, listen ?? [])
         }
-    }
-
-    /// `exposures`, after what `local_ports` and `remote_port` give.
-    private func exposures() -> [ExposureSettings] {
-        let old = LegacyPorts(section).exposures()
-        var names = old.map(\.name)
-        var ports = old.compactMap(\.port)
-        var result = old.map(\.settings)
-        let example = "{name: kubelet, target: \"127.0.0.1:20101\", remote_port: 20101}"
-        for entry in section.sections("exposures", example: example, most: Bounds.exposures) ?? [] {
-            let name = entry.found("name", .label)
-            if !entry.has("name") {
-                report.problem(entry.line, entry.keyPath("name"), "an exposure needs a name", "write name: kubelet")
-            }
-            let target = entry.value("target", .address("127.0.0.1:10250"))
-            if !entry.has("target") {
-                report.problem(
-                    entry.line, entry.keyPath("target"), "an exposure needs a target", "write target: \"127.0.0.1:10250\"")
-            }
-            let port = entry.found("remote_port", .number(0...65_535, example: "20022"))
-            if !entry.has("remote_port") {
-                report.notice(
-                    entry.line, entry.keyPath("remote_port"),
-                    "the exposure is unreachable without a port; write remote_port: 20022 (or 0: the servers pick one)")
-            }
-            entry.finish()
-            if let name { names.append(name) }
-            if let port, port.value > 0 { ports.append(port) }
-            guard let name, let target else { continue }
-            result.append(ExposureSettings(name: name.value, target: target, remotePort: port?.value))
-        }
-        if result.count > Bounds.exposures {
-            report.problem(
-                section.line(of: "exposures"), section.keyPath("exposures"),
-                "expected at most \(Bounds.exposures) together with local_ports, found \(result.count)", "remove some")
-        }
-        report.duplicates(names, what: "the name", hint: "choose another name", same: ==)
-        report.duplicates(ports, what: "the mapped port", hint: "choose another port", same: ==)
-        return result
     }
 
     // MARK: Other keys

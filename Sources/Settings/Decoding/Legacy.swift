@@ -18,7 +18,7 @@ struct LegacyPorts {
                 remote.line, remote.path, "it maps nothing without local_ports; write remote_port in an exposure")
         }
         return locals.enumerated().compactMap { index, local in
-            guard let target = HostPort(host: .address(.loopback), port: local.value) else { return nil }
+            guard let target = HostPort(host: .address(.loopback), port: local.value).map(TargetAddress.network) else { return nil }
             let name = Found(value: "port-\(local.value)", line: local.line, path: local.path)
             guard index == 0 else { return (ExposureSettings(name: name.value, target: target), name, nil) }
             let written = remote.flatMap { $0.value == 0 ? nil : $0 }

@@ -149,6 +149,7 @@ struct ServerDecoder {
     private func mappedPorts(_ section: Section) -> MappedPortSettings {
         var ports = MappedPortSettings()
         ports.bind = section.value("bind", .ipAddress) ?? ports.bind
+        ports.allowBind = section.list("allow_bind", .ipAddress)?.map(\.value) ?? []
         ports.ports = section.list("ports", .portRange)?.map(\.value)
         section.finish()
         return ports

@@ -26,7 +26,7 @@ extension ServerDecoder {
     }
 
     private func service(_ name: String, _ entry: Section) -> ServiceSettings {
-        let targets = entry.list("targets", .address("127.0.0.1:6443"))
+        let targets = entry.list("targets", .target("127.0.0.1:6443"))
         if !entry.has("targets") || targets?.isEmpty == true && !entry.hasItems("targets") {
             report.problem(
                 entry.line(of: "targets"), entry.keyPath("targets"), "a service needs a target",
@@ -35,7 +35,19 @@ extension ServerDecoder {
         report.duplicates(targets ?? [], what: "the target", hint: "remove one of the two", same: ==)
         var service = ServiceSettings(name: name, targets: targets?.map(\.value) ?? [])
         service.hedgeDial = entry.value("hedge_dial", .boolean) ?? false
-        if let health = entry.section("health") { service.health = self.health(health) }
+        service.portProtocol = entry.portProtocol()
+        service.proxyProtocol = entry.proxyProtocol(over: service.portProtocol)
+        for target in targets ?? [] { entry.check(target, carries: service.portProtocol) }
+        // A UDP socket connects whether or not anything listens, so passive checks would learn nothing.
+        if service.portProtocol == .udp { service.health.kind = .off }
+        if let health = entry.section("health") {
+            service.health = self.health(health)
+            if service.portProtocol == .udp, service.health.kind == .passive || !health.has("type") {
+                report.problem(
+                    health.line(of: "type"), health.keyPath("type"), "a UDP target can be checked only on its TCP port",
+                    "write type: tcp if it listens there too, or remove health")
+            }
+        }
         entry.finish()
         return service
     }

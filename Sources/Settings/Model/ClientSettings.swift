@@ -63,6 +63,7 @@ package struct ForwardSettings: Sendable, Equatable {
     package var listen: [HostPort]
     /// The name of the service, lower-cased.
     package var service: String
+    package var portProtocol = PortProtocol.tcp
 
     package init(listen: [HostPort], service: String) {
         self.listen = listen
@@ -75,11 +76,16 @@ package struct ExposureSettings: Sendable, Equatable {
     /// Unique among the client's exposures, lower-cased.
     package var name: String
     /// What is dialled on the client's side.
-    package var target: HostPort
+    package var target: TargetAddress
     /// The mapped port; nil: reached by name only.
     package var remotePort: Int?
+    package var portProtocol = PortProtocol.tcp
+    /// The address that the mapped port listens on; nil: each server's `exposures.bind`.
+    package var bind: IPAddress?
+    /// The header that tells the target the caller's address; nil: none.
+    package var proxyProtocol: ProxyProtocolVersion?
 
-    package init(name: String, target: HostPort, remotePort: Int? = nil) {
+    package init(name: String, target: TargetAddress, remotePort: Int? = nil) {
         self.name = name
         self.target = target
         self.remotePort = remotePort

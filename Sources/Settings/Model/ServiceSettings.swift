@@ -3,13 +3,16 @@ package struct ServiceSettings: Sendable, Equatable {
     /// Lower-cased.
     package var name: String
     /// At least one; a healthy one is dialled.
-    package var targets: [HostPort]
+    package var targets: [TargetAddress]
+    package var portProtocol = PortProtocol.tcp
+    /// The header that tells the targets the caller's address; nil: none.
+    package var proxyProtocol: ProxyProtocolVersion?
     package var health = HealthSettings()
     /// Whether an open that was accepted but is slow to connect may be hedged on another server.
     package var hedgeDial = false
 
     /// A service whose targets are checked passively.
-    package init(name: String, targets: [HostPort]) {
+    package init(name: String, targets: [TargetAddress]) {
         self.name = name
         self.targets = targets
     }

@@ -113,7 +113,7 @@ private struct MigrationWriter {
 
     /// The forward that a worker with `local_ports: [6443]` most likely wants.
     private mutating func forward(_ settings: ClientSettings) {
-        guard let exposure = settings.exposures.first(where: { $0.target.port == 6_443 }) else { return }
+        guard let exposure = settings.exposures.first(where: { $0.target.hostPort?.port == 6_443 }) else { return }
         lines += [
             "  # \(exposure.name) exposes this machine's own port 6443 to the server. If this is a worker that needs to reach the",
             "  # controllers' kube-apiserver, remove it and write this instead (the server needs the service apiserver):",

@@ -74,6 +74,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.addCluster(old.cluster, new.cluster)
         change.add(old.services, new.services, "server.services", .live)
         change.add(old.exposures.bind, new.exposures.bind, "server.exposures.bind", .restart)
+        change.add(old.exposures.allowBind, new.exposures.allowBind, "server.exposures.allow_bind", .live)
         change.add(old.exposures.ports, new.exposures.ports, "server.exposures.ports", .live)
         change.add(old.kubernetes, new.kubernetes, "server.kubernetes", .restart)
         change.add(old.egress?.listeners, new.egress?.listeners, "server.egress", .restart)

@@ -74,6 +74,7 @@ extension ServerLinks: ServerConnectionOwner {
     func connectionResumed(_ connection: ServerConnection) {
         self.plan.linkBack(connection.endpoint, now: self.now)
         self.verifyCertificate(of: connection)
+        if let session = connection.session { self.delegate?.sessionResumed(session) }
         self.sendClaims(to: connection)
         if let path = connection.path { self.opener.linked(path) }
         self.reachedIfWanted(connection)

@@ -12,6 +12,7 @@ import TunnelWire
 protocol ServerLinksDelegate: AnyObject {
     /// A new session. Anything sent now reaches the server first.
     func sessionBegan(_ session: SessionDriver)
+    func sessionResumed(_ session: SessionDriver)
     func sessionEnded(server: String)
     func registered(_ registered: Registered, by server: String, isBackup: Bool)
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open)

@@ -22,8 +22,18 @@ final class ExposureRegistry: Sendable {
 
         init(_ settings: ExposureSettings) {
             self.settings = settings
-            self.target = DialTarget(host: settings.target.host.description, port: settings.target.port)
+            self.target = DialTarget(settings.target, proxyProtocol: settings.proxyProtocol)
             self.health = HealthTracker(unhealthyAfter: 2)
+        }
+
+        var listener: ListenerOptions {
+            ListenerOptions(isUDP: self.settings.portProtocol == .udp, bind: self.settings.bind?.description)
+        }
+
+        /// Version 0.1.0 takes an exposure with listener options for one without a port, and accepts it as that.
+        func problem(in result: ExposureResult) -> String? {
+            let isPortMissing = !self.listener.isDefault && self.settings.remotePort != nil && result.mappedPort == nil
+            return result.problem ?? (isPortMissing ? ExposureRegistry.outdatedServer : nil)
         }
 
         /// The mapped port; nil while there is none.
@@ -40,6 +50,8 @@ final class ExposureRegistry: Sendable {
         var entries: [String: Entry] = [:]
         var version: UInt64 = 0
     }
+
+    static let outdatedServer = "the server runs version 0.1.0, which knows neither bind nor protocol: udp; upgrade it"
 
     private let state = Mutex(State())
     private let logger: Logger
@@ -74,7 +86,7 @@ final class ExposureRegistry: Sendable {
             ExposureDeclaration(
                 name: entry.settings.name,
                 mappedPort: entry.settings.remotePort.flatMap { $0 == 0 ? nil : UInt16(exactly: $0) },
-                isHealthy: entry.health.isHealthy, wantsPort: entry.settings.remotePort == 0)
+                isHealthy: entry.health.isHealthy, wantsPort: entry.settings.remotePort == 0, listener: entry.listener)
         }
         return Register(version: version, exposures: declarations)
     }
@@ -88,20 +100,24 @@ final class ExposureRegistry: Sendable {
     /// Records a server's response to a registration.
     func answered(_ registered: Registered, by server: String, logsRefusals: Bool) {
         for result in registered.results {
-            let isNew = self.state.withLock { state in
-                if let port = result.mappedPort, result.problem == nil { state.entries[result.name]?.chosenPort = Int(port) }
-                defer { state.entries[result.name]?.problems[server] = result.problem }
-                return state.entries[result.name].map { $0.problems[server] != result.problem } ?? false
+            let newProblem: String? = self.state.withLock { state in
+                guard let entry = state.entries[result.name] else { return nil }
+                let problem = entry.problem(in: result)
+                if let port = result.mappedPort, problem == nil { state.entries[result.name]?.chosenPort = Int(port) }
+                state.entries[result.name]?.problems[server] = problem
+                return entry.problems[server] == problem ? nil : problem
             }
-            guard isNew, logsRefusals, let problem = result.problem,
-                self.refusalLog.admit(kind: result.name, source: server) != nil
-            else { continue }
+            guard logsRefusals, let problem = newProblem, self.refusalLog.admit(kind: result.name, source: server) != nil else {
+                continue
+            }
             let isPending = problem == ExposureResult.awaitsPort
             self.logger.log(
                 level: isPending ? .warning : .error, isPending ? "exposure has no port yet" : "exposure refused by server",
                 metadata: ["exposure": "\(result.name)", "server": "\(server)", "reason": "\(problem)"])
         }
     }
+
+    var hasListenerOptions: Bool { self.state.withLock { $0.entries.values.contains { !$0.listener.isDefault } } }
 
     /// Discards a server's registration errors when its session ends.
     func forget(server: String) {
@@ -111,7 +127,8 @@ final class ExposureRegistry: Sendable {
     }
 
     /// The target of a stream that a server opens. Throws if it must be refused.
-    func target(of open: Open, client: String) throws(Refusal) -> DialTarget {
+    /// - Parameter server: the name of the one that opens it.
+    func target(of open: Open, client: String, server: () -> String?) throws(Refusal) -> DialTarget {
         guard case .exposure(let name, let exposure) = open.destination, name == client else {
             throw Refusal(.forbidden, "this client serves its own exposures only")
         }
@@ -121,7 +138,11 @@ final class ExposureRegistry: Sendable {
         guard entry.health.isHealthy else {
             throw Refusal(.unhealthy, "exposure \(exposure): \(entry.health.reason ?? "its target is down")")
         }
-        return entry.target
+        // Such a server may still listen on an earlier port of the exposure, at an address that is no longer wanted.
+        if !entry.problems.isEmpty, server().flatMap({ entry.problems[$0] }) == Self.outdatedServer {
+            throw Refusal(.notHere, "exposure \(exposure): \(Self.outdatedServer)")
+        }
+        return entry.target.forStream(from: open.source, to: entry.port)
     }
 
     // MARK: Health checks
@@ -147,11 +168,10 @@ final class ExposureRegistry: Sendable {
 
     private func checkAll(group: any EventLoopGroup) async -> Bool {
         await withTaskGroup(of: Bool.self) { tasks in
-            for entry in self.entries {
-                let target = entry.settings.target
+            // UDP has no connection to try.
+            for entry in self.entries where entry.settings.portProtocol == .tcp {
                 tasks.addTask {
-                    let failure = await TCPProbe.check(
-                        host: target.host.description, port: target.port, timeout: .seconds(1), group: group)
+                    let failure = await TCPProbe.check(entry.target, timeout: .seconds(1), group: group)
                     return self.record(failure, of: entry.settings)
                 }
             }

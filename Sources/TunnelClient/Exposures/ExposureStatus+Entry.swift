@@ -1,6 +1,7 @@
 import AdminModel
 import Settings
 import TunnelTransport
+import TunnelWire
 
 extension ExposureStatus {
     /// Healthy if the target is, and at least one connected server has not refused the exposure.
@@ -9,6 +10,6 @@ extension ExposureStatus {
         let healthProblem = entry.health.isHealthy ? nil : entry.health.reason ?? "its target is down"
         self.init(
             name: entry.settings.name, target: "\(entry.settings.target)", port: entry.port,
-            healthy: entry.health.isHealthy && !isRefused, reason: entry.problem ?? healthProblem)
+            healthy: entry.health.isHealthy && !isRefused, reason: entry.problem ?? healthProblem, isUDP: entry.listener.isUDP, bind: entry.listener.bind)
     }
 }

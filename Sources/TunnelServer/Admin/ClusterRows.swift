@@ -74,6 +74,7 @@ enum ClusterExposures {
         var isHealthy = false
         var servers: Set<String> = []
         var reason: String?
+        var listener = ListenerOptions()
     }
 
     static func rows(_ directory: ClusterDirectory, _ loops: PerLoop<ServerLoop>) async -> [ExposureRow] {
@@ -85,17 +86,19 @@ enum ClusterExposures {
                     let problem = session.registration?.problem(of: entry)
                     return ExposureRow(
                         client: session.name, name: entry.declaration.name,
-                        port: (entry.port ?? entry.declaration.mappedPort).map(Int.init),
+                        port: entry.wantedPort.map { Int($0.number) },
                         healthy: problem == nil && entry.declaration.isHealthy && isLinked, servers: [name],
                         reason: problem
-                            ?? (!isLinked ? "its client has no link" : entry.declaration.isHealthy ? nil : "its target is down"))
+                            ?? (!isLinked ? "its client has no link" : entry.declaration.isHealthy ? nil : "its target is down"),
+                        isUDP: entry.declaration.listener.isUDP, bind: entry.declaration.listener.bind)
                 }
             }
         }.flatMap(\.self)
         var rows: [PortHolder: Row] = [:]
         for row in own {
             rows[PortHolder(client: row.client, exposure: row.name)] = Row(
-                port: row.port, isHealthy: row.healthy, servers: [name], reason: row.reason)
+                port: row.port, isHealthy: row.healthy, servers: [name], reason: row.reason,
+                listener: ListenerOptions(isUDP: row.protocol != nil, bind: row.bind))
         }
         for (client, owners) in directory.clientsElsewhere {
             for owner in owners {
@@ -109,7 +112,8 @@ enum ClusterExposures {
         let unbound = await loops.map { $0.ports.problems }.reduce(into: [:]) { $0.merge($1) { first, _ in first } }
         for (holder, row) in rows {
             // This server's own port does not reach the client, wherever that is linked.
-            guard row.isHealthy, let port = row.port.flatMap({ UInt16(exactly: $0) }),
+            guard row.isHealthy, let number = row.port.flatMap({ UInt16(exactly: $0) }),
+                case let port = ListenPort(number, isUDP: row.listener.isUDP),
                 let problem = directory.conflict(on: port, for: holder) ?? unbound[port]
             else { continue }
             rows[holder]?.isHealthy = false
@@ -119,7 +123,7 @@ enum ClusterExposures {
             ExposureRow(
                 client: holder.client, name: holder.exposure, port: row.port, healthy: row.isHealthy,
                 servers: row.servers.sorted(),
-                reason: row.isHealthy ? nil : row.reason)
+                reason: row.isHealthy ? nil : row.reason, isUDP: row.listener.isUDP, bind: row.listener.bind)
         }.sorted { ($0.client, $0.name) < ($1.client, $1.name) }
     }
 
@@ -127,6 +131,7 @@ enum ClusterExposures {
         _ exposure: ExposureRecord, _ assigned: UInt16?, at server: ServerName, to row: inout Row
     ) {
         row.servers.insert(server)
+        if row.port == nil, exposure.port != .none { row.listener = exposure.listener }
         switch exposure.port {
         case .none: break
         case .fixed(let port, _): row.port = row.port ?? Int(port)

@@ -227,7 +227,7 @@ struct ServerAdmin: AdminSource {
                 targets: service.targets.map {
                     ServiceStatus.Target(
                         addr: "\($0.address)", healthy: $0.isHealthy, reason: $0.reason)
-                })
+                }, isUDP: service.settings.portProtocol == .udp)
         }
     }
 

@@ -17,7 +17,7 @@ final class ClusterDirectory: Sendable {
         /// A client's registration on another server has changed.
         var client: @Sendable (String) -> Void = { _ in }
         /// These ports may have to be bound, unbound or given to another holder.
-        var ports: @Sendable ([UInt16]) -> Void = { _ in }
+        var ports: @Sendable ([ListenPort]) -> Void = { _ in }
         /// The other servers or their records have changed.
         var servers: @Sendable () -> Void = {}
         /// The routes that another server allows one of its clients; nil when they are withdrawn.
@@ -118,25 +118,23 @@ final class ClusterDirectory: Sendable {
     // MARK: Ports
 
     /// The holder of a port, ignoring ports that are only kept for an absent client.
-    func firmHolder(of port: UInt16) -> PortHolder? { self.state.withLock { $0.ports.firmHolder(of: port) } }
+    func firmHolder(of port: ListenPort) -> PortHolder? { self.state.withLock { $0.ports.firmHolder(of: port) } }
 
-    /// The exposure to listen for on this port; nil if the port should be closed.
-    func wantedHolder(of port: UInt16) -> PortHolder? {
-        self.state.withLock { $0.ports.isWanted(port) ? $0.ports.holder(of: port) : nil }
-    }
+    /// Nil if the port should be closed.
+    func listener(on port: ListenPort) -> PortListener? { self.state.withLock { $0.ports.listener(on: port) } }
 
-    var allPorts: [UInt16] { self.state.withLock { $0.ports.all } }
+    var allPorts: [ListenPort] { self.state.withLock { $0.ports.all } }
 
     func assignedPort(of holder: PortHolder) -> UInt16? { self.state.withLock { $0.ports.assignedPort(of: holder) } }
 
-    func claimedAt(_ port: UInt16, by holder: PortHolder) -> UInt64? {
+    func claimedAt(_ port: ListenPort, by holder: PortHolder) -> UInt64? {
         self.state.withLock { $0.ports.claimedAt(port, by: holder) }
     }
 
     /// Gives up the ports of clients that did not return. To be called periodically.
     func expirePorts(now: Instant) { self.changePorts { $0.expire(now: now) } }
 
-    func conflict(on port: UInt16, for holder: PortHolder) -> String? {
+    func conflict(on port: ListenPort, for holder: PortHolder) -> String? {
         self.state.withLock { $0.ports.conflict(on: port, for: holder) }
     }
 
@@ -161,7 +159,7 @@ final class ClusterDirectory: Sendable {
         self.changePorts { $0.keepOnly(exposures, of: client, time: WallClock.milliseconds) }
     }
 
-    func release(_ port: UInt16) -> PortTable.Release { self.changePorts { $0.release(port, time: WallClock.milliseconds) } }
+    func release(_ port: UInt16) -> PortTable.Release { self.changePorts { $0.release(number: port, time: WallClock.milliseconds) } }
 
     func sweepReservations() { self.changePorts { $0.sweepReservations(time: WallClock.milliseconds) } }
 
@@ -259,7 +257,7 @@ final class ClusterDirectory: Sendable {
                 table.assign(ports)
                 table.dropSettledCarriedPorts(time: WallClock.milliseconds)
             }
-        case .unbind(let port, let token): self.changePorts { $0.unassign(port, token: token) }
+        case .unbind(let port, let token): self.changePorts { $0.unassign(ListenPort(port), token: token) }
         case .memberChanged(let member): self.set(member.name, member)
         case .memberForgotten(let name): self.set(name, nil)
         case .leadershipChanged(let leadership): self.state.withLock { $0.leadership = leadership }

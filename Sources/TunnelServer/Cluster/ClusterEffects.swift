@@ -65,7 +65,7 @@ final class ClusterEffects: Sendable {
     func cancelPendingHook() { self.leadership.withLock { $0 = nil } }
 
     private func unbind(_ port: UInt16, _ token: Ballot) {
-        let closed = self.loops.all.map { loop in loop.eventLoop.flatSubmit { loop.value.ports.review(port) } }
+        let closed = self.loops.all.map { loop in loop.eventLoop.flatSubmit { loop.value.ports.review(ListenPort(port)) } }
         EventLoopFuture.andAllComplete(closed, on: self.control).whenComplete { _ in
             self.engine.post(.unbound(port, token: token))
         }

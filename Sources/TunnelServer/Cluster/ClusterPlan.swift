@@ -63,8 +63,8 @@ struct ClusterPlan {
         _ grants: [UInt16: PortGrant], into reservations: inout [String: ReservationRecord], at time: UInt64
     ) {
         for (port, grant) in grants where !grant.isEnding {
-            var ports = reservations[grant.client]?.ports.filter { $0.port != port } ?? []
-            ports.append(PortReservation(port: port, claimedAt: time, updatedAt: time, pickedFor: grant.exposure))
+            var ports = reservations[grant.client]?.ports.filter { $0.port != ListenPort(port) } ?? []
+            ports.append(PortReservation(port: ListenPort(port), claimedAt: time, updatedAt: time, pickedFor: grant.exposure))
             reservations[grant.client] = ReservationRecord(ports: ports)
         }
     }

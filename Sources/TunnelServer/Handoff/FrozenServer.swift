@@ -39,9 +39,21 @@ struct FrozenClient: Codable, Sendable {
         var wantsPort: Bool
         /// When its port was granted, in milliseconds since 1970.
         var claimedAt: UInt64?
+        /// With options, the port is here instead of in `mappedPort`, where version 0.1.0 would open it without them.
+        var listener: Listener?
 
         private enum CodingKeys: String, CodingKey {
-            case name, mappedPort, isHealthy, wantsPort, claimedAt
+            case name, mappedPort, isHealthy, wantsPort, claimedAt, listener
+        }
+    }
+
+    struct Listener: Codable, Sendable {
+        var port: UInt16?
+        var isUDP: Bool
+        var bind: String?
+
+        private enum CodingKeys: String, CodingKey {
+            case port, isUDP, bind
         }
     }
 
@@ -76,10 +88,13 @@ extension FrozenClient.Exposure {
         self.init(
             name: declaration.name, mappedPort: declaration.mappedPort, isHealthy: declaration.isHealthy,
             wantsPort: declaration.wantsPort, claimedAt: claimedAt)
+        guard case let options = declaration.listener, !options.isDefault else { return }
+        self.mappedPort = nil
+        self.listener = FrozenClient.Listener(port: declaration.mappedPort, isUDP: options.isUDP, bind: options.bind)
     }
 
     var declaration: ExposureDeclaration {
-        ExposureDeclaration(name: self.name, mappedPort: self.mappedPort, isHealthy: self.isHealthy, wantsPort: self.wantsPort)
+        ExposureDeclaration(name: self.name, mappedPort: self.mappedPort ?? self.listener?.port, isHealthy: self.isHealthy, wantsPort: self.wantsPort, listener: ListenerOptions(isUDP: self.listener?.isUDP ?? false, bind: self.listener?.bind))
     }
 }
 

@@ -31,7 +31,7 @@ extension ServerSettings {
         var ports = AccessPolicy.kubernetesPorts
         let own = localHosts.union(([self.address] + self.advertise + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
         for service in self.services {
-            for target in service.targets where target.host.isLocal(among: own) {
+            for target in service.targets.compactMap(\.hostPort) where target.host.isLocal(among: own) {
                 ports[UInt16(clamping: target.port)] = "service \(service.name)"
             }
         }

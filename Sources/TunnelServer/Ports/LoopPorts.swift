@@ -3,6 +3,7 @@ import Identity
 import Logging
 import NIOCore
 import TunnelTransport
+import TunnelWire
 
 #if canImport(Glibc)
 import Glibc
@@ -19,7 +20,7 @@ final class LoopPorts {
     }
 
     private struct Listening {
-        let holder: PortHolder
+        let wanted: PortListener
         /// Whether this server's own rules let it listen there.
         let access: AccessDecision
         var state = State.binding
@@ -33,11 +34,11 @@ final class LoopPorts {
     /// Whether this loop is a client's home.
     private let isHome: (_ client: String) -> Bool
     /// The exposures of this loop's clients that have a port, or ask for it.
-    private var claimants: [UInt16: Set<PortHolder>] = [:]
-    private var table: [UInt16: Listening] = [:]
-    private var attempts: [UInt16: Int] = [:]
-    private var retries: [UInt16: Scheduled<Void>] = [:]
-    private var waiting: [UInt16: [() -> Void]] = [:]
+    private var claimants: [ListenPort: Set<PortHolder>] = [:]
+    private var table: [ListenPort: Listening] = [:]
+    private var attempts: [ListenPort: Int] = [:]
+    private var retries: [ListenPort: Scheduled<Void>] = [:]
+    private var waiting: [ListenPort: [() -> Void]] = [:]
     private var isClosed = false
     /// An attempt to bind a holder's port has succeeded or failed.
     var onBindResult: (PortHolder) -> Void = { _ in }
@@ -56,37 +57,37 @@ final class LoopPorts {
     }
 
     /// Records that an exposure has this port or asks for it, or no longer does.
-    func note(_ port: UInt16, claimedBy holder: PortHolder, _ isClaimed: Bool) {
+    func note(_ port: ListenPort, claimedBy holder: PortHolder, _ isClaimed: Bool) {
         if isClaimed { self.claimants[port, default: []].insert(holder) } else { self.claimants[port]?.remove(holder) }
         if self.claimants[port]?.isEmpty == true { self.claimants[port] = nil }
     }
 
     /// The exposures affected by a change of this port.
-    func holders(concernedBy port: UInt16) -> Set<PortHolder> {
+    func holders(concernedBy port: ListenPort) -> Set<PortHolder> {
         self.claimants[port, default: []].union(self.directory.firmHolder(of: port).map { [$0] } ?? [])
     }
 
     /// Why binding a port failed; nil if it is bound or not wanted.
-    func problem(with port: UInt16) -> String? {
+    func problem(with port: ListenPort) -> String? {
         if case .failed(let reason)? = self.table[port]?.state { reason } else { nil }
     }
 
     /// The ports that should be bound and are not, with the reason.
-    var problems: [UInt16: String] {
+    var problems: [ListenPort: String] {
         self.table.compactMapValues { if case .failed(let reason) = $0.state { reason } else { nil } }
     }
 
-    func isListening(on port: UInt16) -> Bool {
+    func isListening(on port: ListenPort) -> Bool {
         if case .bound? = self.table[port]?.state { true } else { false }
     }
 
     /// Binds, rebinds or closes the port to match its current holder. The future succeeds once a previous holder's listener is
     /// closed.
     @discardableResult
-    func review(_ port: UInt16) -> EventLoopFuture<Void> {
+    func review(_ port: ListenPort) -> EventLoopFuture<Void> {
         let wanted =
-            self.isClosed ? nil : self.directory.wantedHolder(of: port).flatMap { self.isHome($0.client) ? $0 : nil }
-        if let wanted, let current = self.table[port], current.holder == wanted, current.access == self.access(port, wanted) {
+            self.isClosed ? nil : self.directory.listener(on: port).flatMap { self.isHome($0.holder.client) ? $0 : nil }
+        if let wanted, let current = self.table[port], current.wanted == wanted, current.access == self.access(port, wanted) {
             return self.environment.eventLoop.makeSucceededVoidFuture()
         }
         let closed = self.close(port)
@@ -99,7 +100,7 @@ final class LoopPorts {
     }
 
     /// Calls `body` once a pending bind has succeeded or failed, or at once if there is none.
-    func whenSettled(_ port: UInt16, _ body: @escaping () -> Void) {
+    func whenSettled(_ port: ListenPort, _ body: @escaping () -> Void) {
         guard case .binding? = self.table[port]?.state else { return body() }
         self.waiting[port, default: []].append(body)
     }
@@ -129,7 +130,7 @@ final class LoopPorts {
         return listeners
     }
 
-    private func close(_ port: UInt16) -> EventLoopFuture<Void> {
+    private func close(_ port: ListenPort) -> EventLoopFuture<Void> {
         self.retries.removeValue(forKey: port)?.cancel()
         defer { self.settle(port) }
         guard let old = self.table.removeValue(forKey: port), case .bound(let listener) = old.state else {
@@ -141,57 +142,59 @@ final class LoopPorts {
     // MARK: Binding
 
     /// Checked again here: the server that granted the port may run an earlier version, or have other local programs.
-    private func access(_ port: UInt16, _ holder: PortHolder) -> AccessDecision {
-        self.rules.current.policy.mayListen(on: port, client: holder.client)
+    private func access(_ port: ListenPort, _ wanted: PortListener) -> AccessDecision {
+        let rules = self.rules.current
+        let access = rules.policy.mayListen(on: port.number, client: wanted.holder.client)
+        return access.isAllowed ? rules.bind.access(to: wanted.bind) : access
     }
 
-    private func bind(_ port: UInt16, for holder: PortHolder) {
-        let access = self.access(port, holder)
-        self.table[port] = Listening(holder: holder, access: access)
+    private func bind(_ port: ListenPort, for wanted: PortListener) {
+        let access = self.access(port, wanted)
+        self.table[port] = Listening(wanted: wanted, access: access)
         if case .refused(let reason) = access {
             if let inherited = self.inherited?.take(.port(port)) { Glibc.close(inherited.descriptor) }
-            return self.failed(port, holder, reason)
+            return self.failed(port, wanted, reason)
         }
-        let address = self.rules.current.mappedPortAddress
-        guard let place = try? SocketAddress(ipAddress: address, port: Int(port)) else {
-            return self.failed(port, holder, "\(address) is not a valid listen address")
+        let address = wanted.bind ?? self.rules.current.bind.defaultAddress
+        guard let place = try? SocketAddress(ipAddress: address, port: Int(port.number)) else {
+            return self.failed(port, wanted, "\(address) is not a valid listen address")
         }
         let inherited = self.inherited?.take(.port(port))?.descriptor
         StreamListener.bind(place, inherited: inherited, environment: self.environment) { [weak self] socket, source in
             guard let self else { return socket.abandon() }
-            self.onAccept(holder, socket, source)
+            self.onAccept(wanted.holder, socket, source)
         }.assumeIsolated().whenComplete { result in
             switch result {
-            case .success(let listener): self.bound(port, holder, listener)
+            case .success(let listener): self.bound(port, wanted, listener)
             case .failure(let error):
-                self.failed(port, holder, "the server cannot listen on port \(port): \(ListenFailure(error).reason)")
+                self.failed(port, wanted, "the server cannot listen on port \(port): \(ListenFailure(error).reason)")
             }
         }
     }
 
-    private func bound(_ port: UInt16, _ holder: PortHolder, _ listener: StreamListener) {
+    private func bound(_ port: ListenPort, _ wanted: PortListener, _ listener: StreamListener) {
         // The port may have changed its holder, or lost it, during the bind.
-        guard let current = self.table[port], current.holder == holder, case .binding = current.state else {
+        guard let current = self.table[port], current.wanted == wanted, case .binding = current.state else {
             _ = listener.close()
             return
         }
         self.table[port]?.state = .bound(listener)
         self.attempts[port] = nil
-        self.logger.info("mapped port is listening", metadata: self.metadata(port, holder))
+        self.logger.info("mapped port is listening", metadata: self.metadata(port, wanted.holder))
         self.settle(port)
-        self.onBindResult(holder)
+        self.onBindResult(wanted.holder)
     }
 
-    private func failed(_ port: UInt16, _ holder: PortHolder, _ reason: String) {
+    private func failed(_ port: ListenPort, _ wanted: PortListener, _ reason: String) {
         // An earlier attempt for the same holder may have succeeded meanwhile.
-        guard let current = self.table[port], current.holder == holder, case .binding = current.state else { return }
+        guard let current = self.table[port], current.wanted == wanted, case .binding = current.state else { return }
         self.table[port]?.state = .failed(reason)
         let attempt = self.attempts[port] ?? 0
         self.attempts[port] = attempt + 1
         // The first failure is not logged: another event loop may be about to release the port.
         if attempt == 1 {
             self.logger.warning(
-                "mapped port cannot be bound", metadata: self.metadata(port, holder).merging(["reason": "\(reason)"]) { $1 })
+                "mapped port cannot be bound", metadata: self.metadata(port, wanted.holder).merging(["reason": "\(reason)"]) { $1 })
         }
         let wait = min(Int64(100) << min(attempt, 8), 15_000)
         self.retries[port] = self.environment.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(wait)) { [weak self] in
@@ -200,14 +203,14 @@ final class LoopPorts {
             self.review(port)
         }
         self.settle(port)
-        self.onBindResult(holder)
+        self.onBindResult(wanted.holder)
     }
 
-    private func settle(_ port: UInt16) {
+    private func settle(_ port: ListenPort) {
         for body in self.waiting.removeValue(forKey: port) ?? [] { body() }
     }
 
-    private func metadata(_ port: UInt16, _ holder: PortHolder) -> Logger.Metadata {
+    private func metadata(_ port: ListenPort, _ holder: PortHolder) -> Logger.Metadata {
         ["client": "\(holder.client)", "exposure": "\(holder.exposure)", "port": "\(port)"]
     }
 }

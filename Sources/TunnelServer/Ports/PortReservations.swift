@@ -12,16 +12,16 @@ struct PortReservations: Sendable {
     /// How often use is recorded. Each time costs a message to every peer and a write.
     static let refreshInterval: UInt64 = 3_600_000
 
-    private var byClient: [String: [UInt16: PortReservation]] = [:]
+    private var byClient: [String: [ListenPort: PortReservation]] = [:]
     /// The clients with an active reservation. Several only if servers granted a port without knowing of each other.
-    private var byPort: [UInt16: Set<String>] = [:]
+    private var byPort: [ListenPort: Set<String>] = [:]
     private var changedClients: Set<String> = []
-    private var changedPorts: Set<UInt16> = []
+    private var changedPorts: Set<ListenPort> = []
 
     // MARK: Reading
 
     /// The winning reservation: the oldest, then by client name, as with claims.
-    func holder(of port: UInt16) -> (client: String, reservation: PortReservation)? {
+    func holder(of port: ListenPort) -> (client: String, reservation: PortReservation)? {
         self.byPort[port]?.compactMap { client in self.byClient[client]?[port].map { (client: client, reservation: $0) } }
             .min { ($0.reservation.claimedAt, $0.client) < ($1.reservation.claimedAt, $1.client) }
     }
@@ -35,7 +35,7 @@ struct PortReservations: Sendable {
 
     var clients: [String] { self.byClient.keys.sorted() }
 
-    var ports: some Sequence<UInt16> { self.byPort.keys }
+    var ports: some Sequence<ListenPort> { self.byPort.keys }
 
     /// The clients whose record has changed since the last call.
     mutating func takeChangedClients() -> [String] {
@@ -44,7 +44,7 @@ struct PortReservations: Sendable {
     }
 
     /// The ports whose holder may have changed since the last call.
-    mutating func takeChangedPorts() -> Set<UInt16> {
+    mutating func takeChangedPorts() -> Set<ListenPort> {
         defer { self.changedPorts = [] }
         return self.changedPorts
     }
@@ -52,7 +52,7 @@ struct PortReservations: Sendable {
     // MARK: Changes
 
     /// Records that the client is using these fixed ports, given with the time at which each was claimed.
-    mutating func use(_ ports: [UInt16: UInt64], by client: String, at time: UInt64) {
+    mutating func use(_ ports: [ListenPort: UInt64], by client: String, at time: UInt64) {
         guard !ports.isEmpty else { return }
         var room = Limits.exposures - (self.byClient[client]?.values.count { !$0.isReleased } ?? 0)
         for (port, claimedAt) in ports.sorted(by: { $0.key < $1.key }) {
@@ -80,7 +80,7 @@ struct PortReservations: Sendable {
     }
 
     /// Ends every client's reservation of a port.
-    mutating func release(_ port: UInt16, at time: UInt64) {
+    mutating func release(_ port: ListenPort, at time: UInt64) {
         for client in self.byPort[port] ?? [] { self.release(of: client, at: time) { $0.port == port } }
     }
 
@@ -111,7 +111,7 @@ struct PortReservations: Sendable {
         for old in newestFirst.dropFirst(ReservationRecord.limit) { self.put(nil, at: old.port, of: client) }
     }
 
-    private mutating func put(_ new: PortReservation?, at port: UInt16, of client: String) {
+    private mutating func put(_ new: PortReservation?, at port: ListenPort, of client: String) {
         guard self.byClient[client]?[port] != new else { return }
         self.byClient[client, default: [:]][port] = new
         if self.byClient[client]?.isEmpty == true { self.byClient[client] = nil }

@@ -8,6 +8,13 @@ struct PortHolder: Hashable, Sendable {
     var exposure: String
 }
 
+/// The listener that a mapped port should have.
+struct PortListener: Equatable, Sendable {
+    var holder: PortHolder
+    /// The address that the exposure asks for; nil: the server's `exposures.bind`.
+    var bind: String?
+}
+
 /// Which ports this server listens on, and for which exposure: the fixed ports of all clients in the cluster, and the dynamic
 /// ports that the leader has assigned. Sans-IO.
 struct PortTable: Sendable {
@@ -17,6 +24,7 @@ struct PortTable: Sendable {
         /// Milliseconds since 1970.
         var claimedAt: UInt64
         var isHealthy: Bool
+        var bind: String?
 
         /// The oldest claim wins; ties are broken by client name.
         func precedes(_ other: Claim) -> Bool {
@@ -32,20 +40,20 @@ struct PortTable: Sendable {
     }
 
     private(set) var reservations = PortReservations()
-    private var claims: [UInt16: [Source: Claim]] = [:]
-    private var claimed: [Source: Set<UInt16>] = [:]
-    private var assigned: [UInt16: MappedPort] = [:]
-    private var ports: [PortHolder: UInt16] = [:]
+    private var claims: [ListenPort: [Source: Claim]] = [:]
+    private var claimed: [Source: Set<ListenPort>] = [:]
+    private var assigned: [ListenPort: MappedPort] = [:]
+    private var ports: [PortHolder: ListenPort] = [:]
     /// The health of exposures with an assigned port, as reported by each source.
     private var assignedHealth: [PortHolder: [Source: Bool]] = [:]
     /// The exposures of a registration that have, or wait for, an assigned port.
     private var wanting: [Source: Set<PortHolder>] = [:]
     /// Ports whose last claim is gone. They stay open for a while, because the client may be moving to another server.
-    private var lingering: [UInt16: (holder: PortHolder, until: Instant)] = [:]
+    private var lingering: [ListenPort: (holder: PortHolder, bind: String?, until: Instant)] = [:]
     /// The highest fencing token seen for each port.
-    private var tokens: [UInt16: Ballot] = [:]
+    private var tokens: [ListenPort: Ballot] = [:]
     /// Ports whose state may have changed.
-    private(set) var changed: Set<UInt16> = []
+    private(set) var changed: Set<ListenPort> = []
 
     /// How long a port stays open after its last claim is gone.
     static let linger = Duration.seconds(60)
@@ -53,61 +61,70 @@ struct PortTable: Sendable {
     // MARK: Reading
 
     /// The exposure that the port belongs to, if any. An assignment takes precedence over claims.
-    func holder(of port: UInt16) -> PortHolder? {
+    func holder(of port: ListenPort) -> PortHolder? {
         if let holder = self.firmHolder(of: port) ?? self.carriedHolder(of: port) { return holder }
         return self.lingering[port].flatMap { self.reserver(of: port, otherThan: $0.holder.client) == nil ? $0.holder : nil }
     }
 
     /// Like `holder(of:)`, but ignores ports that are only kept for an absent client.
-    func firmHolder(of port: UInt16) -> PortHolder? {
+    func firmHolder(of port: ListenPort) -> PortHolder? {
         if let assigned = self.assigned[port] { return PortHolder(client: assigned.client, exposure: assigned.exposure) }
         return self.claimant(of: port)
     }
 
-    private func claimant(of port: UInt16) -> PortHolder? {
+    private func claimant(of port: ListenPort) -> PortHolder? {
         self.claims[port]?.values.filter { self.reserver(of: port, otherThan: $0.holder.client) == nil }
             .min { $0.precedes($1) }?.holder
     }
 
-    private func reserver(of port: UInt16, otherThan client: String) -> String? {
+    private func reserver(of port: ListenPort, otherThan client: String) -> String? {
         self.reservations.holder(of: port).flatMap { $0.client == client ? nil : $0.client }
     }
 
     /// Why an exposure cannot have this fixed port; nil if it can.
-    func conflict(on port: UInt16, for holder: PortHolder) -> String? {
+    func conflict(on port: ListenPort, for holder: PortHolder) -> String? {
         if let other = self.firmHolder(of: port) {
             return other == holder ? nil : "port \(port) belongs to exposure \(other.exposure) of client \(other.client)"
         }
         return self.reserver(of: port, otherThan: holder.client).map {
-            "port \(port) is reserved for client \($0): choose another, or run gotunnelctl release \(port) on a server"
+            "port \(port) is reserved for client \($0): choose another, or run gotunnelctl release \(port.number) on a server"
         }
     }
 
     /// The exposure that got this dynamic port from a standalone server. It keeps the port until the cluster's leader decides.
-    private func carriedHolder(of port: UInt16) -> PortHolder? {
+    private func carriedHolder(of port: ListenPort) -> PortHolder? {
         guard let (client, reservation) = self.reservations.holder(of: port) else { return nil }
         return reservation.pickedFor.map { PortHolder(client: client, exposure: $0) }
     }
 
     /// The dynamic port that an exposure had before this cluster existed.
     func carriedPort(of holder: PortHolder) -> UInt16? {
-        self.reservations.active(of: holder.client).map(\.port).first { self.carriedHolder(of: $0) == holder }
+        self.reservations.active(of: holder.client).map(\.port).first { self.carriedHolder(of: $0) == holder }?.number
     }
 
     /// Whether to listen: not while every registration of the exposure reports its target down. With no registration at all,
     /// connections are accepted and wait for the client.
-    func isWanted(_ port: UInt16) -> Bool {
+    func isWanted(_ port: ListenPort) -> Bool {
         guard let holder = self.holder(of: port) else { return false }
         var health = self.claims[port]?.values.filter { $0.holder == holder }.map(\.isHealthy) ?? []
         if self.assigned[port] != nil, let said = self.assignedHealth[holder] { health += said.values }
         return health.isEmpty || health.contains(true)
     }
 
+    /// Nil if the port should be closed.
+    func listener(on port: ListenPort) -> PortListener? {
+        guard self.isWanted(port), let holder = self.holder(of: port) else { return nil }
+        let claims = self.claims[port]?.values.filter { $0.holder == holder } ?? []
+        // Servers disagree only while a reload of the client spreads. An explicit address wins meanwhile.
+        if !claims.isEmpty { return PortListener(holder: holder, bind: claims.compactMap(\.bind).max()) }
+        return PortListener(holder: holder, bind: self.lingering[port].flatMap { $0.holder == holder ? $0.bind : nil })
+    }
+
     /// The dynamic port of an exposure.
-    func assignedPort(of holder: PortHolder) -> UInt16? { self.ports[holder] }
+    func assignedPort(of holder: PortHolder) -> UInt16? { self.ports[holder]?.number }
 
     /// When the holder's client was first granted this port; nil if it has not been.
-    func claimedAt(_ port: UInt16, by holder: PortHolder) -> UInt64? {
+    func claimedAt(_ port: ListenPort, by holder: PortHolder) -> UInt64? {
         if let (client, reservation) = self.reservations.holder(of: port), client == holder.client {
             return reservation.claimedAt
         }
@@ -115,13 +132,13 @@ struct PortTable: Sendable {
     }
 
     /// Every port that has a holder.
-    var all: [UInt16] {
+    var all: [ListenPort] {
         let carried = self.reservations.ports.filter { self.carriedHolder(of: $0) != nil }
         return Set(self.claims.keys).union(self.assigned.keys).union(self.lingering.keys).union(carried).sorted()
     }
 
     /// The ports that may have changed since the last call.
-    mutating func takeChanged() -> [UInt16] {
+    mutating func takeChanged() -> [ListenPort] {
         defer { self.changed = [] }
         return self.changed.union(self.reservations.takeChangedPorts()).sorted()
     }
@@ -139,16 +156,19 @@ struct PortTable: Sendable {
     /// it differs from the previous one count as changed.
     /// - Parameter time: milliseconds since 1970, here and below.
     mutating func set(_ source: Source, _ record: ClientRecord?, now: Instant, time: UInt64) {
-        var claims: [UInt16: Claim] = [:]
+        var claims: [ListenPort: Claim] = [:]
         var health: [PortHolder: Bool] = [:]
         for exposure in record?.exposures ?? [] {
             let holder = PortHolder(client: source.client, exposure: exposure.name)
             switch exposure.port {
             case .none: break
             case .assigned: health[holder] = exposure.isHealthy
-            case .fixed(let port, let claimedAt):
-                let claim = Claim(holder: holder, claimedAt: claimedAt, isHealthy: exposure.isHealthy)
+            case .fixed(let number, let claimedAt):
+                let port = ListenPort(number, isUDP: exposure.listener.isUDP)
+                let claim = Claim(holder: holder, claimedAt: claimedAt, isHealthy: exposure.isHealthy, bind: exposure.listener.bind)
                 if claims[port].map(claim.precedes) ?? true { claims[port] = claim }
+                // A dynamic port that it had before would lead to it by TCP, at the default address.
+                if !exposure.listener.isDefault { health[holder] = false }
             }
         }
         // Only new claims: a repeated one may have just been released on another server.
@@ -160,7 +180,7 @@ struct PortTable: Sendable {
     }
 
     /// - Parameter until: when a port without claims stops lingering; nil closes it at once.
-    private mutating func replaceClaims(of source: Source, with claims: [UInt16: Claim], until: Instant?) {
+    private mutating func replaceClaims(of source: Source, with claims: [ListenPort: Claim], until: Instant?) {
         let ports = self.claimed[source, default: []].union(claims.keys)
         for port in ports where self.claims[port]?[source] != claims[port] {
             let former = self.claims[port]?[source]
@@ -168,7 +188,7 @@ struct PortTable: Sendable {
             self.lingering[port] = nil
             if self.claims[port]?.isEmpty == true {
                 self.claims[port] = nil
-                if let former, let until { self.lingering[port] = (former.holder, until) }
+                if let former, let until { self.lingering[port] = (former.holder, former.bind, until) }
             }
             self.changed.insert(port)
         }
@@ -187,20 +207,20 @@ struct PortTable: Sendable {
 
     /// Replaces the leader's assignments. One with a lower fencing token than was already seen for its port is ignored.
     mutating func assign(_ ports: [MappedPort]) {
-        var next: [UInt16: MappedPort] = [:]
-        for port in ports where self.tokens[port.port].map({ $0 <= port.token }) ?? true {
-            next[port.port] = port
-            self.tokens[port.port] = port.token
+        var next: [ListenPort: MappedPort] = [:]
+        for port in ports where self.tokens[ListenPort(port.port)].map({ $0 <= port.token }) ?? true {
+            next[ListenPort(port.port)] = port
+            self.tokens[ListenPort(port.port)] = port.token
         }
         for (port, old) in self.assigned where next[port] != old { self.changed.insert(port) }
         for (port, new) in next where self.assigned[port] != new { self.changed.insert(port) }
         self.assigned = next
         self.ports = [:]
-        for port in next.values { self.ports[PortHolder(client: port.client, exposure: port.exposure)] = port.port }
+        for (port, grant) in next { self.ports[PortHolder(client: grant.client, exposure: grant.exposure)] = port }
     }
 
     /// Drops the assignment that was made under this token.
-    mutating func unassign(_ port: UInt16, token: Ballot) {
+    mutating func unassign(_ port: ListenPort, token: Ballot) {
         self.tokens[port] = max(token, self.tokens[port] ?? .zero)
         self.changed.insert(port)
         guard let old = self.assigned[port], old.token <= token else { return }
@@ -230,7 +250,7 @@ extension PortTable {
     /// Releases the reservations that a client's registration no longer asks for. Its registry records cannot be used for this:
     /// they also omit what a server's rules forbid, and are empty at the start of a session.
     mutating func keepOnly(_ exposures: [ExposureDeclaration], of client: String, time: UInt64) {
-        let (fixed, picked) = (Set(exposures.compactMap(\.mappedPort)), Set(exposures.filter(\.wantsPort).map(\.name)))
+        let (fixed, picked) = (Set(exposures.compactMap(\.listenPort)), Set(exposures.filter(\.wantsPort).map(\.name)))
         self.reservations.release(of: client, at: time) { !fixed.contains($0.port) && $0.pickedFor.map(picked.contains) != true }
     }
 
@@ -243,7 +263,7 @@ extension PortTable {
     }
 
     /// An operator frees a port whose client is away.
-    mutating func release(_ port: UInt16, time: UInt64) -> Release {
+    mutating func release(_ port: ListenPort, time: UInt64) -> Release {
         if let holder = self.firmHolder(of: port) { return self.assigned[port] == nil ? .inUse(holder) : .picked(holder) }
         guard let client = self.reservations.holder(of: port)?.client else { return .notReserved }
         self.reservations.release(port, at: time)
@@ -251,6 +271,13 @@ extension PortTable {
         // A server of an earlier version may have granted it to another client meanwhile.
         for source in self.claims[port, default: [:]].keys { self.reserveClaims(of: source, time: time) }
         return .released(client: client)
+    }
+
+    /// Frees the TCP and the UDP port of a number. The result is that of the one that was freed, or else of the one that is held.
+    mutating func release(number: UInt16, time: UInt64) -> Release {
+        let (tcp, udp) = (self.release(ListenPort(number), time: time), self.release(ListenPort(number, isUDP: true), time: time))
+        if case .released = udp { return udp }
+        return tcp == .notReserved ? udp : tcp
     }
 
     /// The leader has refused to give an exposure its carried port.
@@ -278,7 +305,7 @@ extension PortTable {
     }
 
     private mutating func reserveClaims(of source: Source, time: UInt64) {
-        var ports: [UInt16: UInt64] = [:]
+        var ports: [ListenPort: UInt64] = [:]
         for port in self.claimed[source] ?? [] { ports[port] = self.claims[port]?[source]?.claimedAt }
         self.reservations.use(ports, by: source.client, at: time)
     }

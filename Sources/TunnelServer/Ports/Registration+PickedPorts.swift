@@ -52,7 +52,7 @@ extension Registration {
         entry.request = nil
         switch outcome {
         case .assigned(let port):
-            entry.port = port.port
+            entry.port = ListenPort(port.port)
             entry.problem = nil
             self.logger.info(
                 "dynamic port assigned",

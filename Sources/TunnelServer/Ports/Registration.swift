@@ -14,7 +14,7 @@ final class Registration {
         /// Why it is not active; nil if it is, or if only its target is down.
         var problem: String?
         /// Its fixed or dynamic port.
-        var port: UInt16?
+        var port: ListenPort?
         /// The rules do not allow it.
         var isForbidden = false
         /// When its fixed port was granted, in milliseconds since 1970.
@@ -113,13 +113,14 @@ final class Registration {
 
     /// Why the current rules forbid this exposure; nil if they allow it.
     func prohibition(of exposure: String) -> String? {
-        self.prohibition(of: exposure, on: self.table[exposure]?.declaration.requestedPort ?? RequestedPort.none)
+        self.prohibition(of: exposure, self.table[exposure]?.declaration)
     }
 
-    private func prohibition(of exposure: String, on port: RequestedPort) -> String? {
-        let policy = self.rules.current.policy
-        guard case .refused(let reason) = policy.mayExpose(name: exposure, port: port, client: self.client) else { return nil }
-        return reason
+    private func prohibition(of exposure: String, _ declaration: ExposureDeclaration?) -> String? {
+        let (rules, port) = (self.rules.current, declaration?.requestedPort ?? RequestedPort.none)
+        if case .refused(let reason) = rules.policy.mayExpose(name: exposure, port: port, client: self.client) { return reason }
+        if case .refused(let reason) = rules.bind.access(to: declaration?.listener.bind) { return reason }
+        return nil
     }
 
     func close() {
@@ -156,24 +157,24 @@ final class Registration {
     /// Checks an exposure against the rules and determines its port.
     private func evaluate(_ entry: inout Entry) {
         let holder = self.holder(of: entry)
-        entry.problem = self.prohibition(of: holder.exposure, on: entry.declaration.requestedPort)
+        entry.problem = self.prohibition(of: holder.exposure, entry.declaration)
         entry.isForbidden = entry.problem != nil
         entry.port = nil
         if entry.isForbidden {
             entry.claimedAt = nil
             if let request = entry.request { self.directory.withdraw(request) }
             entry.request = nil
-        } else if let port = entry.declaration.mappedPort {
+        } else if let port = entry.declaration.listenPort {
             self.claim(port, for: holder, &entry)
         } else if entry.declaration.wantsPort {
-            entry.port = self.directory.assignedPort(of: holder)
+            entry.port = self.directory.assignedPort(of: holder).map { ListenPort($0) }
             if entry.port == nil {
                 entry.problem = self.refusal ?? ExposureResult.awaitsPort
             }
         }
     }
 
-    private func claim(_ port: UInt16, for holder: PortHolder, _ entry: inout Entry) {
+    private func claim(_ port: ListenPort, for holder: PortHolder, _ entry: inout Entry) {
         let directory = self.directory
         if let conflict = directory.conflict(on: port, for: holder) {
             entry.problem = conflict
@@ -222,7 +223,8 @@ final class Registration {
         let exposures = self.entries.filter(\.isPublished).map { entry in
             ExposureRecord(
                 name: entry.declaration.name, port: entry.recordedPort,
-                isHealthy: entry.declaration.isHealthy && (entry.problem == nil || entry.request != nil))
+                isHealthy: entry.declaration.isHealthy && (entry.problem == nil || entry.request != nil),
+                listener: entry.declaration.listener)
         }
         self.directory.publish(
             client: self.client,
@@ -270,7 +272,7 @@ final class Registration {
     }
 
     private func result(of entry: Entry) -> ExposureResult {
-        ExposureResult(name: entry.declaration.name, mappedPort: entry.wantedPort, problem: self.problem(of: entry))
+        ExposureResult(name: entry.declaration.name, mappedPort: entry.wantedPort?.number, problem: self.problem(of: entry))
     }
 
     /// Binding an exposure's port has succeeded or failed: tells the client if its result has changed.
@@ -287,7 +289,7 @@ final class Registration {
 
 extension Registration.Entry {
     /// The port that it has or asks for.
-    fileprivate var wantedPort: UInt16? { self.port ?? self.declaration.mappedPort }
+    var wantedPort: ListenPort? { self.port ?? self.declaration.listenPort }
 
     /// An exposure with a dynamic port is published even if it has a problem: other servers keep listening until they learn that
     /// it is unhealthy, and the leader does not reclaim the port of a registered exposure.
@@ -296,7 +298,7 @@ extension Registration.Entry {
     fileprivate var recordedPort: ExposureRecord.Port {
         if self.declaration.wantsPort { return .assigned }
         guard let port = self.port, let claimedAt = self.claimedAt else { return .none }
-        return .fixed(port, claimedAt: claimedAt)
+        return .fixed(port.number, claimedAt: claimedAt)
     }
 }
 
@@ -306,6 +308,6 @@ extension ExposureDeclaration {
     }
 
     fileprivate func asksTheSame(as other: ExposureDeclaration) -> Bool {
-        self.mappedPort == other.mappedPort && self.wantsPort == other.wantsPort
+        self.listenPort == other.listenPort && self.wantsPort == other.wantsPort
     }
 }

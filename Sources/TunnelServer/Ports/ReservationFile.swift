@@ -19,6 +19,8 @@ struct ReservationFile: Sendable {
         var updatedAt: UInt64
         var isReleased: Bool
         var pickedFor: String?
+        /// Absent for TCP.
+        var isUDP: Bool?
 
         enum CodingKeys: String, CodingKey {
             case client, port
@@ -26,13 +28,14 @@ struct ReservationFile: Sendable {
             case updatedAt = "updated_at"
             case isReleased = "released"
             case pickedFor = "picked_for"
+            case isUDP = "udp"
         }
 
         var isValid: Bool { self.port != 0 && WireName.isValid(self.client) && self.pickedFor.map(WireName.isValid) != false }
 
         var reservation: PortReservation {
             PortReservation(
-                port: self.port, claimedAt: self.claimedAt, updatedAt: self.updatedAt, isReleased: self.isReleased,
+                port: ListenPort(self.port, isUDP: self.isUDP ?? false), claimedAt: self.claimedAt, updatedAt: self.updatedAt, isReleased: self.isReleased,
                 pickedFor: self.pickedFor)
         }
     }
@@ -61,8 +64,8 @@ struct ReservationFile: Sendable {
         let entries = records.sorted { $0.key < $1.key }.flatMap { client, record in
             record.ports.map {
                 Entry(
-                    client: client, port: $0.port, claimedAt: $0.claimedAt, updatedAt: $0.updatedAt, isReleased: $0.isReleased,
-                    pickedFor: $0.pickedFor)
+                    client: client, port: $0.port.number, claimedAt: $0.claimedAt, updatedAt: $0.updatedAt, isReleased: $0.isReleased,
+                    pickedFor: $0.pickedFor, isUDP: $0.port.isUDP ? true : nil)
             }
         }
         let encoder = JSONEncoder()

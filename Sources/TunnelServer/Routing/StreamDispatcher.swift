@@ -112,7 +112,7 @@ final class StreamDispatcher {
                 "\(request.asker) has used up its share of the connections to \(target.address) (server.limits.streams_per_target)"
             return self.dial(targets.dropFirst(), of: service, request, after: Refusal(.busy, reason))
         }
-        request.driver.dial(target.dialled, timeout: rules.dialTimeout, for: request.id) { result in
+        request.driver.dial(target.dialled.forStream(from: request.open.source), timeout: rules.dialTimeout, for: request.id) { result in
             switch result {
             case .success(let socket) where services.offers(service):
                 services.record(.dial(failure: nil), of: target.address, service: service)

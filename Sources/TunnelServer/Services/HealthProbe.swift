@@ -1,62 +1,99 @@
-import AsyncHTTPClient
+import Daemon
 import NIOCore
+import NIOHTTP1
 import NIOSSL
 import Settings
 import Support
 import TunnelTransport
 
-/// Performs single health checks: TCP, HTTP or HTTPS.
+/// Performs single health checks: TCP, HTTP or HTTPS. Each has a connection of its own, because one that was kept alive still
+/// answers after the target has closed its listener.
+///
+/// HTTP is spoken without `HTTPClient`, which cannot send a PROXY header ahead of TLS.
 struct HealthProbe: Sendable {
-    private let group: any EventLoopGroup
-    private let strict: HTTPClient
-    /// Skips certificate verification: a health check sends nothing confidential.
-    private let insecure: HTTPClient
+    let group: any EventLoopGroup
 
-    init(group: any EventLoopGroup) {
-        self.group = group
-        var configuration = HTTPClient.Configuration()
-        configuration.redirectConfiguration = .disallow
-        // Each check must report the target's current state. The pool would back off between connection attempts, and reuse a
-        // dead HTTP/2 connection.
-        configuration.httpVersion = .http1Only
-        configuration.connectionPool.retryConnectionEstablishment = false
-        self.strict = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: configuration)
-        var tls = TLSConfiguration.makeClientConfiguration()
-        tls.certificateVerification = .none
-        configuration.tlsConfiguration = tls
-        self.insecure = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: configuration)
+    /// Loaded on first use, because it reads the system's authorities.
+    private static let strict = Result { try NIOSSLContext(configuration: .makeClientConfiguration()) }
+    /// Skips certificate verification: a health check sends nothing confidential.
+    private static let insecure = Result {
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        configuration.certificateVerification = .none
+        configuration.trustRoots = .certificates([])
+        return try NIOSSLContext(configuration: configuration)
     }
 
     /// Nil if the target is healthy, otherwise a printable reason.
-    func check(_ target: HostPort, _ health: HealthSettings) async -> String? {
-        switch health.kind {
-        case .off: nil
-        case .tcp, .passive:
-            await TCPProbe.check(host: target.host.description, port: target.port, timeout: health.timeout, group: self.group)
-        case .http: await self.get("http://\(target)\(health.path)", self.strict, health.timeout)
-        case .https:
-            await self.get("https://\(target)\(health.path)", health.insecure ? self.insecure : self.strict, health.timeout)
+    func check(_ address: TargetAddress, of service: ServiceSettings) async -> String? {
+        let (target, health) = (DialTarget(address, proxyProtocol: service.proxyProtocol), service.health)
+        if health.kind == .off { return nil }
+        guard health.kind == .http || health.kind == .https else {
+            return await TCPProbe.check(target, timeout: health.timeout, group: self.group)
         }
-    }
-
-    private func get(_ url: String, _ client: HTTPClient, _ timeout: Duration) async -> String? {
         do {
-            var request = HTTPClientRequest(url: url)
-            // A kept-alive connection still answers after the target has closed its listener.
-            request.headers.add(name: "Connection", value: "close")
-            // The body is not read: it may never end, and the timeout covers only the head.
-            let response = try await client.execute(request, timeout: .nanoseconds(timeout.wholeNanoseconds))
-            return (200..<300).contains(Int(response.status.code)) ? nil : "HTTP status \(response.status.code)"
-        } catch let error as HTTPClientError where error == .deadlineExceeded || error == .connectTimeout {
-            return "no answer within \(timeout.inSeconds) s"
+            let code = try await self.status(of: target, address.hostPort, health)
+            return (200..<300).contains(code) ? nil : "HTTP status \(code)"
+        } catch ChannelError.connectTimeout {
+            return "no answer within \(health.timeout.inSeconds) s"
+        } catch ChannelError.eof, HTTPParserError.invalidEOFState, NIOSSLError.uncleanShutdown {
+            return "it closed the connection"
         } catch {
-            return error as? HTTPClientError == .remoteConnectionClosed
-                ? "it closed the connection" : ConnectFailure(error).reason
+            return ConnectFailure(error, target).reason
         }
     }
 
-    func shutDown() async {
-        try? await self.strict.shutdown()
-        try? await self.insecure.shutdown()
+    private func status(of target: DialTarget, _ address: HostPort?, _ health: HealthSettings) async throws -> UInt {
+        let tls = health.kind == .https ? try (health.insecure ? Self.insecure : Self.strict).get() : nil
+        let loop = self.group.next()
+        let status = loop.makePromise(of: UInt.self)
+        let timeout = TimeAmount(health.timeout)
+        let deadline = loop.scheduleTask(in: timeout) { status.fail(ChannelError.connectTimeout(timeout)) }
+        defer { deadline.cancel() }
+        TCPProbe.connect(to: target, timeout: health.timeout, on: loop).flatMapThrowing { channel in
+            status.futureResult.whenComplete { _ in channel.close(promise: nil) }
+            try Self.request(health.path, from: address, tls: tls, on: channel, status)
+        }.cascadeFailure(to: status)
+        return try await withTaskCancellationHandler {
+            try await status.futureResult.get()
+        } onCancel: {
+            status.fail(CancellationError())
+        }
     }
+
+    /// - Parameter address: nil for a Unix socket.
+    private static func request(
+        _ path: String, from address: HostPort?, tls: NIOSSLContext?, on channel: any Channel, _ status: EventLoopPromise<UInt>
+    ) throws {
+        let pipeline = channel.pipeline.syncOperations
+        if let tls {
+            // Without a name, the certificate is checked against the IP address of the connection.
+            let name: String? = if case .name(let name) = address?.host ?? .name("localhost") { name } else { nil }
+            try pipeline.addHandler(NIOSSLClientHandler(context: tls, serverHostname: name))
+        }
+        try pipeline.addHTTPClientHandlers()
+        try pipeline.addHandler(StatusReader(status: status))
+        let isDefaultPort = address?.port == (tls == nil ? 80 : 443)
+        let host = address.map { "\($0)".dropLast(isDefaultPort ? ":\($0.port)".count : 0) } ?? "localhost"
+        let head = HTTPRequestHead(
+            version: .http1_1, method: .GET, uri: path, headers: ["Host": String(host), "Connection": "close"])
+        pipeline.write(NIOAny(HTTPClientRequestPart.head(head)), promise: nil)
+        pipeline.writeAndFlush(NIOAny(HTTPClientRequestPart.end(nil)), promise: nil)
+    }
+}
+
+/// Reports the status of a response. The body is not awaited: it may never end.
+private final class StatusReader: ChannelInboundHandler {
+    typealias InboundIn = HTTPClientResponsePart
+
+    private let status: EventLoopPromise<UInt>
+
+    init(status: EventLoopPromise<UInt>) { self.status = status }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        if case .head(let head) = self.unwrapInboundIn(data) { self.status.succeed(head.status.code) }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { self.status.fail(error) }
+
+    func channelInactive(context: ChannelHandlerContext) { self.status.fail(ChannelError.eof) }
 }

@@ -76,22 +76,21 @@ final class ServiceRegistry: Sendable {
                 try? await Task.sleep(until: next, clock: .continuous)
             }
         }
-        await probe.shutDown()
     }
 
-    private func check(_ target: HostPort, of service: ServiceSettings, with probe: HealthProbe) async {
+    private func check(_ target: TargetAddress, of service: ServiceSettings, with probe: HealthProbe) async {
         let slowness = Task {
             guard let limit = service.health.slowAfter, (try? await Task.sleep(for: limit)) != nil else { return false }
             self.record(.checkIsSlow, of: target, service: service.name)
             return true
         }
-        let failure = await probe.check(target, service.health)
+        let failure = await probe.check(target, of: service)
         slowness.cancel()
         let wasSlow = await slowness.value
         if !Task.isCancelled { self.record(.check(failure: failure, wasSlow: wasSlow), of: target, service: service.name) }
     }
 
-    func record(_ observation: ServiceState.Observation, of address: HostPort, service name: String) {
+    func record(_ observation: ServiceState.Observation, of address: TargetAddress, service name: String) {
         let (target, hasServiceChanged) = self.services.withLock { services in
             let wasHealthy = services[name]?.isHealthy
             let target = services[name]?.record(observation, of: address)

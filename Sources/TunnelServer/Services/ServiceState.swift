@@ -1,10 +1,11 @@
+import Daemon
 import Settings
 import TunnelTransport
 
 /// One service's target health and round-robin position. Pure.
 struct ServiceState: Sendable {
     struct Target: Sendable {
-        let address: HostPort
+        let address: TargetAddress
         let dialled: DialTarget
         fileprivate var tracker: HealthTracker
         /// Its last check took longer than `slowAfter`, or the present one does.
@@ -25,7 +26,7 @@ struct ServiceState: Sendable {
         self.settings = settings
         self.targets = settings.targets.map {
             Target(
-                address: $0, dialled: DialTarget(host: $0.host.description, port: $0.port),
+                address: $0, dialled: DialTarget($0, proxyProtocol: settings.proxyProtocol),
                 tracker: HealthTracker(unhealthyAfter: settings.health.unhealthyAfter))
         }
     }
@@ -42,7 +43,7 @@ struct ServiceState: Sendable {
     }
 
     /// The targets to check when the interval is over.
-    var targetsToCheck: [HostPort] {
+    var targetsToCheck: [TargetAddress] {
         switch self.settings.health.kind {
         case .tcp, .http, .https: self.targets.map(\.address)
         // No stream goes to a failed target while another is healthy, so only a check can see it recover.
@@ -60,7 +61,7 @@ struct ServiceState: Sendable {
     }
 
     /// Returns the target if it has become healthy or unhealthy.
-    mutating func record(_ observation: Observation, of address: HostPort) -> Target? {
+    mutating func record(_ observation: Observation, of address: TargetAddress) -> Target? {
         guard let index = self.targets.firstIndex(where: { $0.address == address }) else { return nil }
         let wasHealthy = self.targets[index].isHealthy
         switch observation {
@@ -77,7 +78,7 @@ struct ServiceState: Sendable {
 
     /// Whether a connection to this target is reset once it has gone unanswered for `resetAfter`.
     /// - Parameter address: nil if it is not known, as for a connection that was taken over from another process.
-    func isAbandoned(_ address: HostPort?, isHealthyElsewhere: Bool) -> Bool {
+    func isAbandoned(_ address: TargetAddress?, isHealthyElsewhere: Bool) -> Bool {
         self.settings.health.resetAfter > .zero && (self.isHealthy || isHealthyElsewhere)
             && self.targets.allSatisfy { $0.hasFailed || address != nil && $0.address != address }
     }

@@ -28,11 +28,11 @@ struct ConnectionShares: Sendable {
 final class TargetConnections: Sendable {
     /// Counts for as long as it exists: first the dial holds it, then the socket.
     final class Lease {
-        let target: HostPort
+        let target: TargetAddress
         private let client: String
         private let table: TargetConnections
 
-        fileprivate init(_ target: HostPort, _ client: String, _ table: TargetConnections) {
+        fileprivate init(_ target: TargetAddress, _ client: String, _ table: TargetConnections) {
             (self.target, self.client, self.table) = (target, client, table)
         }
 
@@ -51,13 +51,13 @@ final class TargetConnections: Sendable {
         return max(1, (ends.count == 2 ? ends[1] - ends[0] + 1 : 28_232) * 3 / 4)
     }()
 
-    private let shares = Mutex<[HostPort: ConnectionShares]>([:])
+    private let shares = Mutex<[TargetAddress: ConnectionShares]>([:])
 
     /// Nil if the client has used up its share.
-    func lease(_ target: HostPort, for client: String, limit: Int) -> Lease? {
+    func lease(_ target: TargetAddress, for client: String, limit: Int) -> Lease? {
         self.shares.withLock { $0[target, default: ConnectionShares()].admit(client, limit: limit) }
             ? Lease(target, client, self) : nil
     }
 
-    func count(_ target: HostPort) -> Int { self.shares.withLock { $0[target]?.total ?? 0 } }
+    func count(_ target: TargetAddress) -> Int { self.shares.withLock { $0[target]?.total ?? 0 } }
 }

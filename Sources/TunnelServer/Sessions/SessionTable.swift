@@ -210,7 +210,7 @@ final class SessionTable: LinkHost {
     }
 
     /// Rebinds ports whose holder may have changed, and tells the clients concerned.
-    func portsChanged(_ ports: [UInt16]) {
+    func portsChanged(_ ports: [ListenPort]) {
         var exposures: [String: Set<String>] = [:]
         for port in ports {
             self.dependencies.ports.review(port)

@@ -1,22 +1,29 @@
 import NIOCore
 import NIOPosix
 import Support
-import TunnelSession
+import TunnelWire
 
-/// A health check that only opens a TCP connection.
+/// A health check that only opens a connection.
 package enum TCPProbe {
-    /// Nil if `host:port` accepts a connection within `timeout`, otherwise the printable reason.
-    package static func check(host: String, port: Int, timeout: Duration, group: any EventLoopGroup) async -> String? {
+    /// Nil if the target accepts a connection within `timeout`, otherwise the printable reason.
+    package static func check(_ target: DialTarget, timeout: Duration, group: any EventLoopGroup) async -> String? {
         do {
-            let eventLoop = group.next()
-            let channel = try await ClientBootstrap(group: eventLoop)
-                .connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
-                .reach(host: host, port: port, on: eventLoop)
-                .get()
-            channel.close(promise: nil)
+            try await self.connect(to: target, timeout: timeout, on: group.next()).get().close(promise: nil)
             return nil
         } catch {
-            return ConnectFailure(error).reason
+            return ConnectFailure(error, target).reason
+        }
+    }
+
+    /// Connects, and sends the PROXY header if the target expects one: it would log a connection without it as an error.
+    /// The header has the connection's own addresses, because some servers reject one without any.
+    package static func connect(to target: DialTarget, timeout: Duration, on eventLoop: any EventLoop) -> EventLoopFuture<any Channel> {
+        let bootstrap = ClientBootstrap(group: eventLoop).connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
+        let connected = target.loopback.map(bootstrap.connect(to:)) ?? bootstrap.reach(host: target.host, port: target.port, on: eventLoop)
+        guard let version = target.proxyProtocol else { return connected }
+        return connected.flatMap { channel in
+            let header = ProxyHeader(source: channel.localAddress, destination: channel.remoteAddress)
+            return channel.writeAndFlush(header.encoded(version)).map { channel }
         }
     }
 }

@@ -25,6 +25,19 @@ package struct ConnectFailure: Sendable {
         }
     }
 
+    /// Explains the errors of a Unix socket, most of which come from the sandbox of the systemd units.
+    package init(_ error: any Error, _ target: DialTarget) {
+        let isHidden = ["/tmp/", "/var/tmp/", "/home/", "/root/", "/run/user/"].contains(where: target.host.hasPrefix)
+        switch target.isUnix ? (error as? IOError)?.errnoCode : nil {
+        case ENOENT where isHidden, EACCES where isHidden:
+            self.init(code: .connectionRefused, reason: "no accessible socket (the systemd units hide this directory: use /run)")
+        case ENOENT: self.init(code: .connectionRefused, reason: "no such socket")
+        case EACCES: self.init(code: .other, reason: "permission denied: give the user of gotunnel write access to the socket")
+        case EAGAIN: self.init(code: .timedOut, reason: "its listen queue is full")
+        default: self.init(error)
+        }
+    }
+
     private static func describe(_ code: CInt) -> (RefusalCode, String) {
         switch code {
         case ECONNREFUSED: (.connectionRefused, "connection refused")

@@ -4,14 +4,14 @@ import NIOCore
 import Glibc
 #endif
 
-/// Connects over loopback synchronously. The kernel completes such a connection within the call, which saves a new stream one
+/// Connects over loopback or to a Unix socket synchronously. The kernel completes such a connection within the call, which saves a new stream one
 /// event loop iteration and a separate message to the peer.
 enum LoopbackConnection {
     /// Returns a connected non-blocking socket, or nil if the connect is still in progress, as with a full backlog. The caller
     /// then uses the asynchronous path, which has a timeout. Throws `IOError`.
     static func make(to address: SocketAddress) throws -> CInt? {
         let type = CInt(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
-        let descriptor = socket(address.protocol == .inet6 ? AF_INET6 : AF_INET, type, 0)
+        let descriptor = socket(address.protocol.rawValue, type, 0)
         guard descriptor >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
         guard !DescriptorReserve.holds(descriptor) else {
             close(descriptor)
@@ -20,7 +20,7 @@ enum LoopbackConnection {
         // Set before connecting, so that the advertised window matches.
         var size = CInt(StreamOptions.receiveBuffer)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<CInt>.size))
-        self.useReno(descriptor)
+        if address.protocol != .unix { self.useReno(descriptor) }
         let code = address.withSockAddr { target, length in
             // The first call returns EINPROGRESS even though it has completed; the second returns the result.
             if connect(descriptor, target, socklen_t(length)) == 0 { return CInt(0) }

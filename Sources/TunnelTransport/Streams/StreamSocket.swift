@@ -39,6 +39,8 @@ package final class StreamSocket: ChannelInboundHandler {
     /// For direct writes. Nil once the channel is closed, because the number may be reused.
     private var descriptor: NIOBSDSocket.Handle?
     private var hasFailed = false
+    /// A Unix target has closed its socket in good order, and the stream's other direction has yet to end.
+    private var hasHungUp = false
     /// Inherited from the previous process, so NIO does not know about earlier half-closes.
     private let isThawed: Bool
     /// Bytes that the previous process had not written yet.
@@ -160,6 +162,8 @@ package final class StreamSocket: ChannelInboundHandler {
 
     /// Queues bytes for the local program; the next `flush` writes them.
     func deliver(_ bytes: ByteBuffer) {
+        // As with TCP, writing to a closed connection resets it.
+        if self.hasHungUp { self.hasFailed = true }
         guard let context = self.context, !self.isOutputClosed else { return }
         let count = bytes.readableBytes
         self.bytesWritten += UInt64(count)
@@ -193,6 +197,7 @@ package final class StreamSocket: ChannelInboundHandler {
     /// Writes the delivered bytes and reports how many the kernel accepted.
     func flush() {
         self.isDirty = false
+        if self.hasHungUp, self.hasFailed || self.finishWhenDrained { self.owner.take()?.socketClosed(self.id, isClean: !self.hasFailed) }
         guard let context = self.context else { return }
         guard !self.isBacklogged else { return context.flush() }
         guard self.unreported > 0 else { return self.finishIfDrained() }
@@ -391,6 +396,11 @@ package final class StreamSocket: ChannelInboundHandler {
         self.detach()
         self.waiting = nil
         if self.isOutputClosed, !self.hasFailed { self.inputEnded() }
+        // TCP reports such a close as EOF only. Resetting the stream now would lose the end of the target's response.
+        self.hasHungUp =
+            self.owner != nil && self.sawEnd && !self.isOutputClosed && !self.hasFailed && self.unreported == 0
+            && context.channel.remoteAddress?.pathname?.isEmpty == false
+        if self.hasHungUp { return }
         let owner = self.owner
         self.owner = nil
         owner?.socketClosed(self.id, isClean: self.sawEnd && self.isOutputClosed)

@@ -2,9 +2,15 @@ import NIOCore
 import NIOPosix
 import TunnelWire
 
+#if canImport(Glibc)
+import Glibc
+#endif
+
 /// Connects to the targets of services and exposures. Bound to its event loop.
 final class TargetDialer {
     typealias Completion = (Result<StreamSocket, Refusal>) -> Void
+
+    private static let retryInterval = Duration.milliseconds(20)
 
     private let eventLoop: any EventLoop
     private let allocator: StreamReadAllocator
@@ -26,6 +32,12 @@ final class TargetDialer {
                 return { Self.complete(self.adopter.withConnectedSocket(socket), target, completion) }
             }
             if DescriptorReserve.isReached() { throw DescriptorReserve.refusal }
+        } catch let error as IOError where error.errnoCode == EAGAIN && target.isUnix && timeout > Self.retryInterval {
+            // The listen queue is full. TCP would repeat its SYN; a Unix socket cannot wait without blocking.
+            self.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(Self.retryInterval)) {
+                self.dial(target, timeout: timeout - Self.retryInterval, completion: completion)?()
+            }
+            return nil
         } catch {
             completion(.failure(Self.refusal(error, target)))
             return nil
@@ -63,15 +75,24 @@ final class TargetDialer {
     ) {
         channel.assumeIsolated().whenComplete { result in
             do {
-                completion(.success(try result.get().pipeline.syncOperations.handler(type: StreamSocket.self)))
+                let channel = try result.get()
+                if let header = target.header { try self.send(header, on: channel) }
+                completion(.success(try channel.pipeline.syncOperations.handler(type: StreamSocket.self)))
             } catch {
                 completion(.failure(self.refusal(error, target)))
             }
         }
     }
 
+    /// Bypasses the channel, as the stream's own writes will. A new socket takes so few bytes at once, unless it is closed.
+    private static func send(_ header: ByteBuffer, on channel: any Channel) throws {
+        if channel.descriptor.map({ DirectWrite.send([header], to: $0) }) == header.readableBytes { return }
+        channel.close(promise: nil)
+        throw IOError(errnoCode: ECONNRESET, reason: "write")
+    }
+
     private static func refusal(_ error: any Error, _ target: DialTarget) -> Refusal {
-        let failure = ConnectFailure(error)
-        return Refusal(failure.code, "\(target.host):\(target.port): \(failure.reason)")
+        let failure = ConnectFailure(error, target)
+        return Refusal(failure.code, "\(target): \(failure.reason)")
     }
 }

@@ -1,0 +1,155 @@
+import Support
+
+/// Decodes `client.exposures`. An entry with a range of ports becomes one exposure for each port.
+struct ExposureDecoder {
+    /// A mapped port, which only one exposure may have.
+    private struct Claim: Equatable, CustomStringConvertible {
+        var port: Int
+        var portProtocol = PortProtocol.tcp
+
+        var description: String { portProtocol == .udp ? "\(port)/udp" : "\(port)" }
+    }
+
+    private let section: Section
+    private var report: Report { section.report }
+    private var exposures: [ExposureSettings] = []
+    private var names: [Found<String>] = []
+    private var claims: [Found<Claim>] = []
+
+    /// `exposures`, after what `local_ports` and `remote_port` give.
+    static func decode(_ section: Section) -> [ExposureSettings] {
+        var decoder = ExposureDecoder(section: section)
+        for (settings, name, port) in LegacyPorts(section).exposures() {
+            decoder.exposures.append(settings)
+            decoder.names.append(name)
+            if let port { decoder.claims.append(Found(value: Claim(port: port.value), line: port.line, path: port.path)) }
+        }
+        let example = "{name: kubelet, target: \"127.0.0.1:20101\", remote_port: 20101}"
+        for entry in section.sections("exposures", example: example, most: Bounds.exposures) ?? [] { decoder.add(entry) }
+        decoder.checkTogether()
+        return decoder.exposures
+    }
+
+    private mutating func add(_ entry: Section) {
+        let name = entry.found("name", .label)
+        if !entry.has("name") { report.problem(entry.line, entry.keyPath("name"), "an exposure needs a name", "write name: kubelet") }
+        let targets = entry.found("target", Self.targets)
+        if !entry.has("target") {
+            report.problem(entry.line, entry.keyPath("target"), "an exposure needs a target", "write target: \"127.0.0.1:10250\"")
+        }
+        let ports = entry.found("remote_port", Self.remotePorts)
+        if !entry.has("remote_port") {
+            report.notice(
+                entry.line, entry.keyPath("remote_port"),
+                "the exposure is unreachable without a port; write remote_port: 20022 (or 0: the servers pick one)")
+        }
+        let (portProtocol, bind) = (entry.portProtocol(), entry.value("bind", .ipAddress))
+        let proxyProtocol = entry.proxyProtocol(over: portProtocol)
+        entry.finish()
+        if let ports, ports.value == 0...0, portProtocol == .udp || bind != nil {
+            report.problem(
+                ports.line, ports.path, "a dynamic port cannot have \(bind == nil ? "protocol: udp" : "bind")",
+                "write a fixed port, such as remote_port: 20022")
+        }
+        guard let name, let targets, let first = targets.value.first else { return }
+        entry.check(Found(value: first, line: targets.line, path: targets.path), carries: portProtocol)
+        guard ports.map({ matches($0, targets.value.count) }) ?? true, fits(name, targets.value) else { return }
+        let added = targets.value.enumerated().map { index, target in
+            var exposure = ExposureSettings(
+                name: Self.name(name.value, of: target, among: targets.value), target: target,
+                remotePort: ports.map { $0.value == 0...0 ? 0 : $0.value.lowerBound + index })
+            (exposure.portProtocol, exposure.bind, exposure.proxyProtocol) = (portProtocol, bind, proxyProtocol)
+            return exposure
+        }
+        record(added, name: name, ports: ports)
+    }
+
+    /// Of two ranges that overlap, only the first name and port that they share is reported.
+    private mutating func record(_ added: [ExposureSettings], name: Found<String>, ports: Found<ClosedRange<Int>>?) {
+        exposures += added
+        guard exposures.count - added.count <= Bounds.exposures else { return }
+        names += Self.upToFirstDuplicate(added.map(\.name), of: names, at: name.line, name.path)
+        guard let ports, ports.value != 0...0 else { return }
+        let wanted = zip(ports.value, added).map { Claim(port: $0, portProtocol: $1.portProtocol) }
+        claims += Self.upToFirstDuplicate(wanted, of: claims, at: ports.line, ports.path)
+    }
+
+    private static func upToFirstDuplicate<Value: Equatable>(
+        _ values: [Value], of known: [Found<Value>], at line: Int, _ path: String
+    ) -> [Found<Value>] {
+        let duplicate = values.firstIndex { value in known.contains { $0.value == value } }
+        return values.prefix((duplicate ?? values.count) + 1).map { Found(value: $0, line: line, path: path) }
+    }
+
+    private func checkTogether() {
+        if exposures.count > Bounds.exposures {
+            let isFromRanges = !section.has("local_ports")
+            report.problem(
+                section.line(of: "exposures"), section.keyPath("exposures"),
+                "expected at most \(Bounds.exposures) \(isFromRanges ? "with each port of a range" : "together with local_ports"), "
+                    + "found \(exposures.count)", "remove some")
+        }
+        report.duplicates(names, what: "the name", hint: "choose another name", same: ==)
+        report.duplicates(claims, what: "the mapped port", hint: "choose another port", same: ==)
+    }
+
+    // MARK: Ranges
+
+    private static func name(_ name: String, of target: TargetAddress, among all: [TargetAddress]) -> String {
+        guard all.count > 1, let port = target.hostPort?.port else { return name }
+        return "\(name)-\(port)"
+    }
+
+    private func fits(_ name: Found<String>, _ targets: [TargetAddress]) -> Bool {
+        if targets.allSatisfy({ Names.label(Self.name(name.value, of: $0, among: targets)) != nil }) { return true }
+        report.problem(name.line, name.path, "with the port of a range appended, it exceeds 63 bytes", "shorten it to 57")
+        return false
+    }
+
+    private func matches(_ ports: Found<ClosedRange<Int>>, _ count: Int) -> Bool {
+        if ports.value == 0...0 || ports.value.count == count { return true }
+        let first = min(ports.value.lowerBound, 65_536 - count)
+        let counted = { (count: Int) in count == 1 ? "1 port" : "\(count) ports" }
+        report.problem(
+            ports.line, ports.path, "it has \(counted(ports.value.count)), but the target has \(counted(count))",
+            "write remote_port: " + (count == 1 ? "\(first), or a range in the target" : "\"\(first)-\(first + count - 1)\""))
+        return false
+    }
+
+    /// One target, or `host:FIRST-LAST`.
+    private static let targets: Rule<[TargetAddress]> = {
+        let one = Rule<TargetAddress>.target("127.0.0.1:10250")
+        return Rule(one.expected, example: one.example) { text, quoted in
+            guard let colon = text.lastIndex(of: ":"), case let ports = String(text[colon...].dropFirst()), isRange(ports),
+                let host = HostPort("\(text[...colon])1")?.host
+            else { return one.parse(text, quoted).map { [$0] }.mapError { .init($0) } }
+            guard let range = PortRange(ports.filter { $0 != " " }) else {
+                let message = "\(PrintableText.quoted(text)): its ports are not an ascending range within 1 to 65535"
+                return .failure(.init(message: message, suggestion: "\"\(text[...colon])3000-3009\""))
+            }
+            guard case let count = range.last - range.first + 1, count <= Bounds.exposures else {
+                let message = "\(PrintableText.quoted(text)): a client can expose at most \(Bounds.exposures) ports"
+                return .failure(.init(message: message, hint: "shorten the range"))
+            }
+            return .success((0..<count).compactMap { HostPort(host: host, port: range.first + $0).map { .network($0) } })
+        }
+    }()
+
+    /// One port, 0 for a dynamic one, or `FIRST-LAST`.
+    private static let remotePorts: Rule<ClosedRange<Int>> = {
+        let one = Rule<Int>.number(0...65_535, example: "20022")
+        return Rule(one.expected, example: one.example) { text, quoted in
+            guard isRange(text) else { return one.parse(text, quoted).map { $0...$0 }.mapError { _ in .init() } }
+            return Rule<PortRange>.portRange.parse(text.filter { $0 != " " }, quoted).map { $0.first...$0.last }.mapError {
+                let message = "\(PrintableText.quoted(text)) is not a range of ports within 1 to 65535"
+                return .init(message: $0.message ?? message, suggestion: $0.suggestion ?? "\"21000-21009\"")
+            }
+        }
+    }()
+
+    /// Whether it is meant as a range: two numbers and a hyphen, with or without spaces around that.
+    private static func isRange(_ text: String) -> Bool {
+        let ends = text.split(separator: "-", omittingEmptySubsequences: false)
+        return ends.count == 2 && ends.allSatisfy { UInt(String($0).trimming(" ")) != nil }
+    }
+}
