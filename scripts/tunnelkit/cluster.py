@@ -47,6 +47,8 @@ class ClusterPlan:
     log_level: str = "info"
     server_options: dict[str, list[str]] = field(default_factory=dict)
     """Further lines of a server's configuration, by its name."""
+    admin_ports: dict[str, int] = field(default_factory=dict)
+    """The port of `admin.addr`, by the name of a server or client that is to have one."""
 
     def members(self) -> list[Member]:
         """controller-1, controller-2, and so on; their mapped ports listen on 127.0.0.1, 127.0.0.2, and so on."""
@@ -164,6 +166,10 @@ class Cluster:
         command = [self.plan.programs / program, "--config", self.plan.directory / f"{configuration}.yaml"]
         self._children.start(process, command, cwd=self.plan.directory)
 
+    def _admin_line(self, name: str, admin: AdminSocket) -> str:
+        address = f', addr: "{LOOPBACK}:{self.plan.admin_ports[name]}"' if name in self.plan.admin_ports else ""
+        return f"  admin: {{socket: {admin.path}{address}}}"
+
     def _server_configuration(self, member: Member, secret: Path) -> str:
         peers = ", ".join(f'"{LOOPBACK}:{other.port}"' for other in self.members)
         lines = [
@@ -179,7 +185,7 @@ class Cluster:
             f"    peers: [{peers}]",
             f"    secret_file: {secret}",
             f'  exposures: {{bind: {member.bind}, ports: ["{self.plan.picked_ports}"]}}',
-            f"  admin: {{socket: {member.admin.path}}}",
+            self._admin_line(member.name, member.admin),
             "  drain_timeout: 2s",
             *(f"  {option}" for option in self.plan.server_options.get(member.name, [])),
             *service_lines(self.plan.services),
@@ -196,7 +202,7 @@ class Cluster:
             f"  links: {client.links}",
             f"  state_dir: {self.plan.directory / client.name}",
             f"  log_level: {self.plan.log_level}",
-            f"  admin: {{socket: {self.client_admin(client.name).path}}}",
+            self._admin_line(client.name, self.client_admin(client.name)),
             *(f"  {option}" for option in client.options),
             *client_lines(client.forwards, client.exposures),
         ]
