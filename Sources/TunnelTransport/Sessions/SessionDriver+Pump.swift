@@ -117,8 +117,8 @@ extension SessionDriver {
     private func planTimer(_ ofSession: Instant?) {
         guard !self.isEnded, var wanted = Instant.earlier(ofSession, self.openings.first?.deadline) else { return }
         if self.session.pressure == .exhausted { wanted = min(wanted, self.environment.now + Self.pressurePoll) }
-        // Firing early is harmless, and most calls only move the deadline later.
-        if let deadline = self.timer.deadline, deadline <= wanted { return }
+        // Firing early is harmless. A busy session moves its deadline a little with every pump, an idle one far with every PING.
+        if let deadline = self.timer.deadline, deadline <= wanted, wanted < deadline + .seconds(2) { return }
         self.environment.timers.set(self.timer, at: wanted) { self.timerFired() }
     }
 
