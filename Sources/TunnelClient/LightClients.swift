@@ -38,11 +38,12 @@ package final class LightClients: Sendable {
     /// Creates the clients and starts dialling.
     /// - Parameters:
     ///   - settings: shared by all; the name gets the suffix `-1`, `-2`, ….
+    ///   - first: the number of the first client.
     ///   - dialsAtATime: concurrent dials per event loop; nil for no limit.
-    ///   - source: the source address for a client number, from 1; nil lets the kernel choose.
+    ///   - source: the source address for a client number; nil lets the kernel choose.
     package static func start(
         _ count: Int, settings: ClientSettings, configEnvironment: ConfigEnvironment, logger: Logger, threads: Int = 1,
-        dialsAtATime: Int? = nil,
+        first: Int = 1, dialsAtATime: Int? = nil,
         source: @escaping @Sendable (Int) -> SocketAddress?
     ) async throws -> LightClients {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: threads)
@@ -50,7 +51,7 @@ package final class LightClients: Sendable {
         let metrics = TransportMetrics()
         var loops: [NIOLoopBound<LoopShare>] = []
         for (index, loop) in group.makeIterator().enumerated() {
-            let mine = stride(from: index + 1, through: count, by: threads).map { $0 }
+            let mine = stride(from: first + index, to: first + count, by: threads).map { $0 }
             let share = try await loop.submit {
                 let environment = TransportEnvironment(eventLoop: loop, budget: budget, metrics: metrics)
                 let share = LoopShare()

@@ -36,6 +36,10 @@ def _goals() -> tuple[Goal, ...]:
         *(Goal(f"{label}, to HAProxy", f"{key}_gbit", 1.5, 1.25, at_least=True) for key, label in bulk),
         *(Goal(f"CPU per GB, {label}, to HAProxy", f"{key}_cpu", 0.6, 0.75) for key, label in bulk),
         Goal("HTTP, 64 keep-alive, to HAProxy", "http64_rate", 1.5, 1.2, at_least=True),
+        Goal("CPU per request, 1 keep-alive, to HAProxy", "http1_cpu", 1.0, 1.0),
+        Goal("MiB resident, idle client", "resident_total", 25, 25, of_ratio=False),
+        Goal("% of a core, 10000 idle sessions", "fleet10000_cpu", 15, 15, of_ratio=False),
+        Goal("KiB for each of 10000 idle sessions", "fleet10000_memory", 32, 32, of_ratio=False),
         Goal("new connections, to HAProxy", "connect_rate", 5.0, 4.0, at_least=True),
         *(Goal(f"KiB for each of {streams} idle streams, {end}", f"idle{streams}_{end}", 16, 24, of_ratio=False)
           for streams in (1000, 10_000) for end in ("client", "server")),

@@ -23,6 +23,7 @@ def keep_alive(connections: int) -> Measure:
     """
     key = f"http{connections}"
     figures = [Figure(f"{key}_rate", f"HTTP, {connections} keep-alive", "req/s", more_is_better=True)]
+    figures.append(Figure(f"{key}_cpu", "  CPU of both relays", "us/req"))
     if connections <= 64:
         figures.append(Figure(f"{key}_p99", "  p99", "ms", digits=2))
 
@@ -31,12 +32,13 @@ def keep_alive(connections: int) -> Measure:
                    "--duration", f"{PATIENCE_SECONDS}s", f"http://{route.web}/"]
         with started(command) as wrk:
             _wait_for(connections, route.web_server)
-            began, before = time.monotonic(), route.web_server.requests()
+            began, before, cpu = time.monotonic(), route.web_server.requests(), route.cpu_seconds()
             time.sleep(seconds)
-            rate = (route.web_server.requests() - before) / (time.monotonic() - began)
+            count = route.web_server.requests() - before
+            rate, cost = count / (time.monotonic() - began), (route.cpu_seconds() - cpu) / max(count, 1) * 1e6
             # wrk ends in order, and says what it has seen.
             wrk.send_signal(signal.SIGINT)
-            return {f"{key}_rate": rate, f"{key}_p99": _p99_milliseconds(output_of(wrk))}
+            return {f"{key}_rate": rate, f"{key}_cpu": cost, f"{key}_p99": _p99_milliseconds(output_of(wrk))}
 
     return Measure(f"http-{connections}", f"small HTTP requests on {connections} connections that stay open", tuple(figures), run)
 

@@ -44,6 +44,10 @@ class Children:
             self._may_end.add(name)
         return process
 
+    def process(self, name: str) -> subprocess.Popen:
+        """The running child `name`."""
+        return self._running[name]
+
     def log_path(self, name: str) -> Path:
         """Where the output of the child `name` goes."""
         return self._log_directory / f"{name}.log"

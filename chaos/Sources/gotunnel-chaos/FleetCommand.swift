@@ -13,6 +13,9 @@ struct FleetCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The number of clients.", valueName: "number"))
     var clients: Int
 
+    @Option(help: ArgumentHelp("The number of the first client, to run several fleets side by side.", valueName: "number"))
+    var first = 1
+
     @Option(help: ArgumentHelp("The links of each client.", valueName: "number"))
     var links = 2
 
@@ -30,6 +33,7 @@ struct FleetCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard (1...5_000).contains(clients) else { throw ValidationError("--clients \(clients): give 1 to 5000") }
+        guard (1...50_000).contains(first) else { throw ValidationError("--first \(first): give 1 to 50000") }
     }
 
     func run() async throws {
@@ -37,7 +41,7 @@ struct FleetCommand: AsyncParsableCommand {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let fleet = try await ChaosFleet(
             clients: clients, links: links, servers: server, tokenFile: tokenFile, state: state
-        ).start(tlsProvider: tlsProvider)
+        ).start(first: first, tlsProvider: tlsProvider)
         TrafficOutput.line("running")
         for await _ in signals { break }
         try await fleet.stop()

@@ -19,7 +19,9 @@ package struct ChaosFleet: Sendable {
         self.state = state
     }
 
-    package func start(dialsAtATime: Int? = 32, tlsProvider: TLSProviderName = .default) async throws -> LightClients {
+    package func start(
+        first: Int = 1, dialsAtATime: Int? = 32, tlsProvider: TLSProviderName = .default
+    ) async throws -> LightClients {
         var settings = ClientSettings(
             name: "fleet", token: .file(self.tokenFile), servers: self.servers.compactMap { HostPort($0) },
             stateDirectory: self.state, admin: AdminSettings(socket: "\(self.state)/fleet.sock"))
@@ -32,7 +34,7 @@ package struct ChaosFleet: Sendable {
         // because all clients share the CPU of one process.
         return try await LightClients.start(
             self.clients, settings: settings, configEnvironment: .current(environment: [:]), logger: quiet,
-            dialsAtATime: dialsAtATime,
+            first: first, dialsAtATime: dialsAtATime,
             source: { number in try? SocketAddress(ipAddress: "127.1.\(number / 250).\(number % 250 + 1)", port: 0) })
     }
 }
