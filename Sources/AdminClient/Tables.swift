@@ -45,7 +45,8 @@ package enum Tables {
         ])
         for row in rows {
             table.add([
-                row.client, row.name, port(row.port, row.protocol, row.bind), yes(row.healthy), row.servers.joined(separator: ","),
+                row.client, row.name, port(row.port, row.protocol, row.bind), yes(row.healthy),
+                row.servers.joined(separator: ","),
                 row.reason ?? "",
             ])
         }
@@ -59,9 +60,11 @@ package enum Tables {
             .init("IN", .right), .init("OUT", .right),
         ])
         for row in rows {
+            let suffix = row.transport.map { "/\($0)" } ?? ""
             table.add([
-                row.client, "\(row.id)", "\(row.kind == .forward ? "service" : "exposure") \(row.target)", row.source ?? "",
-                row.state.rawValue, HumanText.duration(now.seconds(since: row.since)), HumanText.bytes(row.bytesIn),
+                row.client, "\(row.id)", "\(row.kind == .forward ? "service" : "exposure") \(row.target)\(suffix)",
+                row.source ?? "", row.state.rawValue, HumanText.duration(now.seconds(since: row.since)),
+                HumanText.bytes(row.bytesIn),
                 HumanText.bytes(row.bytesOut),
             ])
         }

@@ -76,7 +76,10 @@ package struct ExposureRow: Codable, Sendable, Equatable {
         case client, name, port, healthy, servers, reason, `protocol`, bind
     }
 
-    package init(client: String, name: String, port: Int?, healthy: Bool, servers: [String], reason: String? = nil, isUDP: Bool = false, bind: String? = nil) {
+    package init(
+        client: String, name: String, port: Int?, healthy: Bool, servers: [String], reason: String? = nil, isUDP: Bool = false,
+        bind: String? = nil
+    ) {
         self.client = client
         self.name = name
         self._port = OrNull(wrappedValue: port)
@@ -126,9 +129,12 @@ package struct StreamRow: Codable, Sendable, Equatable {
     /// Bytes received from the link and sent to it, as the answering process counts them.
     package var bytesIn: Int
     package var bytesOut: Int
+    /// `udp` for a flow; absent for TCP.
+    package var transport: String?
 
     private enum CodingKeys: String, CodingKey {
         case id, client, kind, target, source, state, openedBy, since, bytesIn, bytesOut
+        case transport = "protocol"
     }
 
     package init(

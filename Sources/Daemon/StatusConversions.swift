@@ -39,5 +39,6 @@ extension StreamRow {
             state: stream.isOpen ? .open : .opening, openedBy: opener,
             since: Timestamp(milliseconds: now.milliseconds - stream.age.wholeMilliseconds),
             bytesIn: Int(clamping: stream.bytesToLocal), bytesOut: Int(clamping: stream.bytesFromLocal))
+        if stream.transport != .tcp { self.transport = stream.transport.rawValue }
     }
 }

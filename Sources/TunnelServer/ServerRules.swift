@@ -21,6 +21,7 @@ struct ServerRules: Sendable {
     var peerSession: SessionConfiguration {
         var session = self.session
         session.streams = 1_000_000
+        session.flows = SessionConfiguration().flows
         // A RESET for each of them.
         session.controlBytes = 16 << 20
         session.bandwidth = 0
@@ -39,6 +40,7 @@ struct ServerRules: Sendable {
         self.session.replayBuffer = settings.replayBuffer
         self.session.isLowLatency = settings.isLowLatency
         self.session.streams = settings.limits.streamsPerClient
+        self.session.flows = settings.limits.flowsPerClient
         self.session.bandwidth = settings.limits.bandwidthPerClient
         self.session.resumeWindow = settings.resumeWindow.alone
         Faults.apply(to: &self.session)

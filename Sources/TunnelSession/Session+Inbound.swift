@@ -32,13 +32,14 @@ extension Session {
         var payload = payload
         let id = header.stream
         switch header.type {
-        case .open: return try self.onOpen(id, Open(reading: &payload))
+        case .open: return try self.onOpen(id, Open(reading: &payload), now: now)
         case .accepted: return try self.onAccepted(id)
         case .opened: return try self.onOpened(id)
         case .refused: return try self.onRefused(id, Refusal(reading: &payload))
         case .credit: return try self.onCredit(id, payload.readWire(UInt32.self, "credit"))
         case .fin: return try self.onFin(id)
         case .reset: return try self.onReset(id, Reset(reading: &payload))
+        case .datagram: return try self.onDatagram(id, payload, now: now)
         case .ack:
             try self.replay.acknowledge(payload.readWire(UInt64.self, "count")) { pool?.give($0) }
         case .ping:
@@ -73,7 +74,7 @@ extension Session {
 
     private mutating func onData(_ id: StreamID, _ bytes: ByteBuffer) throws(WireError) -> SessionEvent? {
         guard let slot = try self.liveStream(id) else { return nil }
-        guard self.streams[slot].phase == .open, !self.streams[slot].isRemoteFinished else {
+        guard self.streams[slot].phase == .open, !self.streams[slot].isRemoteFinished, !self.streams[slot].isFlow else {
             throw WireError(.unexpected, "data on stream \(id), which is not open")
         }
         guard self.streams[slot].incoming.receive(bytes.readableBytes) else {
@@ -83,24 +84,25 @@ extension Session {
         return .data(id, bytes)
     }
 
-    private mutating func onOpen(_ id: StreamID, _ open: Open) throws(WireError) -> SessionEvent? {
+    private mutating func onOpen(_ id: StreamID, _ open: Open, now: Instant) throws(WireError) -> SessionEvent? {
         guard !self.isOwn(id), self.streams[id] == nil, self.isNewer(id, than: self.highestPeerStream) else {
             throw WireError(.unexpected, "OPEN with stream id \(id)")
         }
         self.highestPeerStream = id
-        if let refusal = self.refusalForNewStream() {
+        if let refusal = self.refusalForNewStream(open.transport) {
             self.enqueueControl(refusal.frame(stream: id))
             return nil
         }
         self.streams.add(StreamState(phase: .answering), as: id)
+        if open.transport == .udp { self.addFlow(id, open, now: now) }
         self.enqueueControl(StreamFrames.empty(.accepted, stream: id))
         return .open(id, open)
     }
 
-    private func refusalForNewStream() -> Refusal? {
+    private func refusalForNewStream(_ transport: TransportProtocol) -> Refusal? {
         if self.isDraining { return Refusal(.draining, "this process is draining") }
         if self.pressure != .none { return Refusal(.busy, "the memory budget is nearly exhausted") }
-        if self.streams.count >= self.configuration.streams {
+        if transport == .tcp, self.streamCount >= self.configuration.streams {
             return Refusal(.busy, "the session has reached its limit of \(self.configuration.streams) streams")
         }
         return nil
@@ -144,7 +146,7 @@ extension Session {
 
     private mutating func onFin(_ id: StreamID) throws(WireError) -> SessionEvent? {
         guard let slot = try self.liveStream(id) else { return nil }
-        guard self.streams[slot].phase == .open, !self.streams[slot].isRemoteFinished else {
+        guard self.streams[slot].phase == .open, !self.streams[slot].isRemoteFinished, !self.streams[slot].isFlow else {
             throw WireError(.unexpected, "FIN on stream \(id)")
         }
         self.streams[slot].isRemoteFinished = true
@@ -161,14 +163,14 @@ extension Session {
     // MARK: Stream ids
 
     /// The stream's slot; nil for a closed stream, whose frames are dropped. A stream that was never opened is a violation.
-    private func liveStream(_ id: StreamID) throws(WireError) -> StreamTable.Slot? {
+    func liveStream(_ id: StreamID) throws(WireError) -> StreamTable.Slot? {
         if let slot = self.streams.slot(of: id) { return slot }
         let isPast = self.isOwn(id) ? self.isNewer(self.nextStream, than: id) : !self.isNewer(id, than: self.highestPeerStream)
         guard isPast else { throw WireError(.unexpected, "stream \(id) was never opened") }
         return nil
     }
 
-    private func isOwn(_ id: StreamID) -> Bool { (id & 1 == 1) == (self.side == .dialer) }
+    func isOwn(_ id: StreamID) -> Bool { (id & 1 == 1) == (self.side == .dialer) }
 
     /// Serial number arithmetic (RFC 1982): ids wrap around after 2^31 streams.
     private func isNewer(_ id: StreamID, than other: StreamID) -> Bool { Int32(bitPattern: id &- other) > 0 }

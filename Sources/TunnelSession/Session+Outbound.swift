@@ -7,7 +7,7 @@ extension Session {
     /// The next frame for a writable link; nil if there is nothing to send.
     ///
     /// In order: the rest of a frame cut off on the previous link, unsequenced frames (ACK, PONG, PING), replayed frames, control
-    /// frames, credit, and finally data, round robin between streams.
+    /// frames, credit, datagrams, and finally data, round robin between streams.
     package mutating func nextWrite(now: Instant, pool: BufferPool? = nil) -> ByteBuffer? {
         guard self.isAttached else { return nil }
         if let rest = self.finishFrame() { return rest }
@@ -18,7 +18,24 @@ extension Session {
             return self.sequence(frame, isControl: true)
         }
         if let frame = self.nextCredit(now: now, pool: pool) { return self.sequence(frame, isControl: true) }
-        return self.nextData(now: now, pool: pool)
+        return self.nextPayload(now: now, pool: pool)
+    }
+
+    /// Datagrams go first, but get at most one turn ahead of DATA, so a flood takes half of the link while streams have data.
+    private mutating func nextPayload(now: Instant, pool: BufferPool?) -> ByteBuffer? {
+        if self.datagramLead < self.turn, let frame = self.nextDatagram(now: now) {
+            self.datagramLead += frame.readableBytes
+            return frame
+        }
+        self.flowsSinceData = 0
+        if let frame = self.nextData(now: now, pool: pool) {
+            self.datagramLead = max(0, self.datagramLead - frame.readableBytes)
+            return frame
+        }
+        if let frame = self.nextDatagram(now: now) { return frame }
+        // Unless the rate limit is what stopped them, both have sent everything and start level.
+        if self.datagrams.isEmpty, self.scheduledStreams == 0 { self.datagramLead = 0 }
+        return nil
     }
 
     /// The rest of a frame cut off on the previous link, returned once. The peer expects it first on a new link.

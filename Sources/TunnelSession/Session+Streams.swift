@@ -3,11 +3,12 @@ import TunnelWire
 
 /// Local operations on streams.
 extension Session {
-    /// Requests a stream from the peer. The outcome arrives as events: accepted, then opened or refused.
+    /// Requests a stream from the peer. The outcome arrives as events: accepted, then opened or refused. For UDP, call
+    /// `openFlow`.
     package mutating func open(_ open: Open) throws(Refusal) -> StreamID {
         guard !self.isPeerDraining else { throw Refusal(.draining, "the other end is draining") }
         guard self.pressure == .none else { throw Refusal(.busy, "the memory budget is nearly exhausted") }
-        guard self.streams.count < self.configuration.streams else {
+        guard open.transport == .udp || self.streamCount < self.configuration.streams else {
             throw Refusal(.busy, "the session has reached its limit of \(self.configuration.streams) streams")
         }
         guard self.controlBytes <= self.configuration.controlBytes / 2 else {
@@ -197,6 +198,7 @@ extension Session {
     /// Removes a closed stream and releases its memory accounting.
     mutating func forget(_ id: StreamID) {
         guard let stream = self.streams.remove(id) else { return }
+        if stream.isFlow { self.flows.remove(id) }
         self.queuedFootprint -= stream.outbound.footprint
         self.outstanding -= stream.incoming.outstanding
         self.windowGrowth -= stream.incoming.growth

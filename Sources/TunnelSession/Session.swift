@@ -57,6 +57,18 @@ package struct Session: Sendable {
     var sendRate: RateLimit?
     /// Limits the incoming rate by limiting the credit granted.
     var creditRate: RateLimit?
+    /// Limits the rate of incoming datagrams.
+    var datagramRate: RateLimit?
+    /// The streams that are flows.
+    var flows = FlowTable()
+    var endedFlows: Deque<(id: StreamID, reason: FlowEnd)> = []
+    /// Flows opened since DATA last had its chance.
+    var flowsSinceData = 0
+    var datagrams = DatagramQueue()
+    /// By how many bytes datagrams are ahead of DATA.
+    var datagramLead = 0
+    var datagramCounts = DatagramCounts()
+    var isPeerCarryingFlows = true
 
     /// Whether a link carries the session now.
     package internal(set) var isAttached = false
@@ -86,6 +98,7 @@ package struct Session: Sendable {
         if configuration.bandwidth > 0 {
             self.sendRate = RateLimit(bytesPerSecond: configuration.bandwidth, now: now)
             self.creditRate = self.sendRate
+            self.datagramRate = self.sendRate
         }
     }
 
@@ -97,6 +110,8 @@ package struct Session: Sendable {
         package var heldBytes: Int
         /// See ``Session/replayBytes``.
         package var replayBytes: Int
+        /// See ``Session/flowCount``.
+        package var flows: Int
         /// See ``Session/nextTimer``.
         package var nextTimer: Instant?
     }
@@ -104,7 +119,7 @@ package struct Session: Sendable {
     /// Called after every pump. Declared mutating although it changes nothing: for a non-mutating call, another module would copy
     /// the whole session out of the object that holds it.
     package mutating func upkeep() -> Upkeep {
-        Upkeep(heldBytes: self.heldBytes, replayBytes: self.replayBytes, nextTimer: self.nextTimer)
+        Upkeep(heldBytes: self.heldBytes, replayBytes: self.replayBytes, flows: self.flowCount, nextTimer: self.nextTimer)
     }
 
     /// Called after every read from the link, and mutating for the same reason as `upkeep`.
@@ -121,12 +136,14 @@ package struct Session: Sendable {
     /// Memory held for this session, in bytes: unacknowledged frames, queued frames and data, and unconsumed data.
     package var heldBytes: Int {
         self.replay.footprint + self.controlQueued + self.queuedFootprint + self.outstanding + self.decoder.heldBytes
+            + self.datagrams.footprint
     }
 
     /// Memory pinned by frames that the peer has not acknowledged, in bytes.
     package var replayBytes: Int { self.replay.footprint }
 
-    package var streamCount: Int { self.streams.count }
+    /// Flows are not included.
+    package var streamCount: Int { self.streams.count - self.flows.count }
 
     /// The smoothed round trip of the link, nil until it is known.
     package var roundTrip: Duration? { self.heartbeat.roundTrip }
@@ -226,8 +243,8 @@ package struct Session: Sendable {
     package var nextTimer: Instant? {
         if let resumeDeadline = self.resumeDeadline { return resumeDeadline }
         guard self.isAttached else { return nil }
-        let beat = self.heartbeat.deadline(hasStreams: !self.streams.isEmpty)
-        let sending = self.scheduledStreams == 0 ? nil : self.sendRate?.opensAt
+        let beat = Instant.earlier(self.heartbeat.deadline(hasStreams: !self.streams.isEmpty), self.flows.nextSweep)
+        let sending = self.scheduledStreams == 0 && self.datagrams.isEmpty ? nil : self.sendRate?.opensAt
         let crediting = self.creditDue.isEmpty && self.postponedCredit.isEmpty ? nil : self.creditRate?.opensAt
         return Instant.earlier(beat, Instant.earlier(self.acks.deadline, Instant.earlier(sending, crediting)))
     }
@@ -237,6 +254,7 @@ package struct Session: Sendable {
         if let resumeDeadline = self.resumeDeadline { return now >= resumeDeadline ? .resumeExpired : nil }
         guard self.isAttached else { return nil }
         self.acks.timePassed(self.received, now: now)
+        self.expireFlows(now: now)
         self.sendRate?.fill(now: now)
         self.creditRate?.fill(now: now)
         self.heartbeat.timePassed(now: now, hasStreams: !self.streams.isEmpty)

@@ -14,6 +14,14 @@ package struct SessionConfiguration: Sendable {
     package var replayBuffer = 16 << 20
     /// The limit on concurrent streams, opened by either end.
     package var streams = 16_384
+    /// The limit on concurrent flows, which do not count as streams. At the limit, old flows make room.
+    package var flows = 65_536
+    /// A flow ends when it has carried nothing for this long: the least that RFC 4787 allows a NAT.
+    package var flowIdleTimeout: Duration = .seconds(120)
+    /// The limit on datagrams that wait for the link, over all flows.
+    package var datagramQueue = 512 << 10
+    /// A datagram that has waited this long for the link is dropped.
+    package var datagramLifetime: Duration = .seconds(1)
     /// What one stream's window may grow to.
     package var maximumStreamWindow = 8 << 20
     /// What all windows together may grow beyond the guaranteed 64 KiB each.

@@ -13,6 +13,8 @@ package enum SessionEvent: Sendable {
     case refused(StreamID, Refusal)
     /// Bytes for the local program. Call `consumed` when they are written.
     case data(StreamID, ByteBuffer)
+    /// A datagram of a flow, possibly empty. It may arrive before the flow is answered.
+    case datagram(StreamID, ByteBuffer)
     /// The peer has finished sending on the stream.
     case finished(StreamID)
     /// The peer reset the stream; it has been removed.

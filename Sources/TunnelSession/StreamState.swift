@@ -22,6 +22,8 @@ struct StreamState: Sendable {
     }
 
     var phase: Phase
+    /// It carries datagrams instead of bytes.
+    var isFlow = false
     /// The size of its OPEN frame while that is queued; 0 once it was sent.
     var unsentOpen = 0
     var outbound = OutboundQueue()
@@ -54,7 +56,7 @@ struct StreamState: Sendable {
 
     /// Whether the stream has room for more bytes from the local program.
     var wantsSource: Bool {
-        self.phase == .open && !self.isLocalFinished && self.outbound.isEmpty && self.sendCredit > 0
+        self.phase == .open && !self.isLocalFinished && self.outbound.isEmpty && self.sendCredit > 0 && !self.isFlow
     }
 
     /// Like `wantsSource`, but allows a few queued bytes.

@@ -22,6 +22,9 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package static let fin = FrameType(rawValue: 0x07)
     package static let reset = FrameType(rawValue: 0x08)
 
+    // Flows (unsequenced)
+    package static let datagram = FrameType(rawValue: 0x49)
+
     // The session itself (sequenced, stream 0)
     package static let register = FrameType(rawValue: 0x10)
     package static let registered = FrameType(rawValue: 0x11)
@@ -64,6 +67,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move, .backup:
             Limits.streamControl
         case .ack, .ping, .pong, .close, .quickAck: Limits.unsequenced
+        case .datagram: Limits.datagram
         case .hello: Limits.hello
         case .proof, .welcome: Limits.handshakeReply
         default: Limits.framePayload
@@ -72,7 +76,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
 
     package var isKnown: Bool {
         switch self {
-        case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset: true
+        case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset, .datagram: true
         case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .backup, .gossip, .cluster: true
         case .routes, .node, .dead, .elsewhere, .request, .response: true
         case .ack, .ping, .pong, .close, .quickAck, .hello, .proof, .welcome: true
@@ -81,7 +85,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     }
 
     /// Whether the frame refers to one stream; the others use stream id 0.
-    package var belongsToStream: Bool { (Self.open.rawValue...Self.reset.rawValue).contains(self.rawValue) }
+    package var belongsToStream: Bool { (Self.open.rawValue...Self.reset.rawValue).contains(self.rawValue) || self == .datagram }
 
     /// Whether the frame may come before a link carries a session.
     package var belongsToHandshake: Bool {

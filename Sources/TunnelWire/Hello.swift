@@ -88,6 +88,8 @@ package enum HelloCapability {
     package static let enrolment: UInt64 = 4
     /// Set by a dialer to ask for a request link, which carries one REQUEST and no session.
     package static let requestLink: UInt64 = 8
+    /// The sender understands flows: OPEN's option for them, and DATAGRAM.
+    package static let datagrams: UInt64 = 16
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

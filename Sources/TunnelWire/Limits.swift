@@ -7,6 +7,8 @@ package enum Limits {
     /// The largest DATA payload that is sent: with its header it fills a 64 KiB buffer. Allocations are rounded up to powers of
     /// two, so one more byte would double the memory.
     package static let largestData = framePayload - frameHeader
+    /// The largest payload of a DATAGRAM: the most that UDP over IPv4 can carry.
+    package static let datagram = 65_507
     /// The largest payload of a HELLO.
     package static let hello = 4_096
     /// The largest payload of a PROOF or WELCOME.

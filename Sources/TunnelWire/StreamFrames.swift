@@ -49,8 +49,14 @@ package struct Open: WirePayload, Equatable {
     /// For a relayed stream to an address: the client that the first server routed it to, since two clients may claim the same
     /// address.
     package var client: String?
+    /// `udp` asks for a flow of datagrams. Only for an end with ``HelloCapability/datagrams``; others would dial TCP.
+    package var transport = TransportProtocol.tcp
 
-    package init(destination: Destination, isRelayed: Bool = false, source: String, client: String? = nil) {
+    package init(
+        destination: Destination, isRelayed: Bool = false, source: String, client: String? = nil,
+        transport: TransportProtocol = .tcp
+    ) {
+        self.transport = transport
         self.destination = destination
         self.isRelayed = isRelayed
         self.source = source
@@ -59,12 +65,15 @@ package struct Open: WirePayload, Equatable {
 
     package func write(into buffer: inout ByteBuffer) {
         self.writeWithoutClient(into: &buffer)
-        if self.namesClient, let client { buffer.writeWireName(client) }
+        let options = self.encodedOptions
+        if self.namesClient, self.client != nil || options.readableBytes > 0 { buffer.writeWireName(self.client ?? "") }
+        buffer.writeImmutableBuffer(options)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         try self.init(readingWithoutClient: &buffer)
         if self.namesClient { self.client = try? buffer.readWireName("client") }
+        try self.readOptions(from: &buffer)
     }
 
     /// The encoding in a handoff, where other fields follow.

@@ -35,12 +35,12 @@ import TunnelWire
         (0x01...0x08).map { ($0, $0 == 0x05 ? 65_536 : 2_048) }
         + [(0x10, 65_536), (0x11, 65_536), (0x12, 65_536), (0x13, 2_048), (0x14, 2_048), (0x95, 65_536), (0x96, 2_048)]
         + [(0x41, 512), (0x42, 512), (0x43, 512), (0x44, 512), (0x50, 4_096), (0x51, 1_024), (0x52, 1_024)]
-        + [(0x80, 65_536), (0xBF, 65_536), (0xC0, 512), (0xC1, 65_536), (0xFF, 65_536)]
+        + [(0x49, 65_507), (0x80, 65_536), (0xBF, 65_536), (0xC0, 512), (0xC1, 65_536), (0xFF, 65_536)]
 
     /// An oversized frame is refused on its header alone, without waiting for its payload.
     @Test(arguments: Self.limits)
     func anOverLongPayloadIsRefusedByItsHeader(type: UInt8, limit: Int) throws {
-        let stream: StreamID = (0x01...0x08).contains(type) ? 1 : 0
+        let stream: StreamID = (0x01...0x08).contains(type) || type == 0x49 ? 1 : 0
         let header = { (length: Int) in
             ByteBuffer(integer: FrameHeader(stream: stream, type: FrameType(rawValue: type), length: length).packed)
         }
@@ -78,10 +78,11 @@ import TunnelWire
     @Test(arguments: UInt8.min...UInt8.max)
     func everyTypeOctet(type: UInt8) throws {
         let known: Set<UInt8> = [
-            0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08, 0x10, 0x11, 0x12, 0x13, 0x14, 0x17, 0x41, 0x42, 0x43, 0x44, 0x50,
+            0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08, 0x10, 0x11, 0x12, 0x13, 0x14, 0x17, 0x41, 0x42, 0x43, 0x44, 0x49,
+            0x50,
             0x51, 0x52, 0x60, 0x61, 0x62, 0x95, 0x96, 0x98, 0x99, 0x9A, 0x9B, 0x9C, 0xC0,
         ]
-        let stream: StreamID = (0x01...0x08).contains(type) ? 1 : 0
+        let stream: StreamID = (0x01...0x08).contains(type) || type == 0x49 ? 1 : 0
         var decoder = FrameDecoder()
         let wire = rawFrame(type, stream: stream, [1, 2, 3]) + rawFrame(0x42, [4])
         if known.contains(type) {
@@ -121,7 +122,7 @@ import TunnelWire
 
     // MARK: Streams
 
-    @Test(arguments: [UInt8(0x01), 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08])
+    @Test(arguments: [UInt8(0x01), 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08, 0x49])
     func streamFramesNeedAStream(type: UInt8) {
         var decoder = FrameDecoder()
         #expect(refusal(try decoder.take(rawFrame(type))) == .unexpected)
@@ -136,7 +137,7 @@ import TunnelWire
     /// Before authentication, only HELLO, PROOF, WELCOME and CLOSE are accepted; other types are not even skipped.
     @Test(arguments: UInt8.min...UInt8.max)
     func onlyHandshakeFramesInAHandshake(type: UInt8) throws {
-        let stream: StreamID = (0x01...0x08).contains(type) ? 1 : 0
+        let stream: StreamID = (0x01...0x08).contains(type) || type == 0x49 ? 1 : 0
         var decoder = FrameDecoder(isHandshake: true)
         let header = Array(rawFrame(type, stream: stream, [0]).prefix(8))
         if [0x44, 0x50, 0x51, 0x52].contains(type) {

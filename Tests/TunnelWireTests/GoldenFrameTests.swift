@@ -95,6 +95,18 @@ import TunnelWire
             "00000004 01 00000f  03 08 31302e312e302e35 280a  00  01 65")
     }
 
+    @Test func openOfAFlow() throws {
+        try self.check(
+            Open(destination: .service("dns"), source: "e", transport: .udp), stream: 1,
+            "00000001 01 00000a  01 03 646e73  00  01 65  01 00")
+        // The empty name keeps the options apart from a missing client.
+        try self.check(
+            Open(destination: .address(host: "a", port: 53), isRelayed: true, source: "", transport: .udp), stream: 1,
+            "00000001 01 00000a  03 01 61 0035  01  00  00  01 00")
+        #expect(try Open.decode(hex("01 03 646e73  00  01 65  7f 02 0100  01 00")).transport == .udp, "after an unknown option")
+        #expect(try Open.decode(hex("01 03 646e73  00  01 65  7f 02 0100")).transport == .tcp)
+    }
+
     @Test func refused() throws {
         try self.check(Refusal(.connectionRefused, "no"), stream: 1, "00000001 04 000005  0006 02 6e6f")
     }

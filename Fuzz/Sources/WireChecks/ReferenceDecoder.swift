@@ -66,7 +66,7 @@ package struct ReferenceDecoder {
             self.refusal = .unknownFrame
         } else if self.length > Self.limit(type) ?? 65_536 {
             self.refusal = .tooLong
-        } else if Self.limit(type) != nil && (1...8).contains(type) != (self.stream != 0) {
+        } else if Self.limit(type) != nil && ((1...8).contains(type) || type == 0x49) != (self.stream != 0) {
             self.refusal = .unexpected
         } else if self.isHandshake && ![0x44, 0x50, 0x51, 0x52].contains(type) {
             self.refusal = .unexpected
@@ -107,6 +107,7 @@ package struct ReferenceDecoder {
         case 0x05, 0x10, 0x11, 0x12, 0x17, 0x60...0x62, 0x95, 0x98...0x9B: 65_536
         case 0x01...0x08, 0x13, 0x14, 0x96, 0x9C: 2_048
         case 0x41...0x44, 0xC0: 512
+        case 0x49: 65_507
         case 0x50: 4_096
         case 0x51, 0x52: 1_024
         default: nil

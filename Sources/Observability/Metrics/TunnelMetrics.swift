@@ -87,6 +87,19 @@ package struct TunnelMetrics: Sendable {
         _ = registry.counter(
             "gotunnel_protocol_violations_total", help: "Sessions ended because the peer violated the protocol.",
             labels: [("kind", "malformed")])
+        describeFlows()
+    }
+
+    private func describeFlows() {
+        _ = registry.gauge("gotunnel_flows", help: "Open UDP flows.")
+        _ = registry.counter("gotunnel_flows_opened_total", help: "UDP flows opened by either end.")
+        _ = registry.counter(
+            "gotunnel_flows_ended_total", help: "UDP flows that this process ended, by reason.", labels: [("reason", "idle")])
+        _ = registry.counter(
+            "gotunnel_datagrams_total", help: "Datagrams received from links (in) and sent to links (out).",
+            labels: [("direction", "in")])
+        _ = registry.counter(
+            "gotunnel_datagrams_dropped_total", help: "Datagrams dropped, by reason.", labels: [("reason", "queue_full")])
     }
 
     /// `gotunnel_links{state}`: links by state.

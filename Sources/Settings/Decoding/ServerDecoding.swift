@@ -64,6 +64,8 @@ struct ServerDecoder {
             result.clients = limits.value("clients", .number(1...1_000_000, example: "10000")) ?? result.clients
             result.streamsPerClient =
                 limits.value("streams_per_client", .number(1...1_000_000, example: "16384")) ?? result.streamsPerClient
+            result.flowsPerClient =
+                limits.value("flows_per_client", .number(1...65_536, example: "4096")) ?? result.flowsPerClient
             result.streamsPerTarget = limits.value("streams_per_target", .number(1...1_000_000, example: "20000"))
             result.handshakes = limits.value("handshakes", .number(1...65_536, example: "512")) ?? result.handshakes
             result.memoryBudget =

@@ -111,6 +111,7 @@ package struct ServerLimits: Sendable, Equatable {
     package var clients = 10_000
     /// Concurrent streams per client.
     package var streamsPerClient = 16_384
+    package var flowsPerClient = 4_096
     /// Concurrent connections to one target of a service; nil derives it from the ephemeral port range.
     package var streamsPerTarget: Int?
     /// Concurrent handshakes.

@@ -88,6 +88,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.resumeWindow, new.resumeWindow, "server.resume_window", .restart)
         change.add(old.limits.clients, new.limits.clients, "server.limits.clients", .live)
         change.add(old.limits.streamsPerClient, new.limits.streamsPerClient, "server.limits.streams_per_client", .live)
+        change.add(old.limits.flowsPerClient, new.limits.flowsPerClient, "server.limits.flows_per_client", .live)
         change.add(old.limits.streamsPerTarget, new.limits.streamsPerTarget, "server.limits.streams_per_target", .live)
         change.add(old.limits.handshakes, new.limits.handshakes, "server.limits.handshakes", .live)
         change.add(old.limits.memoryBudget, new.limits.memoryBudget, "server.limits.memory_budget", .live)

@@ -4,8 +4,8 @@ import TunnelWire
 
 /// Joins a stream that was requested on one session with a new stream on another, on the same or a different event loop.
 ///
-/// The far stream is opened first, and a refusal is passed back, so that the requester can try elsewhere. No data is forwarded
-/// before the far end has sent OPENED.
+/// The far stream is opened first, and a refusal is passed back, so that the requester can try elsewhere. No bytes are
+/// forwarded before the far end has sent OPENED, but datagrams are.
 enum Relay {
     /// - Parameters:
     ///   - id: the stream that the peer of `near` has requested. Call this on the loop of `near`.
@@ -16,9 +16,21 @@ enum Relay {
     ) {
         let end = NearEnd(id, near, refused)
         let bound = NIOLoopBound(end, eventLoop: near.environment.eventLoop)
-        StreamPair.make(
-            near: near.environment, far: far.environment, onNear: { end.has($0) },
-            onFar: { result in far.ask(open, for: result) { verdict in bound.run { $0.answered(verdict) } } })
+        let answer: @Sendable (Refusal?) -> Void = { verdict in bound.run { $0.answered(verdict) } }
+        switch open.transport {
+        case .tcp:
+            StreamPair.make(
+                near: near.environment, far: far.environment, onNear: { end.has($0.map { $0 }) },
+                onFar: { far.ask(open, for: $0.map { $0 }, answer: answer) })
+        case .udp:
+            let flow = FlowPair.make(near: near.environment, far: far.environment) { flow in
+                // Ending it ends the near flow too, and the requester's next datagram is routed afresh.
+                flow.mayMove = { true }
+                far.ask(open, for: .success(flow), answer: answer)
+            }
+            end.has(.success(flow))
+            near.deliverEarly(id, to: flow)
+        }
     }
 
     /// A session that a stream is relayed to.
@@ -35,7 +47,7 @@ enum Relay {
 
         /// Runs on the session's loop, and calls `answer` there once.
         fileprivate func ask(
-            _ open: Open, for socket: Result<StreamSocket, Refusal>, answer: @escaping @Sendable (Refusal?) -> Void
+            _ open: Open, for socket: Result<any LocalEnd, Refusal>, answer: @escaping @Sendable (Refusal?) -> Void
         ) {
             let driver = self.driver.value
             // An unresponsive client is reported as `notHere`, so that the requester tries elsewhere or waits for it.
@@ -59,6 +71,7 @@ enum Relay {
                         answer(Refusal(isGone ? .notHere : .unreachable, "the stream was reset (\(code.label))"))
                     }
                 }
+                if let id = pending.id { driver.sendEarly(id, from: socket) }
                 // The near end has closed before the answer.
                 socket.onEarlyEnd = {
                     pending.timeout?.cancel()
@@ -91,7 +104,7 @@ enum Relay {
         private let id: StreamID
         private let driver: SessionDriver
         private let refused: (Refusal) -> Void
-        private var socket: StreamSocket?
+        private var socket: (any LocalEnd)?
         private var isOpened = false
         private var isOver = false
 
@@ -107,7 +120,7 @@ enum Relay {
             self.driver.dials -= 1
         }
 
-        func has(_ result: Result<StreamSocket, Refusal>) {
+        func has(_ result: Result<any LocalEnd, Refusal>) {
             switch result {
             case .success(let socket):
                 guard !self.isOver else { return socket.abandon() }

@@ -3,12 +3,13 @@ import Support
 import TunnelWire
 
 extension Session {
-    /// Takes a snapshot from which the session can continue elsewhere. Buffers are shared, not copied.
+    /// Takes a snapshot from which the session can continue elsewhere. Buffers are shared, not copied. Flows are reset.
     ///
     /// Call `detach` first, and do not use the session afterwards. One that still has a link is frozen as if the link had just
     /// been lost: bytes that were fed but not decoded are dropped, and the peer replays them.
     package func freeze() -> FrozenSession {
         var session = self
+        for id in session.flows.ids { session.reset(id, .cancelled) }
         session.dropWithdrawn()
         return FrozenSession(
             side: session.side, received: session.received, incomplete: session.decoder.incomplete, sent: session.replay.sent,

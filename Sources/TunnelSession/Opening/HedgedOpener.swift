@@ -74,10 +74,10 @@ package struct HedgedOpener: Sendable {
     // MARK: The local side
 
     /// Starts opening a stream for a local connection.
-    package mutating func open(_ destination: Destination, now: Instant) -> OpeningID {
+    package mutating func open(_ destination: Destination, transport: TransportProtocol = .tcp, now: Instant) -> OpeningID {
         self.lastID += 1
         let id = OpeningID(rawValue: self.lastID)
-        self.openings[id] = Opening(destination: destination, since: now)
+        self.openings[id] = Opening(destination: destination, since: now, isFlow: transport == .udp)
         self.budget.opened(destination)
         self.proceed(id, now)
         return id
@@ -177,7 +177,7 @@ package struct HedgedOpener: Sendable {
         // The path is suspect, so hedge the other openings that wait on it now.
         for other in self.openings.keys.sorted() {
             guard let index = self.attempt(other, attempt.path), self.openings[other]?.attempts[index].phase == .opening,
-                self.openings[other]?.attempts[index].hedgeAt != nil
+                self.openings[other]?.attempts[index].hedgeAt != nil || self.openings[other]?.wantsHedge == true
             else { continue }
             self.openings[other]?.attempts[index].hedgeAt = nil
             self.openings[other]?.wantsHedge = true
@@ -188,6 +188,7 @@ package struct HedgedOpener: Sendable {
     /// Hedges an OPEN that was not accepted in time, if another path is available.
     private mutating func hedge(_ id: OpeningID, _ now: Instant) {
         guard let opening = self.openings[id], opening.wantsHedge,
+            !opening.isFlow || !opening.attempts.contains(where: { self.choice[$0.path]?.isReady == true }),
             let path = self.choice.next(for: opening.destination, besides: opening.tried, onlyFit: true)
         else { return }
         self.openings[id]?.wantsHedge = false
@@ -195,7 +196,7 @@ package struct HedgedOpener: Sendable {
     }
 
     private mutating func hedgeDial(_ id: OpeningID, _ now: Instant) {
-        guard let opening = self.openings[id],
+        guard let opening = self.openings[id], !opening.isFlow,
             let path = self.choice.next(for: opening.destination, besides: opening.tried, onlyFit: true),
             self.choice[path]?.isSuspect == false, self.budget.take(opening.destination)
         else { return }

@@ -49,6 +49,9 @@ struct Attempt: Sendable {
 struct Opening: Sendable {
     let destination: Destination
     let since: Instant
+    /// A flow sends its first datagrams with the OPEN, and they are lost if another attempt wins. It is therefore hedged only
+    /// when its path is suspect.
+    var isFlow = false
     var attempts: [Attempt] = []
     /// The paths tried, in order.
     var tried: [PathID] = []

@@ -51,6 +51,9 @@ package struct PathChoice: Sendable {
     /// Whether any path accepts new streams.
     var hasUsable: Bool { self.paths.values.contains { $0.isUsable } }
 
+    /// Whether a path other than `id` accepts new streams and is responsive.
+    package func hasReady(besides id: PathID) -> Bool { self.paths.contains { $0.key != id && $0.value.isReady } }
+
     /// Whether any session is waiting to resume.
     var hasUnlinked: Bool { self.paths.values.contains { !$0.isLinked } }
 

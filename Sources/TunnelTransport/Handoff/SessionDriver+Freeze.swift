@@ -10,12 +10,15 @@ extension SessionDriver {
     /// `closeFrame`.
     ///
     /// Locally opened streams that are not open yet are cancelled: the opener holds their connections and retries. Unanswered
-    /// OPENs from the peer are answered by the next process. A stream whose connection cannot be handed over is reset.
+    /// OPENs from the peer are answered by the next process. A stream whose connection cannot be handed over is reset, and so is
+    /// every flow: its next datagram opens a new one.
     package func freeze(closeFrame: Close) -> FrozenDriver? {
         guard !self.isEnded else { return nil }
         self.leaveLink(closeFrame)
         // The last bytes read from the link may have ended the session.
         guard !self.isEnded else { return nil }
+        self.closeEndedFlows()
+        self.resetStreams(self.locals.filter(\.value.isFlow).keys.sorted(), .cancelled)
         let now = self.environment.now
         var connections: [FrozenConnection] = []
         for id in self.locals.keys.sorted() {
@@ -138,6 +141,17 @@ private final class ThawGroup {
 }
 
 extension StreamSocket {
+    package func move(
+        to environment: NIOLoopBound<TransportEnvironment>, completion: @escaping @Sendable ((any LocalEnd)?) -> Void
+    ) {
+        guard !environment.eventLoop.inEventLoop else { return completion(self) }
+        let frozen = self.freeze()
+        environment.eventLoop.execute {
+            guard let frozen else { return completion(nil) }
+            Self.thaw(frozen, frozen.descriptor, nil, environment.value) { completion($0) }
+        }
+    }
+
     /// Creates a channel for an inherited connection. `completion` is called once on the event loop, with nil if the connection
     /// is gone.
     static func thaw(

@@ -137,20 +137,21 @@ final class AcceptorHandler: ChannelInboundHandler {
             throw error
         case .resume(let driver, let id, let secret):
             let welcome = Welcome(session: id, secret: [], resumed: true, received: driver.received)
-            try self.hand(over: driver, context, welcome, secret, peerReceived: peer.hello.resume?.received ?? 0)
+            try self.hand(over: driver, context, welcome, secret, peer.hello)
         case .begin(let driver, let id, let secret):
             let welcome = Welcome(session: id, secret: secret.reveal(), resumed: false, received: 0)
-            try self.hand(over: driver, context, welcome, secret, peerReceived: 0)
+            try self.hand(over: driver, context, welcome, secret, peer.hello)
         }
     }
 
     private func hand(
         over driver: SessionDriver, _ context: ChannelHandlerContext, _ welcome: Welcome, _ secret: SessionSecret,
-        peerReceived: UInt64
+        _ hello: Hello
     ) throws {
         guard let link = try self.becomeLink(context, welcome, secret) else { return }
         do {
-            try driver.attach(link, peerReceived: peerReceived, unread: self.decoder.takeUnread())
+            try driver.attach(
+                link, peerReceived: hello.resume?.received ?? 0, capabilities: hello.capabilities, unread: self.decoder.takeUnread())
         } catch {
             // The dialer is authenticated, but the received count it claims is impossible.
             driver.end(.violation(error))

@@ -30,7 +30,7 @@ package struct LocalParty: Sendable {
         var hello = Hello(
             role: self.role, method: method, name: self.name, installation: self.installation, instance: self.instance,
             cluster: self.cluster, nonce: nonce, tokenID: tokenID, software: self.software, resume: resume)
-        hello.capabilities = capabilities | HelloCapability.routing | HelloCapability.enrolment
+        hello.capabilities = capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
         return hello
     }
 }

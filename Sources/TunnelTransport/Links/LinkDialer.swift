@@ -114,7 +114,8 @@ extension SessionDriver {
         guard dialed.received == self.received else {
             throw WireError(.impossibleCount, "\(dialed.received) bytes were announced as received, not \(self.received)")
         }
-        try self.attach(dialed.link, peerReceived: dialed.welcome.received, unread: dialed.unread)
+        try self.attach(
+            dialed.link, peerReceived: dialed.welcome.received, capabilities: dialed.peer.capabilities, unread: dialed.unread)
     }
 }
 

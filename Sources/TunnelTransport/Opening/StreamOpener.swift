@@ -9,8 +9,8 @@ import TunnelWire
 package final class StreamOpener {
     /// A local connection that is not a stream yet.
     private final class Pending {
-        let socket: StreamSocket
-        let open: Open
+        let end: any LocalEnd
+        var open: Open
         /// Called once if no stream can be opened.
         let onRefusal: (Refusal) -> Void
         let onOpened: ((PathID) -> Void)?
@@ -19,10 +19,11 @@ package final class StreamOpener {
         /// Bytes read from the socket, charged to the memory budget until a session takes them over.
         var charged = 0
 
-        init(socket: StreamSocket, open: Open, onOpened: ((PathID) -> Void)?, onRefusal: @escaping (Refusal) -> Void) {
+        init(end: any LocalEnd, open: Open, onOpened: ((PathID) -> Void)?, onRefusal: @escaping (Refusal) -> Void) {
             self.onOpened = onOpened
-            self.socket = socket
+            self.end = end
             self.open = open
+            self.open.transport = end.transport
             self.onRefusal = onRefusal
         }
     }
@@ -50,22 +51,31 @@ package final class StreamOpener {
 
     // MARK: Connections
 
-    /// Opens a stream for `socket`. On failure the connection is reset and `onRefusal` is called.
+    /// Opens a stream for a connection or a flow. On failure the connection is reset and `onRefusal` is called.
     /// - Parameter onOpened: called with the path that carries the stream.
     package func open(
-        _ open: Open, for socket: StreamSocket, onRefusal: @escaping (Refusal) -> Void, onOpened: ((PathID) -> Void)? = nil
+        _ open: Open, for end: any LocalEnd, onRefusal: @escaping (Refusal) -> Void, onOpened: ((PathID) -> Void)? = nil
     ) {
-        guard self.environment.budget.pressure == .none else {
-            socket.abandon()
-            return onRefusal(Refusal(.busy, "the memory budget is nearly exhausted"))
+        if let refusal = self.refusalForNew(end.transport) {
+            end.abandon()
+            return onRefusal(refusal)
         }
-        let id = self.opener.open(open.destination, now: self.environment.now)
-        self.pending[id] = Pending(socket: socket, open: open, onOpened: onOpened, onRefusal: onRefusal)
-        socket.onEarlyEnd = { [weak self] in self?.abandoned(id) }
-        socket.onEarlyBytes = { [weak self] in self?.charge($0, to: id) }
-        // Most clients send first; reading now has their data ready when the stream opens.
-        socket.readMore()
+        let id = self.opener.open(open.destination, transport: end.transport, now: self.environment.now)
+        self.pending[id] = Pending(end: end, open: open, onOpened: onOpened, onRefusal: onRefusal)
+        end.onEarlyEnd = { [weak self] in self?.abandoned(id) }
+        if let socket = end as? StreamSocket {
+            socket.onEarlyBytes = { [weak self] in self?.charge($0, to: id) }
+            // Most clients send first; reading now has their data ready when the stream opens.
+            socket.readMore()
+        }
         self.act()
+    }
+
+    private func refusalForNew(_ transport: TransportProtocol) -> Refusal? {
+        guard self.environment.budget.pressure == .none else { return Refusal(.busy, "the memory budget is nearly exhausted") }
+        // Flows leave half of the waiting room to connections.
+        guard transport == .udp, self.opener.held >= HedgedOpener.holdCount / 2 else { return nil }
+        return Refusal(.busy, "too many UDP flows are waiting for a session")
     }
 
     /// Needed because NIO reads a half-closed connection to EOF, whether or not it has a stream.
@@ -77,7 +87,7 @@ package final class StreamOpener {
 
     private func take(_ id: OpeningID) -> Pending? {
         guard let pending = self.pending.removeValue(forKey: id) else { return nil }
-        pending.socket.onEarlyBytes = nil
+        (pending.end as? StreamSocket)?.onEarlyBytes = nil
         if pending.charged > 0 { self.environment.budget.adjust(by: -pending.charged) }
         return pending
     }
@@ -90,7 +100,7 @@ package final class StreamOpener {
     /// Resets every connection that is not a stream yet.
     package func close() {
         for id in self.pending.keys.sorted() {
-            self.pending[id]?.socket.abandon()
+            self.pending[id]?.end.abandon()
             self.abandoned(id)
         }
         self.timer?.cancel()
@@ -103,8 +113,9 @@ package final class StreamOpener {
         for id in self.pending.keys.sorted() {
             guard let pending = self.take(id) else { continue }
             for (path, stream) in pending.streams { self.sessions[path]?.cancel(stream) }
-            pending.socket.onEarlyEnd = nil
-            guard var socket = pending.socket.freeze() else { continue }
+            pending.end.onEarlyEnd = nil
+            (pending.end as? Flow)?.abandon()
+            guard var socket = (pending.end as? StreamSocket)?.freeze() else { continue }
             // No session has seen the EOF, so let the next process read it again.
             socket.sawEnd = false
             frozen.append(
@@ -224,12 +235,13 @@ package final class StreamOpener {
             if let stream = self.pending[id]?.streams.removeValue(forKey: path) { self.sessions[path]?.cancel(stream) }
         case .win(let id, let path):
             guard let pending = self.take(id) else { return }
-            guard let stream = pending.streams[path], let session = self.sessions[path] else { return pending.socket.abandon() }
-            session.adopt(stream, pending.socket)
+            guard let stream = pending.streams[path], let session = self.sessions[path] else { return pending.end.abandon() }
+            (pending.end as? Flow)?.mayMove = { [weak self] in self?.opener.choice.hasReady(besides: path) ?? false }
+            session.adopt(stream, pending.end)
             pending.onOpened?(path)
         case .fail(let id, let refusal):
             guard let pending = self.take(id) else { return }
-            pending.socket.abandon()
+            pending.end.abandon()
             pending.onRefusal(refusal)
         case .probe(let path): self.sessions[path]?.probe()
         }
@@ -244,7 +256,9 @@ package final class StreamOpener {
         do throws(Refusal) {
             var open = pending.open
             open.isRelayed = self.relays.contains(path)
-            pending.streams[path] = try session.request(open) { [weak self] in self?.heard($0, id, path) }
+            let stream = try session.request(open) { [weak self] in self?.heard($0, id, path) }
+            pending.streams[path] = stream
+            session.sendEarly(stream, from: pending.end)
         } catch {
             self.opener.refused(id, by: path, error, isAnswer: false, now: self.environment.now)
         }
@@ -256,18 +270,24 @@ package final class StreamOpener {
         case .accepted: self.opener.accepted(id, by: path, now: now)
         case .ended(.opened): self.opener.opened(id, by: path, now: now)
         case .ended(.refused(let refusal)):
-            self.pending[id]?.streams[path] = nil
+            self.forgetAttempt(id, path)
             // A local timeout is not a response from the peer.
             self.opener.refused(id, by: path, refusal, isAnswer: refusal.code != .timedOut, now: now)
             if refusal.code == .notHere { self.onNotHere?(path) }
         case .ended(.reset(let code)):
-            self.pending[id]?.streams[path] = nil
+            self.forgetAttempt(id, path)
             // The end of the session is reported separately, once it is known whether another may follow.
             if self.sessions[path]?.isEnded == true { return }
             self.opener.refused(
                 id, by: path, Refusal(.unreachable, "the stream was reset (\(code.label))"), isAnswer: true, now: now)
         }
         self.act()
+    }
+
+    private func forgetAttempt(_ id: OpeningID, _ path: PathID) {
+        guard let pending = self.pending[id] else { return }
+        pending.streams[path] = nil
+        if let session = self.sessions[path] { (pending.end as? Flow)?.stopSendingEarly(to: session) }
     }
 
     // MARK: Time

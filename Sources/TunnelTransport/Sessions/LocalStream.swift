@@ -22,6 +22,10 @@ package enum OpenProgress: Equatable, Sendable {
 final class LocalStream {
     /// Nil while the target of the peer's OPEN is being dialled, and until a locally requested stream is open.
     var socket: StreamSocket?
+    /// Takes the place of `socket` for UDP.
+    var flow: Flow?
+    /// Datagrams that arrived before there was a `flow`.
+    var backlog: DatagramBacklog?
     /// Receives the progress of the opening until it ends. Only for locally opened streams.
     var report: ((OpenProgress) -> Void)?
     let open: Open
@@ -42,12 +46,22 @@ final class LocalStream {
 
     var destination: Destination { self.open.destination }
     var source: String { self.open.source }
+    var isFlow: Bool { self.open.transport == .udp }
+    /// Whether it leads to another session of this process; nil while it has no local end.
+    var isRelay: Bool? { self.socket?.isRelay ?? self.flow?.isRelay }
+
+    /// Resets the local end, if there is one.
+    func abort() {
+        self.socket?.abort()
+        self.flow?.abandon()
+    }
 }
 
 /// A stream's state, for status output.
 package struct StreamSnapshot: Sendable {
     package var id: StreamID
     package var destination: Destination
+    package var transport: TransportProtocol
     package var source: String
     package var isOpenedHere: Bool
     package var isOpen: Bool
@@ -65,6 +79,7 @@ package struct SessionSnapshot: Sendable {
     /// The other end accepts no new streams.
     package var isPeerDraining: Bool
     package var roundTrip: Duration?
+    /// Flows are not included.
     package var streams: Int
     package var replayBytes: Int
     package var heldBytes: Int

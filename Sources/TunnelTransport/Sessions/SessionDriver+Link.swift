@@ -19,6 +19,7 @@ extension SessionDriver: LinkOwner {
         do {
             let pool = self.environment.pool
             while !self.isEnded, let event = try self.session.nextEvent(now: now, pool: pool) { try self.handle(event) }
+            self.closeEndedFlows()
         } catch {
             self.environment.metrics.violation(error.kind)
             self.end(.violation(error))
@@ -57,6 +58,7 @@ extension SessionDriver: LinkOwner {
     private func handle(_ event: SessionEvent) throws(WireError) {
         switch event {
         case .data(let id, let bytes): self.deliver(bytes, to: id)
+        case .datagram(let id, let bytes): self.deliver(datagram: bytes, to: id)
         case .open(let id, let open): self.streamRequested(id, open)
         case .accepted(let id): self.locals[id]?.report?(.accepted)
         case .opened(let id): self.streamOpened(id)
@@ -87,7 +89,8 @@ extension SessionDriver: LinkOwner {
     }
 
     private func streamRequested(_ id: StreamID, _ open: Open) {
-        self.environment.metrics.streamsOpenedByPeer.increment()
+        let metrics = self.environment.metrics
+        (open.transport == .udp ? metrics.datagrams.flowsOpened : metrics.streamsOpenedByPeer).increment()
         self.locals[id] = LocalStream(open: open, isOpenedHere: false, since: self.environment.now)
         self.requested.append((id, open))
     }
@@ -109,13 +112,13 @@ extension SessionDriver: LinkOwner {
         self.locals.values[index].isOpen = true
         let report = self.locals.values[index].report.take()
         report?(.ended(.opened))
-        if let stream = self.locals[id], stream.socket == nil { self.cancel(id) }
+        if let stream = self.locals[id], stream.socket == nil, stream.flow == nil { self.cancel(id) }
     }
 
     private func streamRefused(_ id: StreamID, _ refusal: Refusal) {
         guard let stream = self.locals.removeValue(forKey: id) else { return }
         self.environment.metrics.refused(refusal.code)
-        stream.socket?.abort()
+        stream.abort()
         stream.report?(.ended(.refused(refusal)))
     }
 
@@ -129,8 +132,9 @@ extension SessionDriver: LinkOwner {
         // Deliver earlier FINs first, to keep their order relative to the reset.
         self.finishSockets()
         guard let stream = self.locals.removeValue(forKey: id) else { return }
-        self.environment.metrics.reset(code)
+        self.countReset(code, of: stream)
         stream.socket?.flushAndAbort()
+        stream.flow?.abandon()
         stream.report?(.ended(.reset(code)))
     }
 

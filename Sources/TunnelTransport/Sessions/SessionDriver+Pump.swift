@@ -22,6 +22,7 @@ extension SessionDriver {
         if self.reads > 0, !self.requested.isEmpty { self.pump() }
         self.reads = 0
         self.dispatchRequestedStreams()
+        self.closeEndedFlows()
         self.isPumpPlanned = false
         self.pump()
         self.finishSockets()
@@ -31,6 +32,7 @@ extension SessionDriver {
     func pump() {
         guard !self.isPumping, !self.isEnded else { return }
         self.isPumping = true
+        self.unpumpedDatagramBytes = 0
         self.session.pressure = self.environment.budget.pressure
         let now = self.environment.now
         self.chooseTurn()
@@ -77,19 +79,23 @@ extension SessionDriver {
         let upkeep = self.session.upkeep()
         self.environment.budget.adjust(by: upkeep.heldBytes - self.chargedBytes)
         self.chargedBytes = upkeep.heldBytes
-        self.count(streams: self.locals.count, replay: upkeep.replayBytes)
+        self.count(streams: max(0, self.locals.count - upkeep.flows), flows: upkeep.flows, replay: upkeep.replayBytes)
+        if let counts = self.session.takeDatagramCounts() { self.environment.metrics.datagrams.add(counts) }
         self.dropAnsweredOpenings()
         self.planTimer(upkeep.nextTimer)
     }
 
-    func count(streams: Int, replay: Int) {
+    func count(streams: Int, flows: Int, replay: Int) {
+        if flows != self.countedFlows {
+            self.environment.metrics.datagrams.flows.increment(by: Double(flows - self.countedFlows))
+        }
         if streams != self.countedStreams {
             self.environment.metrics.streams.increment(by: Double(streams - self.countedStreams))
         }
         if replay != self.countedReplay {
             self.environment.metrics.replayBytes.increment(by: Double(replay - self.countedReplay))
         }
-        (self.countedStreams, self.countedReplay) = (streams, replay)
+        (self.countedStreams, self.countedFlows, self.countedReplay) = (streams, flows, replay)
     }
 
     /// Removes answered openings from the front of the queue.
@@ -107,7 +113,7 @@ extension SessionDriver {
             let refusal = Refusal(.timedOut, "no answer to OPEN within \(Self.openTimeout.inSeconds) s")
             self.environment.metrics.refused(refusal.code)
             self.session.reset(first.id, .cancelled)
-            stream.socket?.abort()
+            stream.abort()
             stream.report?(.ended(.refused(refusal)))
         }
     }
@@ -129,7 +135,9 @@ extension SessionDriver {
         guard !self.isEnded else { return }
         let now = self.environment.now
         self.expireOpenings(now: now)
-        switch self.session.onTimer(now: now) {
+        let event = self.session.onTimer(now: now)
+        self.closeEndedFlows()
+        switch event {
         case .linkSilent:
             // The connection may be slow to close, so the session does not wait for it.
             guard let link = self.link else { return }

@@ -6,16 +6,19 @@ extension SessionDriver {
     /// In a burst of OPENs, write after this many responses, so the peer can process them while the next targets are dialled.
     private static let answersPerWrite = 8
 
-    /// Connects to the target of the peer's stream. `completion` is called once, possibly before this returns, and must `serve`,
+    /// Connects to the target of the peer's stream, by TCP or UDP as its OPEN says.
+    /// `completion` is called once, possibly before this returns, and must `serve`,
     /// `refuse`, or dial another target.
     package func dial(
-        _ target: DialTarget, timeout: Duration, for id: StreamID, completion: @escaping (Result<StreamSocket, Refusal>) -> Void
+        _ target: DialTarget, timeout: Duration, for id: StreamID, completion: @escaping (Result<any LocalEnd, Refusal>) -> Void
     ) {
         self.dials += 1
-        let adopt = self.environment.dialer.dial(target, timeout: timeout) { result in
+        let done = { (result: Result<any LocalEnd, Refusal>) in
             self.dials -= 1
             completion(result)
         }
+        if self.locals[id]?.isFlow == true { return self.dialFlow(target, for: id, completion: done) }
+        let adopt = self.environment.dialer.dial(target, timeout: timeout) { done($0.map { $0 }) }
         guard let adopt else { return }
         guard self.isAnswering else { return adopt() }
         // Already connected: send OPENED before creating the channel, so that the peer does not wait for that.
@@ -25,10 +28,10 @@ extension SessionDriver {
     }
 
     /// Attaches the connected target to a stream that the peer opened.
-    package func serve(_ id: StreamID, with socket: StreamSocket) {
-        guard !self.isEnded, self.session.isLive(id), self.locals[id] != nil else { return socket.abort() }
+    package func serve(_ id: StreamID, with end: any LocalEnd) {
+        guard !self.isEnded, self.session.isLive(id), self.locals[id] != nil else { return end.abandon() }
         self.markOpen(id)
-        self.connect(socket, to: id)
+        self.connect(end, to: id)
         self.session.sourceIsReady(id)
         self.planPump()
     }

@@ -51,7 +51,12 @@ package final class SessionDriver {
     var finishing: Deque<StreamSocket> = []
     var chargedBytes = 0
     var countedStreams = 0
+    var countedFlows = 0
     var countedReplay = 0
+    /// Payload of the datagrams queued since the last pump.
+    var unpumpedDatagramBytes = 0
+    /// From the peer's HELLO on the last link. Until a thawed session has a link, the peer is assumed to have all.
+    package private(set) var peerCapabilities = UInt64.max
     /// Dials in progress for the peer's streams. Updated by the code that starts them.
     package var dials = 0
     /// OPENs received in this loop iteration.
@@ -105,7 +110,7 @@ package final class SessionDriver {
         self.locals = [:]
         self.environment.budget.adjust(by: -self.chargedBytes)
         self.chargedBytes = 0
-        self.count(streams: 0, replay: 0)
+        self.count(streams: 0, flows: 0, replay: 0)
     }
 
     // MARK: Links
@@ -143,11 +148,13 @@ package final class SessionDriver {
     }
 
     /// Attaches a link; `unread` holds the bytes received after the handshake.
-    func attach(_ link: LinkHandler, peerReceived: UInt64, unread: ByteBuffer) throws(WireError) {
+    func attach(_ link: LinkHandler, peerReceived: UInt64, capabilities: UInt64, unread: ByteBuffer) throws(WireError) {
         guard !self.isEnded else {
             return self.decline(link, peerReceived: peerReceived, Close(.unknownSession, "the session has ended"))
         }
         self.detachLink()
+        self.peerCapabilities = capabilities
+        self.session.peerCarriesFlows(capabilities & HelloCapability.datagrams != 0)
         let replayedBefore = self.session.replayedBytes
         let resumesBefore = self.session.resumes
         try self.session.attach(peerReceived: peerReceived, now: self.environment.now)
@@ -181,7 +188,7 @@ package final class SessionDriver {
         self.resetStreams(sparing: reason.sparesStreams ? self.session.completeStreams() : [])
         self.environment.budget.adjust(by: -self.chargedBytes)
         self.chargedBytes = 0
-        self.count(streams: 0, replay: 0)
+        self.count(streams: 0, flows: 0, replay: 0)
         self.delegate?.session(self, ended: reason)
     }
 
@@ -191,8 +198,8 @@ package final class SessionDriver {
         for id in streams.keys.sorted() {
             guard let stream = streams[id] else { continue }
             if complete.contains(id), let socket = stream.socket, socket.outlive(budget: self.environment.budget) { continue }
-            self.environment.metrics.reset(.sessionEnded)
-            stream.socket?.abort()
+            self.countReset(.sessionEnded, of: stream)
+            stream.abort()
             stream.report?(.ended(.reset(.sessionEnded)))
         }
     }
@@ -230,7 +237,8 @@ package final class SessionDriver {
         self.planPump()
     }
 
-    package var streamCount: Int { self.locals.count }
+    /// Flows are not included: they never finish, so nothing should wait for them.
+    package var streamCount: Int { max(0, self.locals.count - self.session.flowCount) }
 
     /// Whether the peer has yet to receive the end of some stream, possibly one that is already closed here. Ending the session
     /// now would truncate it.
@@ -238,7 +246,7 @@ package final class SessionDriver {
 
     /// The number of streams for which `isCounted` returns true.
     package func streamCount(where isCounted: (_ destination: Destination, _ isOpenedHere: Bool) -> Bool) -> Int {
-        self.locals.values.count { isCounted($0.destination, $0.isOpenedHere) }
+        self.locals.values.count { !$0.isFlow && isCounted($0.destination, $0.isOpenedHere) }
     }
 
     package func snapshot() -> SessionSnapshot {
@@ -246,7 +254,7 @@ package final class SessionDriver {
         return SessionSnapshot(
             isAttached: self.session.isAttached, isSuspect: self.session.isSuspect(now: now),
             isPeerDraining: self.session.isPeerDraining, roundTrip: self.session.roundTrip,
-            streams: self.locals.count, replayBytes: self.session.replayBytes, heldBytes: self.session.heldBytes,
+            streams: self.streamCount, replayBytes: self.session.replayBytes, heldBytes: self.session.heldBytes,
             resumes: self.session.resumes, replayedBytes: self.session.replayedBytes,
             bytesReceived: self.session.received, bytesSent: self.session.sent)
     }
@@ -256,9 +264,10 @@ package final class SessionDriver {
         return self.locals.keys.sorted().compactMap { id in
             guard let stream = self.locals[id] else { return nil }
             return StreamSnapshot(
-                id: id, destination: stream.destination, source: stream.source, isOpenedHere: stream.isOpenedHere,
-                isOpen: stream.isOpen, age: now - stream.since, bytesFromLocal: stream.socket?.bytesRead ?? 0,
-                bytesToLocal: stream.socket?.bytesWritten ?? 0)
+                id: id, destination: stream.destination, transport: stream.open.transport, source: stream.source,
+                isOpenedHere: stream.isOpenedHere, isOpen: stream.isOpen, age: now - stream.since,
+                bytesFromLocal: stream.socket?.bytesRead ?? stream.flow?.bytesRead ?? 0,
+                bytesToLocal: stream.socket?.bytesWritten ?? stream.flow?.bytesWritten ?? 0)
         }
     }
 
@@ -266,14 +275,14 @@ package final class SessionDriver {
 
     /// Opens a stream for a local connection. `report` is called once, possibly before this returns; on failure the connection
     /// has been reset by then.
-    package func open(_ open: Open, for socket: StreamSocket, report: @escaping (OpenOutcome) -> Void) {
+    package func open(_ open: Open, for end: any LocalEnd, report: @escaping (OpenOutcome) -> Void) {
         do throws(Refusal) {
             let id = try self.request(open) { progress in
                 if case .ended(let outcome) = progress { report(outcome) }
             }
-            self.connect(socket, to: id)
+            self.connect(end, to: id)
         } catch {
-            socket.abort()
+            end.abandon()
             report(.refused(error))
         }
     }
@@ -282,16 +291,17 @@ package final class SessionDriver {
     /// returns. On `opened` it must call `adopt`, or the stream is cancelled.
     package func request(_ open: Open, report: @escaping (OpenProgress) -> Void) throws(Refusal) -> StreamID {
         let id: StreamID
+        let now = self.environment.now
         do throws(Refusal) {
             guard !self.isEnded else { throw Refusal(.unreachable, "the session has ended") }
             self.session.pressure = self.environment.budget.pressure
-            id = try self.session.open(open)
+            id = open.transport == .udp ? try self.session.openFlow(open, now: now) : try self.session.open(open)
         } catch {
             self.environment.metrics.refused(error.code)
             throw error
         }
-        self.environment.metrics.streamsOpenedLocally.increment()
-        let now = self.environment.now
+        let metrics = self.environment.metrics
+        (open.transport == .udp ? metrics.datagrams.flowsOpened : metrics.streamsOpenedLocally).increment()
         self.locals[id] = LocalStream(report: report, open: open, isOpenedHere: true, since: now)
         self.openings.append((id, now + Self.openTimeout))
         self.planPump()
@@ -299,22 +309,32 @@ package final class SessionDriver {
     }
 
     /// Attaches the local connection of a stream from `request`.
-    package func adopt(_ id: StreamID, _ socket: StreamSocket) {
-        guard self.locals[id] != nil else { return socket.abort() }
-        self.connect(socket, to: id)
+    package func adopt(_ id: StreamID, _ end: any LocalEnd) {
+        guard self.locals[id] != nil else { return end.abandon() }
+        self.connect(end, to: id)
         self.planPump()
     }
 
-    func connect(_ socket: StreamSocket, to id: StreamID) {
-        self.locals[id]?.socket = socket
-        if socket.isRelay { self.session.markRelay(id) }
-        socket.attach(to: self, as: id)
+    func connect(_ end: any LocalEnd, to id: StreamID) {
+        if let socket = end as? StreamSocket {
+            self.locals[id]?.socket = socket
+            if socket.isRelay { self.session.markRelay(id) }
+            socket.attach(to: self, as: id)
+        } else if let flow = end as? Flow {
+            flow.attach(to: self, as: id)
+            self.deliverEarly(id, to: flow)
+        }
+    }
+
+    /// RESET is how every flow ends, so it is counted for TCP only.
+    func countReset(_ code: ResetCode, of stream: LocalStream) {
+        if !stream.isFlow { self.environment.metrics.reset(code) }
     }
 
     /// Cancels a stream from `request`; its `report` is not called again.
     package func cancel(_ id: StreamID) {
-        guard self.locals.removeValue(forKey: id) != nil else { return }
-        self.environment.metrics.reset(.cancelled)
+        guard let stream = self.locals.removeValue(forKey: id) else { return }
+        self.countReset(.cancelled, of: stream)
         self.session.reset(id, .cancelled)
         self.planPump()
     }
@@ -327,16 +347,16 @@ package final class SessionDriver {
         _ code: ResetCode, where isAffected: (Destination, _ isPassedOn: Bool) -> Bool = { _, _ in true }
     ) {
         self.finishSockets()
-        let affected = self.locals.filter { isAffected($1.destination, $1.socket?.isRelay ?? !$1.isOpen) }
+        let affected = self.locals.filter { isAffected($1.destination, $1.isRelay ?? !$1.isOpen) }
         self.resetStreams(affected.keys.sorted(), code)
     }
 
     func resetStreams(_ ids: [StreamID], _ code: ResetCode) {
         for id in ids {
             guard let stream = self.locals.removeValue(forKey: id) else { continue }
-            self.environment.metrics.reset(code)
+            self.countReset(code, of: stream)
             self.session.reset(id, code)
-            stream.socket?.abort()
+            stream.abort()
             stream.report?(.ended(.reset(code)))
         }
         self.planPump()

@@ -14,6 +14,7 @@ package final class TransportEnvironment {
     let isHedging: Bool
     let sizing = ReadSizing()
     let dialer: TargetDialer
+    private var poller: DatagramPoller?
 
     package init(eventLoop: any EventLoop, budget: MemoryBudget, metrics: TransportMetrics, isHedging: Bool = true) {
         self.eventLoop = eventLoop
@@ -28,6 +29,14 @@ package final class TransportEnvironment {
     /// Connects to a target outside any session. `completion` is called once, possibly before this returns.
     package func dial(_ target: DialTarget, timeout: Duration, completion: @escaping (Result<StreamSocket, Refusal>) -> Void) {
         self.dialer.dial(target, timeout: timeout, completion: completion)?()
+    }
+
+    /// Created for the first UDP socket.
+    func datagramPoller() throws(IOError) -> DatagramPoller {
+        if let poller = self.poller { return poller }
+        let poller = try DatagramPoller(eventLoop: self.eventLoop)
+        self.poller = poller
+        return poller
     }
 
     /// The monotonic clock of the event loops.

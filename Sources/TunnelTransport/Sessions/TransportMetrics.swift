@@ -21,6 +21,7 @@ package final class TransportTotals: Sendable {
 /// The metrics of links, sessions and streams. Create once, after the metrics backend is bootstrapped.
 package final class TransportMetrics: Sendable {
     package let totals = TransportTotals()
+    let datagrams = DatagramMetrics()
     let bytesIn = Counter(label: "gotunnel_bytes_total", dimensions: [("direction", "in")])
     let bytesOut = Counter(label: "gotunnel_bytes_total", dimensions: [("direction", "out")])
     let streamsOpenedLocally = Counter(label: "gotunnel_streams_opened_total", dimensions: [("opener", "local")])

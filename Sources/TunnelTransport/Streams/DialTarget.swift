@@ -11,6 +11,8 @@ package struct DialTarget: Sendable, CustomStringConvertible {
     let loopback: SocketAddress?
     /// The header that the target expects on every connection.
     package var proxyProtocol: ProxyHeader.Version?
+    /// The address to connect from, which may be foreign. Needs CAP_NET_ADMIN.
+    package var source: SocketAddress?
     /// What is sent before the stream's data.
     private(set) var header: ByteBuffer?
 

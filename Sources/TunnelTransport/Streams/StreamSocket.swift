@@ -17,7 +17,7 @@ protocol StreamSocketOwner: AnyObject {
 ///
 /// It reads only on demand, forwards what arrives, and reports how many delivered bytes the kernel has accepted. Bound to the
 /// session's event loop.
-package final class StreamSocket: ChannelInboundHandler {
+package final class StreamSocket: ChannelInboundHandler, LocalEnd {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
@@ -53,6 +53,7 @@ package final class StreamSocket: ChannelInboundHandler {
 
     /// The local program has been sent something since it last sent anything itself.
     private(set) var owesAnswer = false
+    package var transport: TransportProtocol { .tcp }
     /// Held for as long as the connection is open.
     package var lease: AnyObject?
     private var onActive: ((StreamSocket) -> Void)?

@@ -91,7 +91,7 @@ final class TargetDialer {
         throw IOError(errnoCode: ECONNRESET, reason: "write")
     }
 
-    private static func refusal(_ error: any Error, _ target: DialTarget) -> Refusal {
+    static func refusal(_ error: any Error, _ target: DialTarget) -> Refusal {
         let failure = ConnectFailure(error, target)
         return Refusal(failure.code, "\(target): \(failure.reason)")
     }

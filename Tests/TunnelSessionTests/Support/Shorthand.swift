@@ -23,6 +23,7 @@ extension SessionEvent {
         case .opened(let id): "opened \(id)"
         case .refused(let id, let refusal): "refused \(id) \(refusal.code)"
         case .data(let id, let bytes): "data \(id) \(bytes.readableBytes)"
+        case .datagram(let id, let bytes): "datagram \(id) \(bytes.readableBytes)"
         case .finished(let id): "finished \(id)"
         case .reset(let id, let code): "reset \(id) \(code)"
         case .control(.goAway(let message)): message.isCalledOff ? "come back" : "go away"
@@ -32,16 +33,16 @@ extension SessionEvent {
     }
 }
 
-/// A short description of a frame: its type, its stream and, for DATA, its length.
+/// A short description of a frame: its type, its stream and, for DATA and DATAGRAM, its length.
 func label(_ frame: ByteBuffer) -> String {
     let header = FrameHeader(packed: frame.getInteger(at: frame.readerIndex, as: UInt64.self) ?? 0)
     let names: [FrameType: String] = [
         .open: "OPEN", .accepted: "ACCEPTED", .opened: "OPENED", .refused: "REFUSED", .data: "DATA", .credit: "CREDIT",
         .fin: "FIN", .reset: "RESET", .register: "REGISTER", .goAway: "GOAWAY", .resumeWindow: "RESUME_WINDOW", .ack: "ACK",
-        .ping: "PING", .pong: "PONG", .quickAck: "QUICK_ACK",
+        .ping: "PING", .pong: "PONG", .quickAck: "QUICK_ACK", .datagram: "DATAGRAM",
     ]
     let name = names[header.type] ?? "\(header.type.rawValue)"
-    if header.type == .data { return "\(name) \(header.stream) \(header.length)" }
+    if header.type == .data || header.type == .datagram { return "\(name) \(header.stream) \(header.length)" }
     return header.stream == 0 ? name : "\(name) \(header.stream)"
 }
 

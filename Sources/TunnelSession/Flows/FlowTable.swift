@@ -1,0 +1,68 @@
+import Support
+import TunnelWire
+
+/// Why a session ended a flow by itself. Each raw value is a metric label value.
+package enum FlowEnd: String, Sendable, CaseIterable {
+    case idle
+    /// It made room for new flows.
+    case evicted
+    /// The session resumed with a process that has no flows.
+    case unsupported
+}
+
+/// Decides which of a session's flows end. UDP has no close, so they end when they are idle, or to make room.
+struct FlowTable: Sendable {
+    private struct Entry: Sendable {
+        let host: Substring
+        let isOwn: Bool
+        var idleTimeout: Duration
+        var lastUsed: Instant
+    }
+
+    private static let sweepInterval = Duration.seconds(1)
+
+    private var entries: [StreamID: Entry] = [:]
+    /// When to call `expired` next; nil while there are no flows.
+    private(set) var nextSweep: Instant?
+
+    var count: Int { self.entries.count }
+    var ids: [StreamID] { self.entries.keys.sorted() }
+
+    /// - Parameter source: `host:port` of the program that sent the first datagram.
+    mutating func add(_ id: StreamID, source: String, isOwn: Bool, idleTimeout: Duration, now: Instant) {
+        let host = source[..<(source.utf8.lastIndex(of: UInt8(ascii: ":")) ?? source.endIndex)]
+        self.entries[id] = Entry(host: host, isOwn: isOwn, idleTimeout: idleTimeout, lastUsed: now)
+        if self.nextSweep == nil { self.nextSweep = now + Self.sweepInterval }
+    }
+
+    mutating func remove(_ id: StreamID) {
+        self.entries[id] = nil
+        if self.entries.isEmpty { self = FlowTable() }
+    }
+
+    mutating func used(_ id: StreamID, now: Instant) { self.entries[id]?.lastUsed = now }
+
+    mutating func setIdleTimeout(_ timeout: Duration, of id: StreamID) { self.entries[id]?.idleTimeout = timeout }
+
+    /// The flows that have carried nothing for their idle timeout.
+    mutating func expired(now: Instant) -> [StreamID] {
+        guard let due = self.nextSweep, due <= now else { return [] }
+        self.nextSweep = now + Self.sweepInterval
+        return self.entries.filter { now - $1.lastUsed >= $1.idleTimeout }.keys.sorted()
+    }
+
+    /// The flows that make room for new ones: a sixteenth at a time, which spreads the cost of sorting.
+    ///
+    /// They are taken from the end that opened more, and there from the hosts that have most, least recently used first. A flood
+    /// of new flows thus displaces its own.
+    func victims() -> [StreamID] {
+        let isOwn = self.entries.values.count(where: \.isOwn) * 2 > self.count
+        let newestFirst = self.entries.filter { $1.isOwn == isOwn }.sorted { ($0.value.lastUsed, $0.key) > ($1.value.lastUsed, $1.key) }
+        var held: [Substring: Int] = [:]
+        let ranked = newestFirst.enumerated().map { age, flow in
+            held[flow.value.host, default: 0] += 1
+            return (rank: held[flow.value.host, default: 0], age: age, id: flow.key)
+        }
+        return ranked.sorted(by: >).prefix(max(1, self.count / 16)).map(\.id)
+    }
+}
