@@ -50,6 +50,7 @@ let package = Package(
         fuzzTarget("ControlMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("ClusterMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("SessionFuzz", checks: "SessionChecks"),
+        fuzzTarget("FlowFuzz", checks: "SessionChecks"),
         fuzzTarget("HandoffFuzz", checks: "SessionChecks"),
         fuzzTarget("ConfigFuzz", checks: "SettingsChecks"),
     ])

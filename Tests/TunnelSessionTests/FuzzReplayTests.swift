@@ -20,10 +20,24 @@ import Testing
         }
     }
 
+    @Test func flowSeedsAndRandomScripts() throws {
+        let seeds = try Self.inputs("corpus", of: "FlowFuzz")
+        #expect(seeds.count >= 5)
+        for file in try seeds + Self.inputs("crashes", of: "FlowFuzz") {
+            #expect(FlowCheck.run(Array(try Data(contentsOf: file))) == nil, "\(file.lastPathComponent)")
+        }
+        var random = SeededGenerator(seed: 1)
+        for script in 0..<500 {
+            // Most scripts forge no frame, because one would end them early.
+            let bytes = (0..<400).map { _ in UInt8(truncatingIfNeeded: random.next()) }.filter { script < 50 || $0 & 15 != 15 }
+            #expect(FlowCheck.run(bytes) == nil, "script \(script)")
+        }
+    }
+
     /// The files of a directory in a stable order; empty if it does not exist.
-    private static func inputs(_ folder: String) throws -> [URL] {
+    private static func inputs(_ folder: String, of target: String = "SessionFuzz") throws -> [URL] {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../Fuzz").standardized
-        let directory = root.appendingPathComponent(folder).appendingPathComponent("SessionFuzz")
+        let directory = root.appendingPathComponent(folder).appendingPathComponent(target)
         guard FileManager.default.fileExists(atPath: directory.path) else { return [] }
         return try FileManager.default.contentsOfDirectory(at: directory, includingPropertiesForKeys: nil)
             .sorted { $0.lastPathComponent < $1.lastPathComponent }

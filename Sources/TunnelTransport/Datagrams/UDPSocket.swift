@@ -41,10 +41,9 @@ final class UDPSocket {
 
     /// - Parameter isTransparent: the address may be foreign, and other transparent sockets may share it.
     func bind(to address: SocketAddress, isTransparent: Bool) throws(IOError) {
-        if isTransparent {
-            try self.set(SOL_IP, IP_TRANSPARENT)
-            try self.set(SOL_SOCKET, SO_REUSEADDR)
-        }
+        if isTransparent { try self.set(SOL_IP, IP_TRANSPARENT) }
+        // Not with port 0, or the kernel could give two sockets the same port.
+        if isTransparent, address.port != 0 { try self.set(SOL_SOCKET, SO_REUSEADDR) }
         try checked(address.withSockAddr { Glibc.bind(self.descriptor, $0, socklen_t($1)) }, "bind")
     }
 

@@ -24,7 +24,7 @@ final class OpenerBed: @unchecked Sendable {
     let budget: MemoryBudget
     private let listener: StreamListener
     let opener: StreamOpener
-    private let environment: UncheckedBox<TransportEnvironment>
+    let environment: UncheckedBox<TransportEnvironment>
     private let gate: Gate
 
     /// Local connections to be opened within one event loop tick. Loop-bound.
