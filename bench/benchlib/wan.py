@@ -5,7 +5,7 @@ import statistics
 import time
 from functools import partial
 
-from tunnelkit.network import LOOPBACK, free_ports, make_certificate
+from tunnelkit.network import LOOPBACK, make_certificate
 from tunnelkit.plan import Forward
 from tunnelkit.processes import wait_until
 
@@ -43,7 +43,8 @@ def _start_web_server(site: Site, port: int, within: tuple[str, ...]) -> None:
 def _start_sides(site: Site, round_trip_ms: int, loss_percent: float) -> dict[str, Curl]:
     queue_bytes = cable.QUEUE_BYTES * round_trip_ms // cable.ROUND_TRIP_MS
     ends = cable.lay(site, loss_percent, queue_bytes, round_trip_ms)
-    web, server, forward = free_ports(3)
+    # The namespaces are new, so every port is free.
+    web, server, forward = 6443, 17000, 16443
     _start_web_server(site, web, ends.far)
     start_tunnel(site, f"{cable.FAR}:{server}", [Forward("web", web, forward)], server_within=ends.far, client_within=ends.near)
     (front,), _ = haproxy.start_pair(site, [web], ends)
