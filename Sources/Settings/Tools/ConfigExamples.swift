@@ -41,7 +41,8 @@ package enum ConfigExamples {
           # clients: {"k8s-*": {services: [apiserver], exposures: [kubelet, ssh], ports: ["20000-20999"]}}
 
           # Where mapped ports listen. Avoid the NodePort range (30000-32767) and ephemeral ports.
-          exposures: {bind: "127.0.0.1", ports: ["20000-20999"]}
+          # allow_bind lists other addresses that an exposure may ask for.
+          exposures: {bind: "127.0.0.1", allow_bind: [], ports: ["20000-20999"]}
 
           admin: {addr: "127.0.0.1:17080"}     # besides the Unix socket: /healthz, /readyz, /metrics, /v1/status
           # tls: {certificate: /etc/gotunnel/server.crt, key: /etc/gotunnel/server.key, client_ca: /etc/gotunnel/ca.crt}
@@ -72,6 +73,8 @@ package enum ConfigExamples {
             # "port:" in the kubelet's own configuration must be the same: it is what kube-apiserver dials.
             - {name: kubelet, target: "127.0.0.1:20101", remote_port: 20101}
             - {name: ssh, target: "127.0.0.1:22", remote_port: 20022}
+            # - {name: app, target: "unix:/run/app/http.sock", remote_port: 20080, bind: "0.0.0.0", proxy_protocol: v2}
+            # - {name: rtp, target: "127.0.0.1:3000-3009", remote_port: "20500-20509", protocol: udp}
           health_check_interval: 10s           # an exposure whose target is down is withdrawn until it is back
 
           # server_pins: []                    # SHA-256 of the servers' certificates: no other server is trusted
