@@ -1,5 +1,6 @@
 import Settings
 import TunnelTransport
+import TunnelWire
 
 extension DialTarget {
     package init(_ address: TargetAddress, proxyProtocol: ProxyProtocolVersion?) {
@@ -8,5 +9,14 @@ extension DialTarget {
         case .unix(let path): self.init(unixPath: path)
         }
         self.proxyProtocol = proxyProtocol.map { $0 == .v1 ? .v1 : .v2 }
+    }
+}
+
+extension PortProtocol {
+    /// Why a target of this protocol cannot serve the stream; nil if it can.
+    package func refusal(of open: Open) -> Refusal? {
+        guard (self == .udp) != (open.transport == .udp) else { return nil }
+        let remedy = if case .service = open.destination { ": give the forward the same protocol" } else { "" }
+        return Refusal(.unknownDestination, "\(open.destination.text) has protocol \(self), not \(open.transport)\(remedy)")
     }
 }

@@ -8,8 +8,10 @@ import Glibc
 
 /// Checks that the configured addresses can be bound, without listening on them.
 package enum ListenCheck {
-    /// A TCP address to listen on, and the key of the configuration that names it.
+    /// An address to listen on, and the key of the configuration that names it. It is TCP, unless the key is `udpForwards`.
     package typealias Listener = (key: String, address: HostPort)
+
+    fileprivate static let udpForwards = "client.forwards (UDP)"
 
     /// Tells the next program where the running one listens: addresses, and the keys that a socket unit overrides.
     static let variable = "GOTUNNEL_LISTENERS"
@@ -45,7 +47,8 @@ package enum ListenCheck {
         guard let address = try? SocketAddress.makeAddressResolvingHost(listener.address.host.description, port: port) else {
             throw StartupError("\(problem): the name cannot be resolved; fix it, or use an IP address", .configuration)
         }
-        let descriptor = socket(address.protocol.rawValue, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        let type = listener.key == self.udpForwards ? SOCK_DGRAM : SOCK_STREAM
+        let descriptor = socket(address.protocol.rawValue, CInt(type.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var code = errno
         if descriptor >= 0 {
             defer { close(descriptor) }
@@ -68,7 +71,9 @@ extension ServerSettings {
 
 extension ClientSettings {
     package var listeners: [ListenCheck.Listener] {
-        let forwards: [ListenCheck.Listener] = self.forwards.flatMap(\.listen).map { ("client.forwards", $0) }
+        let forwards: [ListenCheck.Listener] = self.forwards.flatMap { forward in
+            forward.listen.map { (forward.portProtocol == .udp ? ListenCheck.udpForwards : "client.forwards", $0) }
+        }
         return forwards + (self.admin.address.map { [("client.admin.addr", $0)] } ?? [])
     }
 }

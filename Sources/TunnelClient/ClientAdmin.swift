@@ -102,7 +102,9 @@ struct ClientAdmin: AdminSource {
     private static func forwards(of worker: ClientWorker) -> [ForwardStatus] {
         worker.forwards.entries.map { entry in
             let reason = entry.problem ?? worker.links.problem(with: entry.service)
-            return ForwardStatus(listen: "\(entry.listen)", service: entry.service, healthy: reason == nil, reason: reason)
+            return ForwardStatus(
+                listen: "\(entry.listen.address)", service: entry.service, healthy: reason == nil, reason: reason,
+                isUDP: entry.listen.isUDP)
         }
     }
 }

@@ -10,6 +10,7 @@ package enum TransportProtocol: String, Sendable {
 extension Open {
     private enum Tag: UInt8 {
         case datagrams = 1
+        case dialled = 4
     }
 
     var encodedOptions: ByteBuffer {
@@ -19,6 +20,7 @@ extension Open {
             options.writeImmutableBuffer(value)
         }
         if self.transport == .udp { write(.datagrams) }
+        if let dialled { write(.dialled, ByteBuffer(string: WireText.clean(dialled))) }
         return options
     }
 
@@ -27,6 +29,7 @@ extension Open {
         while let tag = buffer.readInteger(as: UInt8.self), let value = buffer.readLengthPrefixedSlice(as: UInt8.self) {
             switch Tag(rawValue: tag) {
             case .datagrams where value.readableBytes == 0: self.transport = .udp
+            case .dialled: self.dialled = WireText.clean(value.readableBytesView)
             default: break
             }
         }

@@ -44,8 +44,10 @@ package struct Open: WirePayload, Equatable {
     package var destination: Destination
     /// True if another server relayed this. It is then served here or refused, never relayed again.
     package var isRelayed: Bool
-    /// The address of the program that connected, for logs.
+    /// The address of the program that connected, for logs and the PROXY header.
     package var source: String
+    /// The address that it connected to, for the PROXY header.
+    package var dialled: String?
     /// For a relayed stream to an address: the client that the first server routed it to, since two clients may claim the same
     /// address.
     package var client: String?

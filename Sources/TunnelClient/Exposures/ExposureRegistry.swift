@@ -135,6 +135,7 @@ final class ExposureRegistry: Sendable {
         guard let entry = self.state.withLock({ $0.entries[exposure] }) else {
             throw Refusal(.unknownDestination, "client \(client) has no exposure \(exposure)")
         }
+        if let refusal = entry.settings.portProtocol.refusal(of: open) { throw refusal }
         guard entry.health.isHealthy else {
             throw Refusal(.unhealthy, "exposure \(exposure): \(entry.health.reason ?? "its target is down")")
         }
@@ -142,7 +143,7 @@ final class ExposureRegistry: Sendable {
         if !entry.problems.isEmpty, server().flatMap({ entry.problems[$0] }) == Self.outdatedServer {
             throw Refusal(.notHere, "exposure \(exposure): \(Self.outdatedServer)")
         }
-        return entry.target.forStream(from: open.source, to: entry.port)
+        return entry.target.forStream(open)
     }
 
     // MARK: Health checks

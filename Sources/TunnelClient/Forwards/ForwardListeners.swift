@@ -6,13 +6,22 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// The client's forwards: listeners whose connections become streams to a service. Bound to its event loop.
+/// The client's forwards: listeners whose connections or flows become streams to a service. Bound to its event loop.
 final class ForwardListeners {
+    /// A TCP and a UDP forward may have the same address.
+    struct Key: Hashable, CustomStringConvertible {
+        let address: HostPort
+        let isUDP: Bool
+
+        /// `127.0.0.1:53` or `127.0.0.1:53/udp`. Part of the handoff format.
+        var description: String { self.isUDP ? "\(self.address)/udp" : "\(self.address)" }
+    }
+
     struct Entry {
-        let listen: HostPort
+        let listen: Key
         let service: String
         fileprivate(set) var problem: String?
-        fileprivate var listener: StreamListener?
+        fileprivate var listener: LocalListener?
     }
 
     private let environment: TransportEnvironment
@@ -20,7 +29,7 @@ final class ForwardListeners {
     private let refusals: RefusalLog
     private let client: String
     private let opener: StreamOpener
-    private var table: [HostPort: Entry] = [:]
+    private var table: [Key: Entry] = [:]
     private var isClosed = false
     /// Listening sockets of the previous process.
     private let inherited: InheritedSockets?
@@ -47,9 +56,11 @@ final class ForwardListeners {
     /// Makes the listeners match `forwards`. Completes with one line per failure.
     func apply(_ forwards: [ForwardSettings]) -> EventLoopFuture<[String]> {
         let wanted = Dictionary(
-            forwards.flatMap { forward in forward.listen.map { ($0, forward.service) } }, uniquingKeysWith: { first, _ in first })
+            forwards.flatMap { forward in
+                forward.listen.map { (Key(address: $0, isUDP: forward.portProtocol == .udp), forward.service) }
+            }, uniquingKeysWith: { first, _ in first })
         for entry in self.entries where wanted[entry.listen] != entry.service {
-            if let listener = entry.listener { _ = listener.close() }
+            entry.listener?.close()
             self.table[entry.listen] = nil
         }
         let loop = self.environment.eventLoop
@@ -62,7 +73,7 @@ final class ForwardListeners {
     func close() {
         self.isClosed = true
         for entry in self.entries {
-            if let listener = entry.listener { _ = listener.close() }
+            entry.listener?.close()
         }
         self.table = [:]
     }
@@ -76,56 +87,55 @@ final class ForwardListeners {
         return listeners
     }
 
-    private func bind(_ address: HostPort, service: String) -> EventLoopFuture<String?> {
+    private func bind(_ key: Key, service: String) -> EventLoopFuture<String?> {
         let loop = self.environment.eventLoop
-        self.table[address] = Entry(listen: address, service: service)
+        self.table[key] = Entry(listen: key, service: service)
         let done = loop.makePromise(of: String?.self)
-        let lookup = NameResolver.ofTargets.resolve(host: address.host.description, port: address.port, on: loop)
+        let lookup = NameResolver.ofTargets.resolve(host: key.address.host.description, port: key.address.port, on: loop)
         lookup.assumeIsolated().whenComplete {
             // A reload may have changed the forward during the lookup.
-            guard !self.isClosed, self.table[address]?.service == service else { return done.succeed(nil) }
+            guard !self.isClosed, self.table[key]?.service == service else { return done.succeed(nil) }
             guard let resolved = try? $0.get().first else {
-                return done.succeed(self.failed(address, "the name cannot be resolved", "correct it"))
+                return done.succeed(self.failed(key, "the name cannot be resolved", "correct it"))
             }
-            self.listen(on: resolved, address, service: service, done)
+            self.listen(on: resolved, key, service: service, done)
         }
         return done.futureResult
     }
 
-    private func listen(on resolved: SocketAddress, _ address: HostPort, service: String, _ done: EventLoopPromise<String?>) {
-        let inherited = self.inherited?.take(.forward("\(address)"))?.descriptor
-        let listening = StreamListener.bind(resolved, inherited: inherited, environment: self.environment) {
-            [weak self] socket, source in
-            guard let self else { return socket.abandon() }
-            self.accepted(socket, Open(destination: .service(service), source: source))
-        }
-        listening.assumeIsolated().whenComplete { result in
+    private func listen(on resolved: SocketAddress, _ key: Key, service: String, _ done: EventLoopPromise<String?>) {
+        let inherited = self.inherited?.take(.forward("\(key)"))?.descriptor
+        LocalListener.bind(resolved, isUDP: key.isUDP, inherited: inherited, environment: self.environment) {
+            [weak self] end, source in
+            guard let self else { return end.abandon() }
+            self.accepted(end, Open(destination: .service(service), source: source))
+        } completion: { result in
             switch result {
             case .success(let listener):
-                guard !self.isClosed, self.table[address]?.service == service else {
-                    _ = listener.close()
+                guard !self.isClosed, self.table[key]?.service == service else {
+                    listener.close()
                     return done.succeed(nil)
                 }
-                self.table[address]?.listener = listener
-                self.logger.info("forward is listening", metadata: ["listen": "\(address)", "service": "\(service)"])
+                self.table[key]?.listener = listener
+                self.logger.info("forward is listening", metadata: ["listen": "\(key)", "service": "\(service)"])
                 done.succeed(nil)
             case .failure(let error):
                 let failure = ListenFailure(error)
-                done.succeed(self.failed(address, failure.reason, failure.hint))
+                done.succeed(self.failed(key, failure.reason, failure.hint))
             }
         }
     }
 
-    private func failed(_ address: HostPort, _ reason: String, _ hint: String) -> String {
-        self.table[address]?.problem = reason
-        return "client.forwards: cannot listen on \(address): \(reason); \(hint)"
+    private func failed(_ key: Key, _ reason: String, _ hint: String) -> String {
+        self.table[key]?.problem = reason
+        return "client.forwards: cannot listen on \(key): \(reason); \(hint)"
     }
 
     // MARK: Connections
 
-    /// Opens a stream for a connection that was forwarded, intercepted or inherited.
-    func accepted(_ socket: StreamSocket, _ open: Open) {
-        self.opener.open(open, for: socket) { refusal in
+    /// Opens a stream for a connection or flow that was forwarded, intercepted or inherited.
+    func accepted(_ end: any LocalEnd, _ open: Open) {
+        self.opener.open(open, for: end) { refusal in
             self.refusals.note(refusal, destination: open.destination, source: open.source, client: self.client)
         }
     }

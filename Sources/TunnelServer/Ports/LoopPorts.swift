@@ -14,7 +14,7 @@ import Glibc
 final class LoopPorts {
     private enum State {
         case binding
-        case bound(StreamListener)
+        case bound(LocalListener)
         /// Retried with backoff.
         case failed(String)
     }
@@ -42,7 +42,7 @@ final class LoopPorts {
     private var isClosed = false
     /// An attempt to bind a holder's port has succeeded or failed.
     var onBindResult: (PortHolder) -> Void = { _ in }
-    var onAccept: (PortHolder, StreamSocket, _ source: String) -> Void = { _, socket, _ in socket.abandon() }
+    var onAccept: (PortHolder, any LocalEnd, _ source: String) -> Void = { _, end, _ in end.abandon() }
 
     init(
         rules: Live<ServerRules>, directory: ClusterDirectory, inherited: InheritedSockets?, environment: TransportEnvironment,
@@ -136,7 +136,7 @@ final class LoopPorts {
         guard let old = self.table.removeValue(forKey: port), case .bound(let listener) = old.state else {
             return self.environment.eventLoop.makeSucceededVoidFuture()
         }
-        return listener.close()
+        return listener.close() ?? self.environment.eventLoop.makeSucceededVoidFuture()
     }
 
     // MARK: Binding
@@ -160,10 +160,11 @@ final class LoopPorts {
             return self.failed(port, wanted, "\(address) is not a valid listen address")
         }
         let inherited = self.inherited?.take(.port(port))?.descriptor
-        StreamListener.bind(place, inherited: inherited, environment: self.environment) { [weak self] socket, source in
-            guard let self else { return socket.abandon() }
-            self.onAccept(wanted.holder, socket, source)
-        }.assumeIsolated().whenComplete { result in
+        LocalListener.bind(place, isUDP: port.isUDP, inherited: inherited, environment: self.environment) {
+            [weak self] end, source in
+            guard let self else { return end.abandon() }
+            self.onAccept(wanted.holder, end, source)
+        } completion: { result in
             switch result {
             case .success(let listener): self.bound(port, wanted, listener)
             case .failure(let error):
@@ -172,10 +173,10 @@ final class LoopPorts {
         }
     }
 
-    private func bound(_ port: ListenPort, _ wanted: PortListener, _ listener: StreamListener) {
+    private func bound(_ port: ListenPort, _ wanted: PortListener, _ listener: LocalListener) {
         // The port may have changed its holder, or lost it, during the bind.
         guard let current = self.table[port], current.wanted == wanted, case .binding = current.state else {
-            _ = listener.close()
+            listener.close()
             return
         }
         self.table[port]?.state = .bound(listener)
@@ -194,7 +195,8 @@ final class LoopPorts {
         // The first failure is not logged: another event loop may be about to release the port.
         if attempt == 1 {
             self.logger.warning(
-                "mapped port cannot be bound", metadata: self.metadata(port, wanted.holder).merging(["reason": "\(reason)"]) { $1 })
+                "mapped port cannot be bound",
+                metadata: self.metadata(port, wanted.holder).merging(["reason": "\(reason)"]) { $1 })
         }
         let wait = min(Int64(100) << min(attempt, 8), 15_000)
         self.retries[port] = self.environment.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(wait)) { [weak self] in

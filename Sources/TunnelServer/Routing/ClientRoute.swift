@@ -32,7 +32,7 @@ final class ClientRoute {
 
     /// - Parameter onOpened: told which server relays the stream; nil: none does.
     func open(
-        _ destination: Destination, for socket: StreamSocket, source: String, onRefusal: @escaping (Refusal) -> Void,
+        _ destination: Destination, for socket: any LocalEnd, source: String, onRefusal: @escaping (Refusal) -> Void,
         onOpened: ((ServerName?) -> Void)? = nil
     ) {
         self.lastUsed = self.environment.now

@@ -105,6 +105,7 @@ final class StreamDispatcher {
         guard let target = targets.first else {
             return self.relay(request, to: request.fallback[...], after: failure ?? removed())
         }
+        if let refusal = target.portProtocol.refusal(of: request.open) { return self.refuse(request, refusal) }
         guard self.mayAttempt(request) else { return }
         let (services, rules) = (self.services, self.rules.current)
         guard let lease = services.connections.lease(target.address, for: request.asker, limit: rules.streamsPerTarget) else {
@@ -112,7 +113,7 @@ final class StreamDispatcher {
                 "\(request.asker) has used up its share of the connections to \(target.address) (server.limits.streams_per_target)"
             return self.dial(targets.dropFirst(), of: service, request, after: Refusal(.busy, reason))
         }
-        request.driver.dial(target.dialled.forStream(from: request.open.source), timeout: rules.dialTimeout, for: request.id) { result in
+        request.driver.dial(target.dialled.forStream(request.open), timeout: rules.dialTimeout, for: request.id) { result in
             switch result {
             case .success(let socket) where services.offers(service):
                 services.record(.dial(failure: nil), of: target.address, service: service)

@@ -37,6 +37,8 @@ struct HealthProbe: Sendable {
             return "no answer within \(health.timeout.inSeconds) s"
         } catch ChannelError.eof, HTTPParserError.invalidEOFState, NIOSSLError.uncleanShutdown {
             return "it closed the connection"
+        } catch NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("CERTIFICATE_VERIFY_FAILED") {
+            return "its certificate is not trusted; health.insecure: true skips that check"
         } catch {
             return ConnectFailure(error, target).reason
         }

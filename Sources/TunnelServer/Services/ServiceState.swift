@@ -6,6 +6,7 @@ import TunnelTransport
 struct ServiceState: Sendable {
     struct Target: Sendable {
         let address: TargetAddress
+        let portProtocol: PortProtocol
         let dialled: DialTarget
         fileprivate var tracker: HealthTracker
         /// Its last check took longer than `slowAfter`, or the present one does.
@@ -26,7 +27,7 @@ struct ServiceState: Sendable {
         self.settings = settings
         self.targets = settings.targets.map {
             Target(
-                address: $0, dialled: DialTarget($0, proxyProtocol: settings.proxyProtocol),
+                address: $0, portProtocol: settings.portProtocol, dialled: DialTarget($0, proxyProtocol: settings.proxyProtocol),
                 tracker: HealthTracker(unhealthyAfter: settings.health.unhealthyAfter))
         }
     }

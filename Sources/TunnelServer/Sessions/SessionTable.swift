@@ -198,8 +198,8 @@ final class SessionTable: LinkHost {
     /// The paths to a client whose home is this loop, wherever it is linked.
     func route(to client: String) -> ClientRoute { self.routes.route(to: client, session: self.session(named: client)?.driver) }
 
-    /// Opens a stream for a connection to a mapped port.
-    func open(_ holder: PortHolder, for socket: StreamSocket, source: String) {
+    /// Opens a stream for a connection or a flow to a mapped port.
+    func open(_ holder: PortHolder, for socket: any LocalEnd, source: String) {
         let destination = Destination.exposure(client: holder.client, name: holder.exposure)
         let refused = { [refusals] in refusals.note($0, destination: destination, source: source, client: holder.client) }
         if let reason = self.session(named: holder.client)?.registration?.prohibition(of: holder.exposure) {

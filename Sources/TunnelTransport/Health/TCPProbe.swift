@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import Support
@@ -5,11 +6,17 @@ import TunnelWire
 
 /// A health check that only opens a connection.
 package enum TCPProbe {
+    private static let retryInterval = Duration.milliseconds(100)
+
     /// Nil if the target accepts a connection within `timeout`, otherwise the printable reason.
     package static func check(_ target: DialTarget, timeout: Duration, group: any EventLoopGroup) async -> String? {
         do {
             try await self.connect(to: target, timeout: timeout, on: group.next()).get().close(promise: nil)
             return nil
+        } catch let error as IOError where error.errnoCode == EAGAIN && timeout > Self.retryInterval {
+            // The listen queue of a Unix socket is full. With TCP, the kernel would keep trying until the timeout.
+            try? await Task.sleep(for: Self.retryInterval)
+            return await self.check(target, timeout: Task.isCancelled ? .zero : timeout - Self.retryInterval, group: group)
         } catch {
             return ConnectFailure(error, target).reason
         }
@@ -17,9 +24,12 @@ package enum TCPProbe {
 
     /// Connects, and sends the PROXY header if the target expects one: it would log a connection without it as an error.
     /// The header has the connection's own addresses, because some servers reject one without any.
-    package static func connect(to target: DialTarget, timeout: Duration, on eventLoop: any EventLoop) -> EventLoopFuture<any Channel> {
+    package static func connect(
+        to target: DialTarget, timeout: Duration, on eventLoop: any EventLoop
+    ) -> EventLoopFuture<any Channel> {
         let bootstrap = ClientBootstrap(group: eventLoop).connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
-        let connected = target.loopback.map(bootstrap.connect(to:)) ?? bootstrap.reach(host: target.host, port: target.port, on: eventLoop)
+        let connected =
+            target.loopback.map(bootstrap.connect(to:)) ?? bootstrap.reach(host: target.host, port: target.port, on: eventLoop)
         guard let version = target.proxyProtocol else { return connected }
         return connected.flatMap { channel in
             let header = ProxyHeader(source: channel.localAddress, destination: channel.remoteAddress)

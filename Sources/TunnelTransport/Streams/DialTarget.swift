@@ -30,22 +30,19 @@ package struct DialTarget: Sendable, CustomStringConvertible {
 
     package var description: String { self.isUnix ? "unix:\(self.host)" : "\(self.host):\(self.port)" }
 
-    /// This target for one stream, with the caller in its PROXY header.
-    ///
-    /// An OPEN does not say which address the caller dialled, so the header's destination is the unspecified address.
-    /// - Parameters:
-    ///   - source: that of the OPEN. It comes from the peer, so only a valid address reaches the header.
-    ///   - port: the header's destination port; nil for the target's own.
-    package func forStream(from source: String, to port: Int? = nil) -> DialTarget {
+    /// This target for one stream, with the caller in its PROXY header. The OPEN comes from the peer, so only valid addresses
+    /// reach the header.
+    package func forStream(_ open: Open) -> DialTarget {
         guard let version = self.proxyProtocol else { return self }
-        let caller = Self.address(source)
-        let destination = try? SocketAddress(ipAddress: caller?.protocol == .inet6 ? "::" : "0.0.0.0", port: port ?? self.port)
+        let caller = Self.address(open.source)
+        // Version 0.1.0 does not pass on what the caller dialled.
+        let destination = open.dialled.flatMap(Self.address) ?? Self.address(caller?.protocol == .inet6 ? "[::]:0" : "0.0.0.0:0")
         var target = self
         target.header = ProxyHeader(source: caller, destination: destination).encoded(version)
         return target
     }
 
-    /// The reverse of `shortText`. A listener on `::` reports an IPv4 caller by a mapped address, which is unmapped here.
+    /// The reverse of `shortText`. A listener on `::` reports IPv4 addresses in mapped form, which is undone here.
     private static func address(_ text: String) -> SocketAddress? {
         guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()) else { return nil }
         let host = text[..<colon].filter { $0 != "[" && $0 != "]" }

@@ -154,6 +154,8 @@ package final class StreamSocket: ChannelInboundHandler, LocalEnd {
 
     var isConnected: Bool { self.context != nil }
 
+    var localAddress: SocketAddress? { self.context?.channel.localAddress }
+
     /// Whether the pending bytes are few enough to be written quickly.
     var hasSmallBacklog: Bool { self.unreported <= BufferPool.small }
 
@@ -198,7 +200,9 @@ package final class StreamSocket: ChannelInboundHandler, LocalEnd {
     /// Writes the delivered bytes and reports how many the kernel accepted.
     func flush() {
         self.isDirty = false
-        if self.hasHungUp, self.hasFailed || self.finishWhenDrained { self.owner.take()?.socketClosed(self.id, isClean: !self.hasFailed) }
+        if self.hasHungUp, self.hasFailed || self.finishWhenDrained {
+            self.owner.take()?.socketClosed(self.id, isClean: !self.hasFailed)
+        }
         guard let context = self.context else { return }
         guard !self.isBacklogged else { return context.flush() }
         guard self.unreported > 0 else { return self.finishIfDrained() }

@@ -9,7 +9,8 @@ enum Nginx {
     static let largeCount = 20 << 20
 
     /// Starts it on a port of 127.0.0.1 and waits until it listens. Over TLS it speaks HTTP/2 too.
-    static func start(port: Int, isTLS: Bool, in folder: TemporaryFolder) async throws -> ChildProcess {
+    /// - Parameter servers: more `server` blocks.
+    static func start(port: Int, isTLS: Bool, servers: String = "", in folder: TemporaryFolder) async throws -> ChildProcess {
         let nginx = try Programs.installed("nginx")
         if !folder.has("web") { try await prepare(folder) }
         let tls = """
@@ -29,6 +30,7 @@ enum Nginx {
               default_type text/plain;
               client_body_temp_path "\(folder["web/body"])"; proxy_temp_path "\(folder["web/proxy"])";
               fastcgi_temp_path "\(folder["web/fastcgi"])"; uwsgi_temp_path "\(folder["web/uwsgi"])"; scgi_temp_path "\(folder["web/scgi"])";
+              \(servers)
               server {
                 listen 127.0.0.1:\(port)\(isTLS ? " ssl http2" : "");
                 \(isTLS ? tls : "")
