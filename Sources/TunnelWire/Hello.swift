@@ -111,7 +111,7 @@ package struct Hello: WirePayload, Equatable {
     package var capabilities: UInt64 = 0
     /// 32 fresh random bytes.
     package var nonce: [UInt8]
-    /// Which token the proof will use; empty in an acceptor's HELLO and with certificates.
+    /// Which token the proof will use; empty with certificates. An acceptor sends the fingerprint of its certificate instead.
     package var tokenID: String
     /// The sender's program version, for display.
     package var software: String

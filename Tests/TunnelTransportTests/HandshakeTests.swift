@@ -74,7 +74,8 @@ extension Transport {
                 // The peer may be an impostor that goes away, so the client must not give up.
                 #expect(error.failure == .authentication && !error.isRefusal)
                 #expect(
-                    error.detail == "the server's certificate (sha256:\(bed.certificate.fingerprint)) is not among server_pins")
+                    error.detail.hasPrefix(
+                        "the server's certificate (sha256:\(bed.certificate.fingerprint)) is not among server_pins"))
                 #expect(relay.up.isEmpty)
                 // How far the relay's own TLS handshake got by then is a race.
                 #expect([.disconnected, .tls].contains(try await bed.soleFailure()))
@@ -87,9 +88,8 @@ extension Transport {
             try await TunnelBed.with { bed in
                 let relay = try await bed.relay(certificate: bed.foreignCertificate())
                 let error = try await bed.refusal(try bed.dialer(), port: relay.port)
-                #expect(error.failure == .authentication)
-                #expect(error.heard?.code == .authenticationFailed)
-                #expect(bed.observer.kinds == [.authentication])
+                #expect(error.failure == .tls && error.detail.hasPrefix("a front or proxy ends TLS") && !error.isRefusal)
+                #expect(try await bed.soleFailure() == .authentication)
                 #expect(bed.hostEvents.entries.isEmpty)
             }
         }

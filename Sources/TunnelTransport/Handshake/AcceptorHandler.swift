@@ -56,8 +56,9 @@ final class AcceptorHandler: ChannelInboundHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let event = event as? TLSUserEvent, case .handshakeCompleted(let agreed) = event {
             guard agreed == TLSContext.applicationProtocol else {
-                return self.fail(
-                    context, HandshakeError(.tls, "the dialer did not negotiate ALPN \(TLSContext.applicationProtocol)"))
+                let hint = "a front must pass on TCP, or WebSocket as plain HTTP, and not open TLS itself"
+                let reason = "the dialer did not negotiate ALPN \(TLSContext.applicationProtocol); \(hint)"
+                return self.fail(context, HandshakeError(.tls, reason))
             }
             self.begin(context)
         } else if event is HandshakeDeadline.Expired {

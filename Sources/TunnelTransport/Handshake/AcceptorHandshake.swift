@@ -60,7 +60,7 @@ struct AcceptorHandshake {
         self.certificate = certificate
         self.dialerCertificate = dialerCertificate
         self.address = address
-        self.hello = party.hello(method: .token, tokenID: "", nonce: nonce, resume: nil)
+        self.hello = party.hello(method: .token, tokenID: "\(certificate)", nonce: nonce, resume: nil)
     }
 
     /// The first frame.

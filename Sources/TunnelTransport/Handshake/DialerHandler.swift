@@ -44,6 +44,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
     private var completion: ((Result<DialedLink, HandshakeError>) -> Void)?
     private var failure: HandshakeError?
     private var isOver = false
+    private var hasFrame = false
     private var timer: Scheduled<Void>?
 
     init(setup: Setup, seen: SeenCertificate) {
@@ -71,10 +72,11 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             return context.fireUserInboundEventTriggered(event)
         }
         guard agreed == TLSContext.applicationProtocol, let fingerprint = self.seen.value.fingerprint else {
-            return self.fail(context, HandshakeError(.tls, "not a gotunnel server (ALPN mismatch): check the address and port"))
+            let reason = "not a gotunnel server (ALPN mismatch): check the address and port; \(HandshakeError.frontHint)"
+            return self.fail(context, HandshakeError(.tls, reason))
         }
         guard self.setup.pins.accept(fingerprint) else {
-            let reason = "the server's certificate (sha256:\(fingerprint)) is not among server_pins"
+            let reason = "the server's certificate (sha256:\(fingerprint)) is not among server_pins; \(HandshakeError.frontHint)"
             return self.fail(context, HandshakeError(.authentication, reason))
         }
         guard self.isServerVouchedFor else {
@@ -101,9 +103,11 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.decoder.feed(self.unwrapInboundIn(data))
         do {
             while !self.isOver, let frame = try self.decoder.next() {
+                self.hasFrame = true
                 switch try self.handshake?.receive(frame) {
                 case .done(let result): try self.finish(context, result)
                 case .meet(let peer):
+                    try HandshakeError.checkNoFront(before: peer, presented: self.seen.value.fingerprint)
                     if let closeFrame = self.setup.vet.value(peer) { throw HandshakeError.objection(closeFrame) }
                     if let proof = try self.handshake?.prove() {
                         context.writeAndFlush(self.wrapOutboundOut(proof), promise: nil)
@@ -113,6 +117,8 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             }
         } catch let error as HandshakeError {
             self.fail(context, self.explained(error))
+        } catch is WireError where !self.hasFrame {
+            self.fail(context, HandshakeError(.malformed, "the answer is not a gotunnel server's; \(HandshakeError.frontHint)"))
         } catch let error as WireError {
             self.fail(context, .malformed(error))
         } catch {
@@ -158,23 +164,26 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let refusal = self.seen.value.refusal {
-            self.fail(context, HandshakeError(.authentication, refusal.description))
+            self.fail(context, HandshakeError(.authentication, "\(refusal); \(HandshakeError.frontHint)"))
         } else if LinkError.refusesCertificate(error) {
             var refusal = HandshakeError(.authentication, HandshakeError.certificateRejected)
             refusal.isAlert = true
             self.fail(context, refusal)
         } else if self.handshake == nil {
-            self.fail(
-                context,
-                HandshakeError(.tls, "TLS handshake failed: \(LinkError.text(error)); check the server's address and port"))
+            let reason = "TLS handshake failed: \(LinkError.text(error)); check the server's address and port"
+            self.fail(context, HandshakeError(.tls, "\(reason); \(HandshakeError.frontHint)"))
         } else {
-            self.fail(
-                context, HandshakeError(.disconnected, "connection lost during the handshake: \(LinkError.text(error))"))
+            self.fail(context, self.disconnected("connection lost during the handshake: \(LinkError.text(error))"))
         }
     }
 
+    /// A server sends its HELLO right after the TLS handshake, so silence suggests that something else completed it.
+    private func disconnected(_ reason: String) -> HandshakeError {
+        HandshakeError(.disconnected, self.handshake == nil || self.hasFrame ? reason : "\(reason); \(HandshakeError.frontHint)")
+    }
+
     func channelInactive(context: ChannelHandlerContext) {
-        self.fail(context, HandshakeError(.disconnected, "the server closed the connection during the handshake"))
+        self.fail(context, self.disconnected("the server closed the connection during the handshake"))
         context.fireChannelInactive()
     }
 }

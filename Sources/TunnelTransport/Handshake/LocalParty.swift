@@ -87,7 +87,7 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
 
     init(_ failure: HandshakeFailure, _ detail: String, closeFrame: Close? = nil, heard: Close? = nil) {
         self.failure = failure
-        self.detail = PrintableText.clean(detail)
+        self.detail = PrintableText.clean(detail, limit: 300)
         self.closeFrame = closeFrame
         self.heard = heard
     }

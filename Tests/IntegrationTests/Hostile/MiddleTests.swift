@@ -15,7 +15,7 @@ extension Integration.HostileTests {
             try await TappingRelay.with(certificate: certificate, serverPort: site.port, client: "intruder-2") { relay, port in
                 try await site.withClient("intruder-2", port: port) { client in
                     try await site.expectFailures("authentication", atLeast: 1)
-                    try await eventually("the client to say why") { client.log.contains("authentication") ? true : nil }
+                    try await eventually("the client to say why") { client.log.contains("ends TLS") ? true : nil }
                     let names = try await site.clients()
                     #expect(names == [TunnelPair.clientName])
                 }

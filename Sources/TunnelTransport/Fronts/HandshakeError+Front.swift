@@ -1,0 +1,19 @@
+import Identity
+import TunnelWire
+
+/// A front that ends the link's TLS breaks authentication, because the proofs are bound to the server's certificate. It would
+/// otherwise look like a wrong token or a wrong port.
+extension HandshakeError {
+    private static let frontRemedy = "pass TCP through, or use a wss:// address"
+
+    /// For failures that such a front causes, but not only it.
+    static let frontHint = "if a front ends TLS there, \(frontRemedy)"
+
+    /// Throws if the server says that it presented another certificate than the one that arrived. Version 0.1.0 does not say.
+    /// The HELLO is not authenticated, so this only explains; the proofs decide.
+    static func checkNoFront(before server: Hello, presented: CertificateFingerprint?) throws(HandshakeError) {
+        guard let presented, !server.tokenID.isEmpty, server.tokenID != "\(presented)" else { return }
+        let reason = "a front or proxy ends TLS and re-encrypts it, so the certificate is not the server's: \(Self.frontRemedy)"
+        throw HandshakeError(.tls, reason, closeFrame: Close(.authenticationFailed, reason))
+    }
+}
