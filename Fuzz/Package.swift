@@ -49,6 +49,7 @@ let package = Package(
         fuzzTarget("HandshakeMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("ControlMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("ClusterMessagesFuzz", checks: "WireChecks"),
+        fuzzTarget("LinkPrefaceFuzz", checks: "WireChecks"),
         fuzzTarget("SessionFuzz", checks: "SessionChecks"),
         fuzzTarget("FlowFuzz", checks: "SessionChecks"),
         fuzzTarget("HandoffFuzz", checks: "SessionChecks"),

@@ -1,7 +1,9 @@
 import FoundationEssentials
 import Identity
 import NIOCore
+import Settings
 import Support
+import TLSProviders
 import TunnelTransport
 import TunnelWire
 
@@ -40,16 +42,18 @@ package struct EnrolmentClient: Sendable {
         _ request: LinkRequest, over link: RequestLink, to addresses: [PeerAddress], explain: (Hello?) -> String
     ) async throws(EnrolmentError) -> ByteBuffer {
         var (unanswered, unknown, unreachable): (String?, String?, [String]) = (nil, nil, [])
-        for address in addresses {
+        for address in addresses.compactMap({ HostPort.server($0.text) }) {
+            var link = link
+            link.front = address.front
             do {
-                return try await link.send(request, host: address.host, port: Int(address.port), timeout: Self.responseTimeout)
+                return try await link.send(request, host: "\(address.host)", port: address.port, timeout: Self.responseTimeout)
                     .body
             } catch {
                 switch (error.isAuthenticated, error.error.failure) {
                 case (true, .forbidden): throw EnrolmentError(.refused, error.description)
-                case (true, _): unanswered = "\(address.text): \(error); run the command again"
+                case (true, _): unanswered = "\(address): \(error); run the command again"
                 case (false, .authentication): unknown = unknown ?? explain(error.server)
-                case (false, _): unreachable.append("\(address.text): \(error)")
+                case (false, _): unreachable.append("\(address): \(error)")
                 }
             }
         }
@@ -87,9 +91,4 @@ extension LinkRequest {
         guard let key = try? body.readKey(), Token.isID(key.tokenID) else { return nil }
         return key
     }
-}
-
-extension PeerAddress {
-    /// `host:port`, with an IPv6 address in brackets.
-    package var text: String { self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)" }
 }

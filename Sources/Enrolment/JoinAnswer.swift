@@ -1,6 +1,6 @@
 import Settings
 
-/// What a machine learns when it joins. It travels as JSON; a reader ignores unknown keys. Addresses are `host:port`.
+/// What a machine learns when it joins. It travels as JSON; a reader ignores unknown keys. Addresses are `host:port` or `wss://` URLs.
 package struct JoinAnswer: Codable, Equatable, Sendable {
     /// What only a controller gets.
     package struct Controller: Codable, Equatable, Sendable {

@@ -2,6 +2,7 @@ import NIOCore
 
 /// Where a server is reached: a host (an IP address or a DNS name) and a port.
 package struct PeerAddress: Hashable, Sendable {
+    /// For a WebSocket front, its whole `wss://` URL. Version 0.1.0 passes that on between servers, and skips it as a client.
     package var host: String
     /// Never 0.
     package var port: UInt16
@@ -9,6 +10,12 @@ package struct PeerAddress: Hashable, Sendable {
     package init(host: String, port: UInt16) {
         self.host = host
         self.port = port
+    }
+
+    /// `host:port`, with an IPv6 address in brackets, or the URL.
+    package var text: String {
+        if self.host.contains("://") { return self.host }
+        return self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)"
     }
 
     package func write(into buffer: inout ByteBuffer) {

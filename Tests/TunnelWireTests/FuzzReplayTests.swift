@@ -3,13 +3,16 @@ import Testing
 
 /// Runs the fuzz targets' checks on their seed corpora and regression inputs.
 @Suite struct FuzzReplayTests {
-    @Test(arguments: ["FrameDecoderFuzz", "HandshakeMessagesFuzz", "ControlMessagesFuzz", "ClusterMessagesFuzz"])
+    @Test(arguments: [
+        "FrameDecoderFuzz", "HandshakeMessagesFuzz", "ControlMessagesFuzz", "ClusterMessagesFuzz", "LinkPrefaceFuzz",
+    ])
     func replay(target: String) throws {
         let check =
             switch target {
             case "FrameDecoderFuzz": FrameDecoderCheck.run
             case "HandshakeMessagesFuzz": MessageChecks.handshake
             case "ClusterMessagesFuzz": ClusterChecks.message
+            case "LinkPrefaceFuzz": LinkPrefaceCheck.run
             default: MessageChecks.control
             }
         let seeds = try Self.inputs("corpus", target)

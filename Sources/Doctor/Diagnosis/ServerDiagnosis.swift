@@ -43,7 +43,7 @@ struct ServerDiagnosis {
         // A name often has an address that is of no use here, such as IPv6 on an IPv4 network.
         let isServed = server.endpoints.contains { $0.outcome.identity != nil }
         return server.endpoints.map { endpoint in
-            let isName = endpoint.address != server.target.address
+            let isName = endpoint.address.host != server.target.address.host
             return Subject(
                 endpoint: endpoint, kind: server.target.kind,
                 label: "\(server.target.address)" + (isName ? " (\(endpoint.address.host))" : ""),

@@ -6,7 +6,7 @@ enum ServerTargets {
     /// The configured servers, and those that the running client has learned from them.
     static func of(client settings: ClientSettings, status: ClientStatus?) -> [ServerTarget] {
         // A name is followed by its address in parentheses.
-        let dialled = (status?.links ?? []).compactMap { HostPort(String($0.addr.prefix { $0 != " " })) }
+        let dialled = (status?.links ?? []).compactMap { HostPort.server(String($0.addr.prefix { $0 != " " })) }
         return Self.distinct([(settings.servers, .required), (dialled, .optional)])
     }
 

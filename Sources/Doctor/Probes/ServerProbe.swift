@@ -13,6 +13,8 @@ struct ServerProbe: Sendable {
     var link: RequestLink?
     var provider: TLSProviderName
     var timeout: Duration
+    /// Of the target that is being examined.
+    var front: LinkFront?
 
     /// More than one packet of a network with jumbo frames.
     private static let padding = 12_000
@@ -22,9 +24,17 @@ struct ServerProbe: Sendable {
             switch await Lookup.addresses(of: target.address, by: .ofServers, timeout: self.timeout) {
             case .failure(let failure): ServerFacts(target: target, lookupFailure: failure.description)
             case .success(let addresses):
-                ServerFacts(target: target, endpoints: await addresses.concurrentMap { await self.examine($0, as: target.kind) })
+                ServerFacts(
+                    target: target,
+                    endpoints: await addresses.concurrentMap { await self.aimed(at: target).examine($0, as: target.kind) })
             }
         }
+    }
+
+    private func aimed(at target: ServerTarget) -> ServerProbe {
+        var probe = self
+        probe.front = target.address.front
+        return probe
     }
 
     private func examine(_ address: HostPort, as kind: ServerTarget.Kind) async -> ServerFacts.Endpoint {
@@ -38,6 +48,7 @@ struct ServerProbe: Sendable {
     private func probe(_ address: HostPort, over link: RequestLink, packetSize: Int?) async -> ProbeOutcome {
         var link = link
         link.connectTimeout = self.timeout
+        link.front = self.front
         // The segment size excludes the IP and TCP headers. The server learns it from the SYN, so it limits both directions.
         let headers = if case .address(let ip) = address.host, ip.isIPv6 { 60 } else { 40 }
         link.maxSegment = packetSize.map { $0 - headers }
@@ -60,7 +71,9 @@ struct ServerProbe: Sendable {
         let outcome = loop.makePromise(of: ProbeOutcome.self)
         loop.submit {
             var server: Hello?
-            try self.anonymousDialer(on: loop).dial(host: "\(address.host)", port: address.port) { hello in
+            var dialer = try self.anonymousDialer(on: loop)
+            dialer.front = self.front
+            dialer.dial(host: "\(address.host)", port: address.port) { hello in
                 server = hello
                 return Close(.superseded, "only a probe")
             } completion: { result in

@@ -33,7 +33,7 @@ package struct ControllerAddresses: Sendable, Equatable {
         options = Options(advertise: advertise, peer: peer, listen: listen)
         var advertised: [HostPort] = []
         for text in advertise {
-            let address = try Self.reachable(text, option: "--advertise", port: Self.defaultPort)
+            let address = try Self.advertised(text)
             if !advertised.contains(address) { advertised.append(address) }
         }
         guard let first = advertised.first else {
@@ -43,9 +43,20 @@ package struct ControllerAddresses: Sendable, Equatable {
             throw SetupError(.usage, "--advertise takes at most \(Self.maximumAdvertised) addresses")
         }
         self.advertise = advertised
-        self.peer = try Self.reachable(peer ?? first.description, option: "--peer-address", port: first.port)
-        let usesIPv6 = (advertised + [self.peer]).contains { IPAddress($0.host.description)?.isIPv6 == true }
+        let direct = advertised.filter { $0.webSocketPath == nil }
+        // Controllers do not link through a WebSocket front, which often runs on the controller itself.
+        let fallback = direct.first?.description ?? "\(first.host)"
+        self.peer = try Self.reachable(peer ?? fallback, option: "--peer-address", port: direct.first?.port ?? Self.defaultPort)
+        let usesIPv6 = (direct + [self.peer]).contains { IPAddress($0.host.description)?.isIPv6 == true }
         self.listen = try Self.parse(listen ?? (usesIPv6 ? "::" : "0.0.0.0"), option: "--listen", port: self.peer.port)
+    }
+
+    private static func advertised(_ text: String) throws(SetupError) -> HostPort {
+        guard text.contains("://") else { return try reachable(text, option: "--advertise", port: defaultPort) }
+        guard let url = HostPort.server(text) else {
+            throw SetupError(.usage, "--advertise takes a URL only as wss://HOST[:PORT][/PATH], of at most 253 bytes")
+        }
+        return url
     }
 
     private static func reachable(_ text: String, option: String, port: Int) throws(SetupError) -> HostPort {

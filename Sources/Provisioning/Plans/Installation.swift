@@ -54,7 +54,7 @@ package struct Installation: Sendable {
 
     /// The servers in a worker's configuration.
     package var serverAddresses: [HostPort] {
-        editedSettings?.client?.servers ?? record?.addresses.compactMap { HostPort($0) } ?? []
+        editedSettings?.client?.servers ?? record?.addresses.compactMap { HostPort.server($0) } ?? []
     }
 
     var handWritten: SetupError {

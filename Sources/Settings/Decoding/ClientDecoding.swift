@@ -48,8 +48,8 @@ struct ClientDecoder {
 
     /// `server_addr` or `server_addrs`.
     private func servers() -> [HostPort] {
-        let one = section.found("server_addr", .address("203.0.113.11:17000", listKey: "server_addrs"))
-        let several = section.list("server_addrs", .address("203.0.113.11:17000"), most: Bounds.servers)
+        let one = section.found("server_addr", .serverAddress(listKey: "server_addrs"))
+        let several = section.list("server_addrs", .serverAddress(), most: Bounds.servers)
         switch (section.has("server_addr"), section.has("server_addrs")) {
         case (true, true):
             report.problem(

@@ -126,6 +126,7 @@ extension Section {
 enum SettingsKeys {
     private static let server: Set<String> = [
         "addr", "tokens", "tokens_file", "advertise", "clients", "cluster", "services", "egress", "drain_timeout",
+        "proxy_protocol_from",
     ]
     private static let client: Set<String> = [
         "server_addr", "server_addrs", "links", "forwards", "local_ports", "remote_port", "addresses", "routes",

@@ -31,9 +31,10 @@ struct ServerDecoder {
         let address = section.found("addr", .listenAddress("0.0.0.0:17000"))
         settings.address = address?.value ?? settings.address
         settings.log = section.logSettings()
-        let advertise = section.list("advertise", .address("203.0.113.11:17000"), most: Bounds.advertised) ?? []
+        let advertise = section.list("advertise", .serverAddress(), most: Bounds.advertised) ?? []
         report.duplicates(advertise, what: "the address", hint: "remove one of the two", same: ==)
         settings.advertise = advertise.map(\.value)
+        settings.proxyProtocolFrom = section.list("proxy_protocol_from", .cidr)?.map(\.value) ?? []
         settings.clients = section.section("clients").map(policies)
         settings.cluster = section.section("cluster").map { ClusterDecoder($0, context).decode(listening: settings.address) }
         settings.services = section.section("services").map(services) ?? []

@@ -15,6 +15,8 @@ package struct ServerSettings: Sendable, Equatable {
     package var log = LogSettings()
     /// What clients are told to dial, at most 8; empty: what they dialled.
     package var advertise: [HostPort] = []
+    /// The fronts that may report a link's source, in a PROXY header or in `X-Forwarded-For`.
+    package var proxyProtocolFrom: [CIDR] = []
     /// Nil: a self-signed certificate is made on first start.
     package var tls: ServerTLSSettings?
     package var tlsProvider = TLSProviderName.default

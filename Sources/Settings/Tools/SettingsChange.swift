@@ -66,6 +66,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.log.level, new.log.level, "server.log_level", .live)
         change.add(old.log.format, new.log.format, "server.log_format", .restart)
         change.add(old.advertise, new.advertise, "server.advertise", .live)
+        change.add(old.proxyProtocolFrom, new.proxyProtocolFrom, "server.proxy_protocol_from", .live)
         let files = { (tls: ServerTLSSettings?) in tls.map { [$0.certificate, $0.key, $0.clientCA] } }
         change.add(files(old.tls), files(new.tls), "server.tls", .restart)
         change.addRules(old.tls?.rules, new.tls?.rules, "server.tls")

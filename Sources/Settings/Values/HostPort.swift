@@ -41,6 +41,8 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
     package let host: Host
     /// 1 to 65535.
     package let port: Int
+    /// Set only in a server's address that is a `wss://` URL; the host and port are then the front's.
+    package internal(set) var webSocketPath: String?
 
     /// Nil for a port outside 1 to 65535.
     package init?(host: Host, port: Int) {
@@ -61,11 +63,8 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
         self = value
     }
 
-    /// `host:port`, with brackets around an IPv6 address; parsing gives it back.
-    package var description: String {
-        if case .address(let address) = host, address.isIPv6 { return "[\(address)]:\(port)" }
-        return "\(host):\(port)"
-    }
+    /// `host:port`, with brackets around an IPv6 address, or the URL; parsing gives it back.
+    package var description: String { webSocketPath.map { Self.webSocketScheme + authority + $0 } ?? authority }
 
     /// Whether binding both on one machine would fail: the same port on the same address, or on every address.
     package func collides(with other: HostPort) -> Bool {

@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import Settings
 import Support
+import TLSProviders
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -170,7 +171,8 @@ final class ServerConnection {
             }
             return owner.connection(self, meets: peer)
         }
-        self.dialer().dial(host: target.dialAddress.host, port: target.dialAddress.port, vet: vet) { result in
+        self.dialer().through(target.entry).dial(host: target.dialAddress.host, port: target.dialAddress.port, vet: vet) {
+            result in
             self.isDialing = false
             switch result {
             case .success(let dialed):
@@ -221,7 +223,7 @@ final class ServerConnection {
         let targets = [self.currentEndpoint] + moved + aliases.filter { $0 != self.currentEndpoint && !moved.contains($0) }
         let turn = self.failedResumes % targets.count
         let target = targets[turn]
-        self.dialer().dial(
+        self.dialer().through(target.entry).dial(
             host: target.dialAddress.host, port: target.dialAddress.port, ticket: ticket, received: driver.received,
             timeout: .nanoseconds(connectTimeout.wholeNanoseconds)
         ) { result in
@@ -256,7 +258,7 @@ final class ServerConnection {
     /// there. Retries until `deadline`, or until `isWanted` returns false.
     func announceEnd(until deadline: Instant, isWanted: @escaping () -> Bool) {
         guard let driver, let ticket, isWanted(), self.environment.now < deadline else { return }
-        self.dialer().dial(
+        self.dialer().through(self.currentEndpoint.entry).dial(
             host: self.currentEndpoint.dialAddress.host, port: self.currentEndpoint.dialAddress.port, ticket: ticket,
             received: driver.received,
             timeout: .nanoseconds(ResumePlan.connectTimeout(roundTrip: nil).wholeNanoseconds)

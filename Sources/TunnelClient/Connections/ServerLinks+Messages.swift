@@ -1,3 +1,4 @@
+import Daemon
 import Logging
 import NIOCore
 import Settings
@@ -154,12 +155,5 @@ extension ServerAnnouncement {
             servers: peers.servers.map { server in
                 Server(name: server.name, addresses: server.addresses.compactMap(HostPort.init))
             })
-    }
-}
-
-extension HostPort {
-    init?(_ address: PeerAddress) {
-        guard let host = Host(address.host) else { return nil }
-        self.init(host: host, port: Int(address.port))
     }
 }

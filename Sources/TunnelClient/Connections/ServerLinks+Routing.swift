@@ -1,3 +1,4 @@
+import Daemon
 import Logging
 import Settings
 import TunnelTransport

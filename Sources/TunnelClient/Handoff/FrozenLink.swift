@@ -58,7 +58,7 @@ struct FrozenLink: Codable, Sendable {
 
     /// Nil if the stored text is not a valid address.
     var endpoint: Endpoint? {
-        guard let entry = HostPort(self.entry) else { return nil }
+        guard let entry = HostPort.server(self.entry) else { return nil }
         guard let address else { return Endpoint(entry: entry) }
         return HostPort(address).map { Endpoint(entry: entry, address: $0) }
     }

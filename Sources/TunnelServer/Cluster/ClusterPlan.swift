@@ -134,7 +134,3 @@ extension ServerSettings {
         return (self.cluster?.peers ?? []).map(\.peerAddress).filter { !own.contains($0) }
     }
 }
-
-extension HostPort {
-    var peerAddress: PeerAddress { PeerAddress(host: self.host.description, port: UInt16(clamping: self.port)) }
-}

@@ -1,6 +1,7 @@
 import ClusterAPI
 import ClusterEmbedded
 import ClusterEtcd
+import Daemon
 import Logging
 import NIOCore
 import Settings

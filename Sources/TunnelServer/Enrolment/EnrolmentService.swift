@@ -1,3 +1,4 @@
+import Daemon
 import Enrolment
 import Foundation
 import Identity

@@ -95,7 +95,7 @@ package final class GotunnelServer: Service {
             path: path, configEnvironment: configEnvironment, credentials: credentials, shared: shared, loops: loops,
             links: links,
             egress: egress, cluster: self.cluster, announcer: self.announcer)
-        self.listener = LinkListener(links)
+        self.listener = LinkListener(links, settings: shared.settings)
         (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)
     }
 

@@ -14,9 +14,13 @@ final class LinkListener: Sendable {
     }
 
     private let links: LinkServer
+    private let settings: Live<ServerSettings>
     private let state = Mutex(State())
 
-    init(_ links: LinkServer) { self.links = links }
+    init(_ links: LinkServer, settings: Live<ServerSettings>) {
+        self.links = links
+        self.settings = settings
+    }
 
     var isListening: Bool { self.state.withLock { $0.channel != nil } }
 
@@ -28,13 +32,21 @@ final class LinkListener: Sendable {
         let resolved = try? await NameResolver.ofTargets.resolve(host: host, port: address.port, on: group.next()).get()
         let socket = inherited?.take(.link, at: resolved?.first)
         do {
-            let channel = try await self.links.bind(host: host, port: address.port, inherited: socket?.descriptor, group: group)
-                .get()
+            let channel = try await self.links.bind(
+                host: host, port: address.port, inherited: socket?.descriptor, group: group, isTrustedFront: self.isTrustedFront
+            )
+            .get()
             self.state.withLock { $0 = State(channel: channel, isActivated: socket?.isActivated ?? false) }
         } catch {
             let failure = ListenFailure(error)
             throw StartupError("server.addr: cannot listen on \(address): \(failure.reason); \(failure.hint)", .unavailable)
         }
+    }
+
+    private func isTrustedFront(_ address: SocketAddress) -> Bool {
+        let fronts = self.settings.current.proxyProtocolFrom
+        guard let ip = address.ipAddress.flatMap(IPAddress.init)?.unmapped else { return false }
+        return fronts.contains { $0.contains(ip) }
     }
 
     /// Stops accepting and returns the socket for the next process. New connections wait in its backlog.

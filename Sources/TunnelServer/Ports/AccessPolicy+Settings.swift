@@ -29,7 +29,8 @@ extension ServerSettings {
     /// and then cannot start while any is taken.
     func protectedPorts(localHosts: Set<Settings.Host>) -> [UInt16: String] {
         var ports = AccessPolicy.kubernetesPorts
-        let own = localHosts.union(([self.address] + self.advertise + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
+        let advertised = self.advertise.filter { $0.webSocketPath == nil }
+        let own = localHosts.union(([self.address] + advertised + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
         for service in self.services {
             for target in service.targets.compactMap(\.hostPort) where target.host.isLocal(among: own) {
                 ports[UInt16(clamping: target.port)] = "service \(service.name)"

@@ -11,6 +11,7 @@ enum LinkError {
         case ChannelError.eof, ChannelError.inputClosed: "connection closed by the other end"
         case ChannelError.alreadyClosed, ChannelError.ioOnClosedChannel: "the connection was closed"
         case let error as TLSError where error.kind == .record: "TLS error: \(PrintableText.clean(error.description, limit: 120))"
+        case let error as HandshakeError: error.description
         default: PrintableText.clean(String(describing: error), limit: 120)
         }
     }

@@ -4,9 +4,12 @@ import NIOPosix
 extension LinkServer {
     /// Listens on `host:port`. Accepted connections are spread over the loops until their ClientHello selects one.
     ///
-    /// - Parameter inherited: an already listening socket to use instead.
+    /// - Parameters:
+    ///   - inherited: an already listening socket to use instead.
+    ///   - isTrustedFront: whether a connection from this address may report the source of its link.
     package func bind(
-        host: String, port: Int, inherited: CInt? = nil, group: MultiThreadedEventLoopGroup
+        host: String, port: Int, inherited: CInt? = nil, group: MultiThreadedEventLoopGroup,
+        isTrustedFront: @escaping @Sendable (SocketAddress) -> Bool = { _ in false }
     ) -> EventLoopFuture<any Channel> {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -14,7 +17,9 @@ extension LinkServer {
             .linkChildOptions()
             .childChannelOption(.autoRead, value: false)
             .pausingWhenLowOnDescriptors(counting: self.metrics.acceptPauses) { channel in
-                try channel.pipeline.syncOperations.addHandlers(OriginHandler(), EntryHandler(server: self))
+                let origin = OriginHandler()
+                try channel.pipeline.syncOperations.addHandlers(
+                    PrefaceHandler(recordingIn: origin, isTrustedFront: isTrustedFront), origin, EntryHandler(server: self))
             }
         return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
     }

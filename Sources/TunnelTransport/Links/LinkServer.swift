@@ -155,6 +155,8 @@ package final class LinkServer: Sendable {
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    // A dialer waits after its ClientHello, so a WebSocket is between two frames and has no state to move.
+                    if origin.carrier == .webSocket { try WebSocketStream.add(to: channel.pipeline.syncOperations, as: .server) }
                     try channel.pipeline.syncOperations.addHandler(OriginHandler(origin))
                     try setUp(channel)
                 }

@@ -32,6 +32,8 @@ package struct RequestLink: Sendable {
     package var maxSegment: Int?
     /// For each of the TCP connection and the handshake.
     package var connectTimeout = Duration.seconds(5)
+    /// See ``LinkDialer/front``.
+    package var front: LinkFront?
     private let party: LocalParty
     private let credential: DialerCredential
     private let tls: TLSContext
@@ -88,6 +90,7 @@ package struct RequestLink: Sendable {
             connectTimeout: TimeAmount(self.connectTimeout), handshakeLimit: TimeAmount(self.connectTimeout), localAddress: nil,
             purpose: .request)
         dialer.maxSegment = self.maxSegment
+        dialer.front = self.front
         var server: Hello?
         func vet(_ hello: Hello) -> Close? {
             server = hello

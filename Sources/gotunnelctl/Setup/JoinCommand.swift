@@ -108,7 +108,7 @@ private struct Joining {
     private var summary: String { "join as the \(existing.role.machine) \(request.name)" }
 
     private func record(addresses: [String], kubernetes: Bool) -> SetupRecord {
-        let valid = addresses.compactMap { HostPort($0)?.description }
+        let valid = addresses.compactMap { HostPort.server($0)?.description }
         return SetupRecord(name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes)
     }
 

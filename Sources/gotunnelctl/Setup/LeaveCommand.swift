@@ -1,6 +1,7 @@
 import AdminClient
 import AdminModel
 import ArgumentParser
+import Daemon
 import Enrolment
 import Identity
 import KubernetesSetup
@@ -72,7 +73,7 @@ struct Leave: AsyncParsableCommand {
     /// A worker may leave because its servers are gone, so their absence does not stop it.
     private static func revoke(_ existing: Installation) async throws -> Outcome {
         guard let name = existing.record?.name, let token = try? Token(existing.secret ?? "") else { return .unchanged }
-        let addresses = existing.serverAddresses.map { PeerAddress(host: $0.host.description, port: UInt16($0.port)) }
+        let addresses = existing.serverAddresses.map(\.peerAddress)
         let client = EnrolmentClient(tls: try .dialer())
         do {
             try await client.leave(name: name, credential: token, addresses: addresses)

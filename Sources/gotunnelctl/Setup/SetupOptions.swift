@@ -57,10 +57,13 @@ struct AddressOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Where workers reach this controller; repeatable. The default port is 17000.", valueName: "host[:port]"))
+            "Where workers reach this controller, or the wss:// URL of its WebSocket front; repeatable. The default port is 17000.",
+            valueName: "host[:port]"))
     var advertise: [String] = []
 
-    @Option(help: ArgumentHelp("Where other controllers reach it; by default the first --advertise.", valueName: "host[:port]"))
+    @Option(
+        help: ArgumentHelp(
+            "Where other controllers reach it; by default the first --advertise, or its host.", valueName: "host[:port]"))
     var peerAddress: String?
 
     @Option(

@@ -10,10 +10,20 @@ struct LearnedServersDocument: Codable {
 
     struct Server: Codable {
         var name: String
+        /// Without URLs, for which version 0.1.0 would reject the file.
         var addresses: [String]
+        /// With URLs, if there are any.
+        var allAddresses: [String]?
+
+        init(_ server: ServerAnnouncement.Server) {
+            self.name = server.name
+            self.addresses = server.addresses.filter { $0.webSocketPath == nil }.map(\.description)
+            self.allAddresses = self.addresses.count < server.addresses.count ? server.addresses.map(\.description) : nil
+        }
 
         private enum CodingKeys: String, CodingKey {
             case name, addresses
+            case allAddresses = "all_addresses"
         }
     }
 
@@ -89,9 +99,7 @@ extension LearnedServersDocument.Announcer {
     init(_ learned: LearnedServers) {
         self.init(
             name: learned.announcer, instance: learned.instance, version: learned.announcement.version, heard: learned.heard,
-            servers: learned.announcement.servers.map {
-                LearnedServersDocument.Server(name: $0.name, addresses: $0.addresses.map(\.description))
-            })
+            servers: learned.announcement.servers.map(LearnedServersDocument.Server.init))
     }
 
     /// Nil if a field is invalid.
@@ -101,9 +109,10 @@ extension LearnedServersDocument.Announcer {
         else { return nil }
         var announced: [ServerAnnouncement.Server] = []
         for server in self.servers {
-            let addresses = server.addresses.compactMap { HostPort($0) }
+            let texts = server.allAddresses ?? server.addresses
+            let addresses = texts.compactMap { HostPort.server($0) }
             guard server.name.isEmpty || Names.processName(server.name) == server.name,
-                addresses.count == server.addresses.count
+                addresses.count == texts.count
             else { return nil }
             announced.append(ServerAnnouncement.Server(name: server.name, addresses: addresses))
         }
@@ -114,7 +123,7 @@ extension LearnedServersDocument.Announcer {
 
     /// An upper bound on its encoded size, including indentation.
     fileprivate var sizeBound: Int {
-        let texts = self.servers.flatMap { [$0.name] + $0.addresses } + [self.name, self.instance]
+        let texts = self.servers.flatMap { [$0.name] + $0.addresses + ($0.allAddresses ?? []) } + [self.name, self.instance]
         return texts.reduce(400) { $0 + $1.utf8.count + 100 }
     }
 }

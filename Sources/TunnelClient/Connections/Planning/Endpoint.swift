@@ -36,6 +36,7 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension HostPort {
-    /// Whether the host is a name, to be resolved before each attempt.
-    var isName: Bool { if case .name = self.host { true } else { false } }
+    /// Whether the host is a name, to be resolved before each attempt. That of a URL is left to the dial, because one IP address
+    /// of a front may lead to different servers by name and path.
+    var isName: Bool { if case .name = self.host { self.webSocketPath == nil } else { false } }
 }

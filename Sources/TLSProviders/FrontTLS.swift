@@ -1,0 +1,89 @@
+import FoundationEssentials
+import NIOCore
+import NIOSSL
+import NIOTLS
+import Settings
+import TLSAPI
+
+/// TLS with a WebSocket front. This is ordinary HTTPS, so it uses swift-nio-ssl with any `tls.provider`, and allows TLS 1.2.
+enum FrontTLS {
+    /// Loaded on first use, because parsing the system's CAs takes time and memory.
+    private static let context = try? Self.makeContext()
+
+    /// OpenSSL's variables, which swift-nio-ssl does not read.
+    private static var configuredRoots: String? {
+        ["SSL_CERT_FILE", "SSL_CERT_DIR"].compactMap { ProcessInfo.processInfo.environment[$0] }.first { !$0.isEmpty }
+    }
+
+    private static func makeContext() throws -> NIOSSLContext {
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        // swift-nio-ssl would also accept a certificate for the socket's remote address, which DNS or a proxy chooses.
+        configuration.certificateVerification = .noHostnameVerification
+        configuration.minimumTLSVersion = .tlsv12
+        configuration.applicationProtocols = ["http/1.1"]
+        // The link's TLS has had its shutdown by then, and a dead path must not keep the socket.
+        configuration.shutdownTimeout = .milliseconds(100)
+        if let path = Self.configuredRoots { configuration.trustRoots = .file(path) }
+        return try NIOSSLContext(configuration: configuration)
+    }
+
+    static func add(to pipeline: ChannelPipeline.SynchronousOperations, host: Host) throws {
+        guard let context = Self.context else {
+            throw TLSError(.setup, "cannot load the CAs for the front's certificate from \(Self.configuredRoots ?? "/etc/ssl")")
+        }
+        let tls = try NIOSSLClientHandler(context: context, serverHostname: host.dnsName)
+        try pipeline.addHandlers(tls, FrontCheck(host: host, tls: tls))
+    }
+}
+
+extension Host {
+    /// As SNI and certificates have it, without a final dot; nil for an IP address.
+    fileprivate var dnsName: String? {
+        if case .name(let name) = self { String(name.dropLast(name.hasSuffix(".") ? 1 : 0)) } else { nil }
+    }
+}
+
+/// Checks that the front's certificate is for the host, and words the errors of TLS for operators.
+private final class FrontCheck: ChannelInboundHandler {
+    typealias InboundIn = NIOAny
+
+    private let host: Host
+    private let tls: NIOSSLClientHandler
+
+    init(host: Host, tls: NIOSSLClientHandler) {
+        self.host = host
+        self.tls = tls
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .handshakeCompleted? = event as? TLSUserEvent,
+            self.tls.peerCertificate?._subjectAlternativeNames().contains(where: self.matches) != true
+        {
+            return context.fireErrorCaught(TLSError(.handshake, "the front's certificate is not for \(self.host)"))
+        }
+        context.fireUserInboundEventTriggered(event)
+    }
+
+    /// RFC 9525: a wildcard stands for the whole first label.
+    private func matches(_ name: _SubjectAlternativeName) -> Bool {
+        if case .address(let address) = self.host {
+            return name.nameType == .ipAddress && name.contents.elementsEqual(address.bytes)
+        }
+        guard name.nameType == .dnsName, let host = self.host.dnsName else { return false }
+        let wildcard = host.firstIndex(of: ".").map { "*\(host[$0...])" }
+        return [host, wildcard].contains(String(decoding: name.contents, as: UTF8.self).lowercased())
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        let reason: String
+        switch error {
+        // The link's own TLS detects truncation.
+        case NIOSSLError.uncleanShutdown, is NIOSSLCloseTimedOutError: return
+        case NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("CERTIFICATE_VERIFY_FAILED"):
+            reason = "the front's certificate has expired or is not from a CA of this system: add its CA, or set SSL_CERT_FILE"
+        case NIOSSLError.handshakeFailed: reason = "TLS handshake with the front failed: check that it serves HTTPS on this port"
+        default: return context.fireErrorCaught(error)
+        }
+        context.fireErrorCaught(TLSError(.handshake, reason))
+    }
+}
