@@ -136,6 +136,18 @@ def websocket(site: Site) -> None:
         expect_source(site, WORKER, name)
 
 
+def websocket_balancer(site: Site) -> None:
+    """After its restart the front knows only a server without the session, which has to forward the link."""
+    site.start_servers(example("websocket server"), count=2)
+    site.start_nginx(example("websocket"))
+    site.start_client(example("websocket client") + "  links: 1\n")
+    with site.traffic() as progress:
+        site.children.kill("nginx")
+        site.start_nginx(example("websocket").replace(SERVERS["c1"], SERVERS["c2"]))
+        progress()
+        expect_source(site, WORKER)
+
+
 def websocket_errors(site: Site) -> None:
     site.start_servers()
     site.start_nginx(example("websocket").replace("    location", "    location / { return 404; }\n    location"))
@@ -205,4 +217,4 @@ def front_that_ends_tls(site: Site) -> None:
 
 
 CHECKS = [balancer, sni_router, proxy_protocol, proxy_protocol_needs_a_listed_front, handshake_limit_follows_the_source,
-          websocket, websocket_errors, websocket_enrolment, front_that_ends_tls]
+          websocket, websocket_balancer, websocket_errors, websocket_enrolment, front_that_ends_tls]

@@ -201,7 +201,8 @@ def new_site(programs: Path) -> Iterator[Site]:
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="gotunnel-networks-")))
         site = Site(directory, programs, stack.enter_context(Children(directory)))
-        (directory / "hosts").write_text(f"{LOOPBACK} localhost\n{FRONT} {FRONT_NAME} other.example.org a.wild.example.org a.b.wild.example.org\n")
+        names = f"{FRONT_NAME} other.example.org a.wild.example.org a.b.wild.example.org"
+        (directory / "hosts").write_text(f"{LOOPBACK} localhost\n{FRONT} {names}\n")
         stack.enter_context(_replaced("/etc/hosts", directory / "hosts"))
         stack.enter_context(_replaced(SYSTEM_CAS, shutil.copy(site.certificate, directory / "system-cas.crt")))
         try:
