@@ -46,6 +46,7 @@ let package = Package(
         library("SessionChecks", ["Support", "TunnelSession", "TunnelWire", nio]),
         library("SettingsChecks", ["Settings"]),
         fuzzTarget("FrameDecoderFuzz", checks: "WireChecks"),
+        fuzzTarget("ClientHelloFuzz", checks: "WireChecks"),
         fuzzTarget("HandshakeMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("ControlMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("ClusterMessagesFuzz", checks: "WireChecks"),

@@ -31,6 +31,7 @@ extension Destination {
         case .service(let name): "service \(name)"
         case .exposure(let client, let name): "exposure \(client)/\(name)"
         case .address(let host, let port): "address \(host):\(port)"
+        case .link: "forwarded link"
         }
     }
 }

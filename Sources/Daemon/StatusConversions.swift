@@ -33,6 +33,7 @@ extension StreamRow {
             case .service(let name): name
             case .exposure(_, let name): name
             case .address(let host, let port): "\(host):\(port)"
+            case .link: stream.destination.text
             }
         self.init(
             id: stream.id, client: client, kind: opener == .client ? .forward : .exposure, target: name, source: stream.source,

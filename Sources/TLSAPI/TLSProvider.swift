@@ -43,6 +43,20 @@ package protocol TLSHandlerFactory: Sendable {
     /// Appends the handlers of one connection, among them one ``TLSHandler`` named ``TLSPipeline/handlerName``.
     /// - Parameters:
     ///   - serverName: a client's SNI.
+    ///   - extraProtocol: an ALPN name that a client offers after the application protocol.
     ///   - verifier: if the role needs one, nil rejects every chain.
-    func addHandlers(to pipeline: ChannelPipeline.SynchronousOperations, serverName: String?, verifier: TLSChainVerifier?) throws
+    func addHandlers(
+        to pipeline: ChannelPipeline.SynchronousOperations, serverName: String?, extraProtocol: String?,
+        verifier: TLSChainVerifier?
+    ) throws
+}
+
+extension TLSHandlerFactory {
+    package func addHandlers(
+        to pipeline: ChannelPipeline.SynchronousOperations, serverName: String?, verifier: TLSChainVerifier?
+    )
+        throws
+    {
+        try self.addHandlers(to: pipeline, serverName: serverName, extraProtocol: nil, verifier: verifier)
+    }
 }

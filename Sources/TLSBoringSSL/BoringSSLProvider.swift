@@ -19,7 +19,7 @@ package struct BoringSSLProvider: TLSProvider {
             .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
             .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
         ]
-        return Factory(context: try NIOSSLContext(configuration: configuration), role: role)
+        return Factory(context: try NIOSSLContext(configuration: configuration), configuration: configuration, role: role)
     }
 }
 
@@ -51,10 +51,21 @@ extension TLSConfiguration {
 
 private struct Factory: TLSHandlerFactory {
     let context: NIOSSLContext
+    let configuration: TLSConfiguration
     let role: TLSRole
 
-    func addHandlers(to pipeline: ChannelPipeline.SynchronousOperations, serverName: String?, verifier: TLSChainVerifier?) throws
-    {
+    /// swift-nio-ssl sets ALPN on contexts only. A client's is cheap: its keys are parsed already, and it has no CAs.
+    private func context(offering extraProtocol: String?) throws -> NIOSSLContext {
+        guard let extraProtocol else { return self.context }
+        var configuration = self.configuration
+        configuration.applicationProtocols.append(extraProtocol)
+        return try NIOSSLContext(configuration: configuration)
+    }
+
+    func addHandlers(
+        to pipeline: ChannelPipeline.SynchronousOperations, serverName: String?, extraProtocol: String?,
+        verifier: TLSChainVerifier?
+    ) throws {
         let callback: NIOSSLCustomVerificationCallback = { chain, result in
             guard let verifier, let encodings = try? chain.map({ try $0.toDERBytes() }) else { return result.succeed(.failed) }
             let verdict = result.futureResult.eventLoop.makePromise(of: Bool.self)
@@ -64,7 +75,9 @@ private struct Factory: TLSHandlerFactory {
         let handler: NIOSSLHandler =
             switch self.role {
             case .client:
-                try NIOSSLClientHandler(context: self.context, serverHostname: serverName, customVerificationCallback: callback)
+                try NIOSSLClientHandler(
+                    context: self.context(offering: extraProtocol), serverHostname: serverName,
+                    customVerificationCallback: callback)
             case .server(_, .optional): NIOSSLServerHandler(context: self.context, customVerificationCallback: callback)
             case .server: NIOSSLServerHandler(context: self.context)
             }

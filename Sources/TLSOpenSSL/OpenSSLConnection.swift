@@ -42,6 +42,13 @@ final class OpenSSLConnection {
 
     deinit { SSL_free(self.ssl) }
 
+    /// Adds a name to a client's ALPN list. Call before the handshake.
+    func offer(_ name: String) throws(TLSError) {
+        let list = (self.context.applicationProtocol ?? []) + [UInt8(name.utf8.count)] + name.utf8
+        // Unlike the other functions, this one returns 0 for success.
+        try ErrorQueue.require(SSL_set_alpn_protos(self.ssl, list, UInt32(list.count)) == 0, to: "set ALPN")
+    }
+
     func receive(_ ciphertext: ByteBuffer) {
         if self.failure == nil, !self.hasReceivedCloseNotify { self.bio.receive(ciphertext) }
     }

@@ -6,7 +6,7 @@ final class OpenSSLContext: @unchecked Sendable {
     let pointer: OpaquePointer
     let isServer: Bool
     /// In the wire format of ALPN: preceded by its length.
-    private let applicationProtocol: [UInt8]?
+    let applicationProtocol: [UInt8]?
 
     /// The library's own cleanup at exit would free its state while event loops still use it.
     private static let initializationFailure: TLSError? = {

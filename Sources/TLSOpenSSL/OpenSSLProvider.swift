@@ -17,9 +17,12 @@ package struct OpenSSLProvider: TLSProvider {
 private struct Factory: TLSHandlerFactory {
     let context: OpenSSLContext
 
-    func addHandlers(to pipeline: ChannelPipeline.SynchronousOperations, serverName: String?, verifier: TLSChainVerifier?) throws
-    {
+    func addHandlers(
+        to pipeline: ChannelPipeline.SynchronousOperations, serverName: String?, extraProtocol: String?,
+        verifier: TLSChainVerifier?
+    ) throws {
         let connection = try OpenSSLConnection(context: self.context, serverName: serverName)
+        if let extraProtocol { try connection.offer(extraProtocol) }
         try pipeline.addHandler(OpenSSLHandler(connection, verifier: verifier), name: TLSPipeline.handlerName)
     }
 }

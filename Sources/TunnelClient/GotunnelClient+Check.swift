@@ -23,7 +23,7 @@ extension GotunnelClient {
         _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment
     ) throws -> (link: RequestLink, expiries: [CertificateExpiry]) {
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
-        return (proof.requestLink(name: settings.name), proof.expiries)
+        return (proof.requestLink(settings), proof.expiries)
     }
 
     /// `checkStart` without writing anything.

@@ -13,6 +13,7 @@ final class ServerLoop {
     let routes: ClientRoutes
     let ports: LoopPorts
     let egress: EgressService
+    let dispatcher: StreamDispatcher
     private let index: Int
     private let shared: SharedState
 
@@ -65,6 +66,7 @@ final class ServerLoop {
             rules: rules, table: shared.routing, sessions: tables, metrics: shared.egressMetrics, environment: environment,
             logger: logger)
         self.environment = environment
+        self.dispatcher = dispatcher
         self.index = index
         self.shared = shared
         LoopLag.watch(environment)
@@ -86,6 +88,8 @@ final class ServerLoop {
                 case .service: !isOpenedHere
                 case .exposure: isOpenedHere
                 case .address: isOpenedHere && includingEgress
+                // A drain does not wait for it: its session resumes through another server.
+                case .link: false
                 }
             }
         }

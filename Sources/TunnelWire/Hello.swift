@@ -90,6 +90,10 @@ package enum HelloCapability {
     package static let requestLink: UInt64 = 8
     /// The sender understands flows: OPEN's option for them, and DATAGRAM.
     package static let datagrams: UInt64 = 16
+    /// The sender reads a ``LinkHint``, forwards links to its peers and accepts theirs.
+    package static let forwarding: UInt64 = 64
+    /// Set by an acceptor: another server forwards this link.
+    package static let forwarded: UInt64 = 128
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.
@@ -186,6 +190,13 @@ package struct Hello: WirePayload, Equatable {
     package var isControlLink: Bool { self.role == .server && self.capabilities & HelloCapability.controlLink != 0 }
 
     package var isRequestLink: Bool { self.capabilities & HelloCapability.requestLink != 0 }
+
+    package var supportsForwarding: Bool { self.capabilities & HelloCapability.forwarding != 0 }
+
+    /// Whether the sender is a server that has peers to forward a link to.
+    package var forwardsLinks: Bool { self.supportsForwarding && !self.cluster.isEmpty }
+
+    package var isForwarded: Bool { self.capabilities & HelloCapability.forwarded != 0 }
 
     package var supportsEnrolment: Bool { self.capabilities & HelloCapability.enrolment != 0 }
 

@@ -8,6 +8,8 @@ package enum Destination: Hashable, Sendable {
     case exposure(client: String, name: String)
     /// A host and port that a client's routes cover; these travel only towards clients.
     case address(host: String, port: UInt16)
+    /// The link port of a peer, for a client's link that is forwarded to it.
+    case link
 
     package var isAddress: Bool { if case .address = self { true } else { false } }
 
@@ -24,6 +26,7 @@ package enum Destination: Hashable, Sendable {
             buffer.writeInteger(UInt8(3))
             buffer.writeWireName(host)
             buffer.writeInteger(port)
+        case .link: buffer.writeInteger(UInt8(4))
         }
     }
 
@@ -32,6 +35,7 @@ package enum Destination: Hashable, Sendable {
         case 1: self = .service(try buffer.readWireName("service"))
         case 2: self = .exposure(client: try buffer.readWireName("client"), name: try buffer.readWireName("exposure"))
         case 3: self = .address(host: try buffer.readWireHost("host"), port: try buffer.readWire(UInt16.self, "port"))
+        case 4: self = .link
         case let kind: throw WireError(.malformed, "unknown kind of destination \(kind)")
         }
     }

@@ -90,7 +90,7 @@ struct PlanScript {
         roundTrip: Duration? = nil
     ) {
         self.plan.review(
-            endpoint, isUsable: usable, lacksService: lacking, isIdle: idle, isActive: active, roundTrip: roundTrip,
+            endpoint, isUsable: usable, isDegraded: lacking, isIdle: idle, isActive: active, roundTrip: roundTrip,
             now: self.now, using: &self.rng)
     }
 

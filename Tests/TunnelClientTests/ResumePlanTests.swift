@@ -40,30 +40,47 @@ import TunnelSession
 @Suite struct ResumePlanTests {
     private var rng = SeededGenerator(seed: 7)
     private var plan = ResumePlan()
+    private var paths: ResumePlan.Paths
+    private let other: Endpoint
+    /// The kind of each target that `fail` has dialled.
+    private var dialled: [ResumePlan.Target.Kind] = []
+
+    init() throws {
+        self.paths = ResumePlan.Paths(own: Endpoint(entry: try literal(1)))
+        self.other = Endpoint(entry: try literal(2))
+    }
+
+    /// Dials the next target, which fails.
+    @discardableResult
+    private mutating func fail(_ failure: ResumePlan.Failure) -> ResumePlan.Step {
+        let kind = self.plan.target(among: self.paths).kind
+        self.dialled.append(kind)
+        return self.plan.failed(failure, at: kind, among: self.paths, using: &self.rng)
+    }
 
     @Test mutating func refusedTwiceTwoHundredMillisecondsApartEndsTheSession() {
-        #expect(self.plan.failed(.connectionRefused, using: &self.rng) == .resume(after: .milliseconds(200)))
-        #expect(self.plan.failed(.connectionRefused, using: &self.rng) == .abandon)
+        #expect(self.fail(.connectionRefused) == .resume(after: .milliseconds(200)))
+        #expect(self.fail(.connectionRefused) == .abandon)
     }
 
     @Test mutating func refusalsMustFollowEachOther() {
-        _ = self.plan.failed(.connectionRefused, using: &self.rng)
-        _ = self.plan.failed(.other, using: &self.rng)
-        #expect(self.plan.failed(.connectionRefused, using: &self.rng) == .resume(after: .milliseconds(200)))
+        self.fail(.connectionRefused)
+        self.fail(.other)
+        #expect(self.fail(.connectionRefused) == .resume(after: .milliseconds(200)))
     }
 
     @Test mutating func aLinkInBetweenMakesARefusalTheFirstAgain() {
-        _ = self.plan.failed(.connectionRefused, using: &self.rng)
+        self.fail(.connectionRefused)
         self.plan.connected(now: .beginning)
-        #expect(self.plan.failed(.connectionRefused, using: &self.rng) == .resume(after: .milliseconds(200)))
+        #expect(self.fail(.connectionRefused) == .resume(after: .milliseconds(200)))
     }
 
     @Test mutating func anotherInstanceIsAskedForANewSessionBesideTheOld() {
-        #expect(self.plan.failed(.otherInstance, using: &self.rng) == .replace)
+        #expect(self.fail(.otherInstance) == .replace)
     }
 
     @Test mutating func aSessionThatTheRightInstanceDoesNotKnowIsOver() {
-        #expect(self.plan.failed(.unknownSession, using: &self.rng) == .abandon)
+        #expect(self.fail(.unknownSession) == .abandon)
     }
 
     /// A server or a middlebox that drops every link must not keep the client busy with handshakes.
@@ -85,7 +102,7 @@ import TunnelSession
 
     @Test mutating func whatMayPassIsTriedAgainAtMostAQuarterOfASecondLater() {
         for _ in 0..<40 {
-            guard case .resume(let wait) = self.plan.failed(.other, using: &self.rng) else { return #expect(Bool(false)) }
+            guard case .resume(let wait) = self.fail(.other) else { return #expect(Bool(false)) }
             #expect(wait >= .milliseconds(50) && wait <= .milliseconds(250))
         }
     }
@@ -95,7 +112,7 @@ import TunnelSession
         for _ in 0..<200 {
             var (now, starts) = (Duration.zero, [Duration.zero])
             while now < .seconds(5) {
-                guard case .resume(let wait) = self.plan.failed(.other, using: &self.rng) else { return #expect(Bool(false)) }
+                guard case .resume(let wait) = self.fail(.other) else { return #expect(Bool(false)) }
                 now += ResumePlan.connectTimeout(roundTrip: .milliseconds(20)) + wait
                 starts.append(now)
             }
@@ -110,4 +127,94 @@ import TunnelSession
         #expect(ResumePlan.connectTimeout(roundTrip: .milliseconds(600)) == .milliseconds(2_400))
     }
 
+    // MARK: Other paths
+
+    @Test mutating func aBalancerThatRefusesDoesNotEndTheSession() {
+        self.paths.isShared = true
+        for _ in 0..<20 { #expect(self.fail(.connectionRefused).isRetry) }
+    }
+
+    @Test mutating func aServerThatCannotForwardDoesNotEndTheSessionButTwoFailuresAreReported() {
+        #expect(self.fail(.otherServer).isRetry)
+        #expect(!self.plan.isFailing)
+        #expect(self.fail(.otherServer).isRetry)
+        #expect(self.plan.isFailing)
+        self.plan.connected(now: .beginning)
+        #expect(!self.plan.isFailing)
+    }
+
+    @Test mutating func afterTwoRefusalsOneDetourDecides() {
+        self.paths.detours = [self.other]
+        let steps = [self.fail(.connectionRefused), self.fail(.connectionRefused), self.fail(.otherServer)]
+        #expect(steps == [.resume(after: .milliseconds(200)), .resume(after: .zero), .abandon])
+        #expect(self.dialled == [.own, .own, .detour])
+    }
+
+    @Test mutating func aDetourThatIsBeingDialledIsAwaitedForTwoMoreRefusals() {
+        self.paths.expectsDetour = true
+        let retries = (0..<4).map { _ in self.fail(.connectionRefused).isRetry }
+        #expect(retries == [true, true, true, false])
+    }
+
+    @Test(arguments: [true, false])
+    mutating func thePathsTakeTurnsStartingWithADetourAfterSilence(isPathDown: Bool) {
+        self.paths.detours = [self.other]
+        _ = self.plan.lost(now: .beginning, isPathDown: isPathDown)
+        for _ in 0..<3 { #expect(self.fail(.other).isRetry) }
+        #expect(self.dialled == (isPathDown ? [.detour, .own, .detour] : [.own, .detour, .own]))
+    }
+
+    @Test mutating func anotherLinkAtTheSameAddressIsNoDetour() {
+        self.paths.detours = [self.paths.own.asking(for: "server-2")]
+        _ = self.plan.lost(now: .beginning, isPathDown: true)
+        #expect(self.plan.target(among: self.paths).kind == .own)
+    }
+
+    @Test mutating func anAliasSaysNothingAboutTheSession() {
+        self.paths.aliases = [self.other]
+        #expect(self.fail(.other).isRetry)
+        #expect(self.fail(.unknownSession).isRetry)
+        #expect(self.dialled == [.own, .alias])
+    }
+
+    @Test mutating func aNameThatHasMovedIsTriedBeforeItsOldAddressIsBelieved() {
+        self.paths.moved = [self.other]
+        #expect(self.fail(.unknownSession).isRetry)
+        #expect(self.fail(.otherInstance) == .replace)
+        #expect(self.dialled == [.own, .moved])
+    }
+}
+
+extension ResumePlan.Step {
+    fileprivate var isRetry: Bool { if case .resume = self { true } else { false } }
+}
+
+@Suite struct DirectPathPlanTests {
+    private var rng = SeededGenerator(seed: 7)
+    private var plan = DirectPathPlan()
+
+    private mutating func delay(isAtMost seconds: Int) -> Bool {
+        (Duration.seconds(seconds) / 2...Duration.seconds(seconds)).contains(self.plan.delay(using: &self.rng))
+    }
+
+    @Test mutating func aPathThatStaysCutIsTriedEveryTwoSeconds() {
+        for _ in 0..<100 { self.plan.attemptFailed(wasAnswered: false) }
+        let isSoon = self.delay(isAtMost: 2)
+        #expect(isSoon)
+    }
+
+    @Test mutating func anAddressThatAlwaysLeadsElsewhereIsTriedEveryTenMinutes() {
+        for _ in 0..<100 { self.plan.attemptFailed(wasAnswered: true) }
+        let isRare = self.delay(isAtMost: 600)
+        #expect(isRare)
+    }
+
+    @Test mutating func directLinksThatSoonGoSilentDoubleTheDelayUntilOneLasts() {
+        for (lasted, limit) in [(4, 4), (4, 8), (4, 16), (30, 2)] {
+            self.plan.linkedDirectly(now: .beginning)
+            self.plan.lost(now: Instant.beginning + .seconds(lasted), isSilent: true)
+            let isExpected = self.delay(isAtMost: limit)
+            #expect(isExpected, "after \(lasted) s")
+        }
+    }
 }

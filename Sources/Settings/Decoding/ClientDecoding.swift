@@ -142,6 +142,7 @@ struct ClientDecoder {
                 "it has no value, so no certificate is pinned; write server_pins: [] if that is intended")
         }
         settings.serverPins = pins.map(\.value)
+        settings.serverName = section.value("server_name", .serverName)
     }
 
     private func decodeHeartbeat(into settings: inout ClientSettings) {

@@ -18,7 +18,9 @@ struct LegacyPorts {
                 remote.line, remote.path, "it maps nothing without local_ports; write remote_port in an exposure")
         }
         return locals.enumerated().compactMap { index, local in
-            guard let target = HostPort(host: .address(.loopback), port: local.value).map(TargetAddress.network) else { return nil }
+            guard let target = HostPort(host: .address(.loopback), port: local.value).map(TargetAddress.network) else {
+                return nil
+            }
             let name = Found(value: "port-\(local.value)", line: local.line, path: local.path)
             guard index == 0 else { return (ExposureSettings(name: name.value, target: target), name, nil) }
             let written = remote.flatMap { $0.value == 0 ? nil : $0 }
@@ -130,7 +132,7 @@ enum SettingsKeys {
     ]
     private static let client: Set<String> = [
         "server_addr", "server_addrs", "links", "forwards", "local_ports", "remote_port", "addresses", "routes",
-        "mirror_addresses",
+        "mirror_addresses", "server_name",
         "mirror_allow", "heartbeat_interval", "heartbeat_timeout", "server_pins", "health_check_interval",
     ]
     private static let both: Set<String> = [

@@ -250,6 +250,13 @@ extension Rule where Value == IPAddress {
     package static let ipAddress = Rule("an IP address", example: "\"127.0.0.1\"", reading: { IPAddress($0) })
 }
 
+extension Rule where Value == String {
+    /// TLS allows no IP address as a server name.
+    static let serverName = Rule("a DNS name", example: "tunnel.example.org") { (text: String) in
+        if case .name(let name)? = Host(text) { name } else { nil }
+    }
+}
+
 extension Rule where Value == Host {
     package static let host = Rule("a host name or an IP address", example: "\"10.1.0.5\"", reading: { Host($0) })
 }

@@ -113,6 +113,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.heartbeatInterval, new.heartbeatInterval, "client.heartbeat_interval", .restart)
         change.add(old.heartbeatTimeout, new.heartbeatTimeout, "client.heartbeat_timeout", .restart)
         change.add(old.healthCheckInterval, new.healthCheckInterval, "client.health_check_interval", .live)
+        change.add(old.serverName, new.serverName, "client.server_name", .live)
         change.add(old.serverPins, new.serverPins, "client.server_pins", .restart)
         let files = { (tls: ClientTLSSettings?) in tls.map { [$0.certificate, $0.key, $0.ca] } }
         change.add(files(old.tls), files(new.tls), "client.tls", .restart)

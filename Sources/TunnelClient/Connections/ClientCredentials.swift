@@ -38,16 +38,20 @@ enum ClientCredentials {
             return keys
         }
 
-        func requestLink(name: String) -> RequestLink {
-            RequestLink(name: name, credential: self.credential, tls: self.tls, pins: self.pins)
+        func requestLink(_ settings: ClientSettings) -> RequestLink {
+            var link = RequestLink(name: settings.name, credential: self.credential, tls: self.tls, pins: self.pins)
+            link.serverName = settings.serverName
+            return link
         }
 
         func dialer(
             _ settings: ClientSettings, party: LocalParty, eventLoop: any EventLoop, localAddress: SocketAddress? = nil
         ) -> LinkDialer {
-            LinkDialer(
+            var dialer = LinkDialer(
                 eventLoop: eventLoop, tls: self.tls, party: party, credential: self.credential, pins: self.pins,
                 connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds), localAddress: localAddress)
+            dialer.serverName = settings.serverName
+            return dialer
         }
     }
 

@@ -29,13 +29,29 @@ protocol ServerConnectionOwner: AnyObject {
     func connection(_ connection: ServerConnection, asks id: StreamID, for open: Open, on session: SessionDriver)
     func connection(_ connection: ServerConnection, received message: ControlMessage)
     func connection(_ connection: ServerConnection, heartbeat: HeartbeatReport)
-    /// Other endpoints of the same server, and the new addresses of its name if that has moved.
-    func otherEndpoints(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint])
+    /// The session's own address leads to several servers of the cluster, among them this one.
+    func connection(_ connection: ServerConnection, foundAddressSharedBy server: String)
+    func paths(of connection: ServerConnection) -> ResumePlan.Paths
 }
 
 /// A session with one server: dials for it once, and again each time its link breaks, until the session is over. Bound
 /// to its event loop.
 final class ServerConnection {
+    /// How a link that another server forwards got there.
+    enum Forwarding: Equatable, CustomStringConvertible {
+        /// Through the session's own address, which is shared.
+        case balanced
+        /// Through the address of another server.
+        case detour(Endpoint)
+
+        var description: String {
+            switch self {
+            case .balanced: "forwarded by another server at this address"
+            case .detour(let endpoint): "forwarded by the server at \(endpoint)"
+            }
+        }
+    }
+
     let endpoint: Endpoint
     weak var owner: (any ServerConnectionOwner)?
     /// Identifies the session to the stream opener.
@@ -51,6 +67,9 @@ final class ServerConnection {
     var healthyElsewhere = HealthyElsewhere([])
     /// From the HELLO of the latest link.
     private(set) var supportsRouting = false
+    private(set) var forwardsLinks = false
+    /// Of the latest link; nil if it is direct.
+    private(set) var forwarding: Forwarding?
     /// Heartbeats go unanswered, or the link was dropped for that and there is no new one.
     private(set) var isSilent = false
     /// Nil until a server has authenticated.
@@ -76,8 +95,9 @@ final class ServerConnection {
     private var driver: SessionDriver?
     private var ticket: ResumeTicket?
     private var isDialing = false
-    /// Failed dials since the link was lost.
-    private var failedResumes = 0
+    private var directPath = DirectPathPlan()
+    /// The next attempt to replace a forwarded link with a direct one.
+    private var directAttempt: Scheduled<Void>?
     /// A new session is established, and the old one is being ended.
     private var isReplacing = false
     private var isOver = false
@@ -100,6 +120,10 @@ final class ServerConnection {
     /// The session, with or without a link; nil while there is none.
     var session: SessionDriver? { self.driver.flatMap { $0.isEnded ? nil : $0 } }
     var isUp: Bool { self.session?.isAttached ?? false }
+    var isUnreachable: Bool { self.isSilent || self.plan.isFailing }
+    var isDetoured: Bool { self.forwarding != nil && self.forwarding != .balanced }
+    /// Whether its address is a working way to the other servers of its cluster.
+    var canForward: Bool { self.forwardsLinks && self.isUp && !self.isSilent && !self.isDetoured }
 
     /// The services announced, by name: whether each is healthy; nil until there was an announcement.
     var services: [String: Bool]? {
@@ -157,6 +181,14 @@ final class ServerConnection {
 
     // MARK: Dialling
 
+    /// - Parameter server: the name of the server that the link is for; nil for the one that accepts the connection.
+    private func dialer(to endpoint: Endpoint, for server: String?) -> LinkDialer {
+        var dialer = self.dialer().through(endpoint.entry)
+        if endpoint.entry.isName { dialer.serverName = dialer.serverName ?? endpoint.entry.host.description }
+        dialer.wantedServer = server
+        return dialer
+    }
+
     private func dialFresh(at target: Endpoint) {
         guard !self.isDialing, !self.isOver else { return }
         self.isDialing = true
@@ -169,10 +201,14 @@ final class ServerConnection {
             guard target == self.currentEndpoint || peer.installation == self.peer?.installation else {
                 return Close(.superseded, "the client is looking for another server")
             }
+            guard self.endpoint.server ?? peer.name == peer.name else {
+                return Close(.superseded, "the client is looking for another server")
+            }
             return owner.connection(self, meets: peer)
         }
-        self.dialer().through(target.entry).dial(host: target.dialAddress.host, port: target.dialAddress.port, vet: vet) {
-            result in
+        self.dialer(to: target, for: self.endpoint.server ?? self.peer?.name).dial(
+            host: target.dialAddress.host, port: target.dialAddress.port, vet: vet
+        ) { result in
             self.isDialing = false
             switch result {
             case .success(let dialed):
@@ -187,7 +223,7 @@ final class ServerConnection {
         guard !self.isOver else { return }
         self.downReason = error.detail
         // The session that this dial would have replaced is still waiting to be resumed.
-        if self.session != nil { return self.resumeFailed(error, .other) }
+        if self.session != nil { return self.resumeFailed(error, .other, at: .init(kind: .own, endpoint: self.currentEndpoint)) }
         self.isOver = true
         self.owner?.connection(self, failed: error)
     }
@@ -208,85 +244,128 @@ final class ServerConnection {
         self.driver = driver
         self.ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
         (self.announced, self.backupReason) = (nil, nil)
-        self.linkIsUp(dialed, "connected to server")
+        self.linkIsUp(dialed, "connected to server", at: self.currentEndpoint)
         // Before attaching the link: the server's announcements may have arrived together with its WELCOME.
         self.owner?.connection(self, began: driver)
         self.carry(dialed, on: driver)
     }
 
+    private var paths: ResumePlan.Paths { self.owner?.paths(of: self) ?? ResumePlan.Paths(own: self.currentEndpoint) }
+
+    /// Dials a link for the session.
+    private func dial(
+        _ endpoint: Endpoint, with dialer: LinkDialer, completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
+    ) {
+        guard let driver = self.driver, let ticket = self.ticket else { return }
+        dialer.dial(
+            host: endpoint.dialAddress.host, port: endpoint.dialAddress.port, ticket: ticket, received: driver.received,
+            timeout: TimeAmount(ResumePlan.connectTimeout(roundTrip: driver.snapshot().roundTrip)), completion: completion)
+    }
+
     private func dialResume() {
-        guard !self.isDialing, !self.isOver, let driver = self.session, let ticket = self.ticket else { return }
+        guard !self.isDialing, !self.isOver, let driver = self.session else { return }
         self.isDialing = true
-        let connectTimeout = ResumePlan.connectTimeout(roundTrip: driver.snapshot().roundTrip)
-        // One route to the server may be down while another works.
-        let (aliases, moved) = self.owner?.otherEndpoints(of: self) ?? ([], [])
-        let targets = [self.currentEndpoint] + moved + aliases.filter { $0 != self.currentEndpoint && !moved.contains($0) }
-        let turn = self.failedResumes % targets.count
-        let target = targets[turn]
-        self.dialer().through(target.entry).dial(
-            host: target.dialAddress.host, port: target.dialAddress.port, ticket: ticket, received: driver.received,
-            timeout: .nanoseconds(connectTimeout.wholeNanoseconds)
-        ) { result in
-            self.isDialing = false
-            guard !self.isOver, !driver.isEnded else {
-                if case .success(let dialed) = result { driver.decline(dialed, Close(.superseded, "the session has ended")) }
-                return
+        let target = self.plan.target(among: self.paths)
+        self.dial(target.endpoint, with: self.dialer(to: target.endpoint, for: self.peer?.name)) {
+            self.resumed(driver, at: target, $0)
+        }
+    }
+
+    private func resumed(_ driver: SessionDriver, at target: ResumePlan.Target, _ result: Result<DialedLink, HandshakeError>) {
+        self.isDialing = false
+        guard !self.isOver, !driver.isEnded else {
+            if case .success(let dialed) = result { driver.decline(dialed, Close(.superseded, "the session has ended")) }
+            return
+        }
+        switch result {
+        case .success(let dialed):
+            if target.kind == .moved { self.currentEndpoint = target.endpoint }
+            self.linkIsUp(dialed, "session resumed", at: target.endpoint)
+            self.carry(dialed, on: driver)
+            if self.isUp { self.owner?.connectionResumed(self) }
+            if self.forwarding == .balanced { self.owner?.connection(self, foundAddressSharedBy: dialed.peer.name) }
+        case .failure(let error):
+            let failure = error.resumeFailure(of: self.peer)
+            if failure == .otherServer, target.kind == .own, let other = error.otherServer {
+                self.owner?.connection(self, foundAddressSharedBy: other.name)
             }
-            switch result {
-            case .success(let dialed):
-                if moved.contains(target) { self.currentEndpoint = target }
-                self.linkIsUp(dialed, "session resumed")
-                self.carry(dialed, on: driver)
-                if self.isUp { self.owner?.connectionResumed(self) }
-            case .failure(let error):
-                // The name's old address may now be another host's, so try the new ones before trusting this failure.
-                if turn == 0, self.failedResumes == 0, !moved.isEmpty {
-                    self.failedResumes = 1
-                    return self.resumeFailed(error, .other)
-                }
-                // Two consecutive refusals at its own address mean that the process is gone, so retry the same address.
-                if turn != 0 || !error.isConnectionRefused { self.failedResumes += 1 }
-                // The server may have restarted when it moved, as a pod does.
-                if moved.contains(target), error.resumeFailure == .otherInstance { return self.dialFresh(at: target) }
-                // Another address may be another host by now, whose answer says nothing about the session.
-                self.resumeFailed(error, turn == 0 ? error.resumeFailure : .other)
-            }
+            self.resumeFailed(error, failure, at: target)
+        }
+    }
+
+    private func resumeFailed(_ error: HandshakeError, _ failure: ResumePlan.Failure, at target: ResumePlan.Target) {
+        var rng = SystemRandomNumberGenerator()
+        if target.kind != .detour { self.downReason = error.detail }
+        let step = self.plan.failed(failure, at: target.kind, among: self.paths, using: &rng)
+        switch step {
+        case .resume(let wait):
+            self.after(wait) { $0.dialResume() }
+            if target.kind != .detour { self.owner?.connection(self, cannotResume: error) }
+        case .abandon: self.driver?.end(.peerGone)
+        case .replace: self.dialFresh(at: target.endpoint)
         }
     }
 
     /// Tells the server that the client has abandoned the session while disconnected; until then its streams look alive
     /// there. Retries until `deadline`, or until `isWanted` returns false.
     func announceEnd(until deadline: Instant, isWanted: @escaping () -> Bool) {
-        guard let driver, let ticket, isWanted(), self.environment.now < deadline else { return }
-        self.dialer().through(self.currentEndpoint.entry).dial(
-            host: self.currentEndpoint.dialAddress.host, port: self.currentEndpoint.dialAddress.port, ticket: ticket,
-            received: driver.received,
-            timeout: .nanoseconds(ResumePlan.connectTimeout(roundTrip: nil).wholeNanoseconds)
-        ) { result in
+        guard let driver, isWanted(), self.environment.now < deadline else { return }
+        self.dial(self.currentEndpoint, with: self.dialer(to: self.currentEndpoint, for: self.peer?.name)) { result in
             switch result {
             case .success(let dialed): driver.decline(dialed, Close(.superseded, "the client has abandoned the session"))
             case .failure(let error):
                 var rng = SystemRandomNumberGenerator()
-                guard case .resume(let wait) = self.plan.failed(error.resumeFailure, using: &rng) else { return }
+                let (failure, paths) = (error.resumeFailure(of: self.peer), ResumePlan.Paths(own: self.currentEndpoint))
+                guard failure != .otherServer,
+                    case .resume(let wait) = self.plan.failed(failure, at: .own, among: paths, using: &rng)
+                else { return }
                 // Captures `self` strongly: nothing else retains this connection.
-                self.environment.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(wait.wholeNanoseconds)) {
+                self.environment.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(wait)) {
                     self.announceEnd(until: deadline, isWanted: isWanted)
                 }
             }
         }
     }
 
-    private func resumeFailed(_ error: HandshakeError, _ failure: ResumePlan.Failure) {
+    // MARK: The direct path
+
+    private func planDirectAttempt() {
+        self.directAttempt?.cancel()
+        guard self.forwarding != nil, !self.isOver else { return }
         var rng = SystemRandomNumberGenerator()
-        self.downReason = error.detail
-        let step = self.plan.failed(failure, using: &rng)
-        if step != .replace { self.owner?.connection(self, cannotResume: error) }
-        switch step {
-        case .resume(let wait): self.after(wait) { $0.dialResume() }
-        case .abandon: self.driver?.end(.peerGone)
-        case .replace: self.dialFresh(at: self.currentEndpoint)
+        let delay = TimeAmount(self.directPath.delay(using: &rng))
+        self.directAttempt = self.environment.eventLoop.assumeIsolated().scheduleTask(in: delay) { [weak self] in
+            self?.dialDirect()
         }
     }
+
+    /// Dials without asking for the server, so that the link is not forwarded. The forwarded link carries the streams until the
+    /// right server has answered.
+    private func dialDirect() {
+        guard !self.isOver, let driver = self.session, driver.isAttached else { return }
+        let target = ResumePlan.Target(kind: .own, endpoint: self.currentEndpoint)
+        var hasTakenOver = false
+        var dialer = self.dialer(to: target.endpoint, for: nil)
+        dialer.takeOver = {
+            guard !self.isOver, !self.isDialing, self.forwarding != nil, !driver.isEnded, driver.isAttached else { return nil }
+            (hasTakenOver, self.isDialing) = (true, true)
+            driver.detachLink()
+            return driver.received
+        }
+        self.dial(target.endpoint, with: dialer) { result in
+            if case .failure(let error) = result {
+                self.directPath.attemptFailed(wasAnswered: hasTakenOver || error.failure == .unwanted)
+                guard hasTakenOver else { return self.planDirectAttempt() }
+                if !self.isOver, !driver.isEnded {
+                    self.isDialing = false
+                    return self.session(driver, lostLink: .broken(error.detail))
+                }
+            }
+            self.resumed(driver, at: target, result)
+        }
+    }
+
+    // MARK: Links
 
     private func carry(_ dialed: DialedLink, on driver: SessionDriver) {
         do throws(WireError) {
@@ -297,20 +376,23 @@ final class ServerConnection {
         }
     }
 
-    private func linkIsUp(_ dialed: DialedLink, _ event: Logger.Message) {
+    private func linkIsUp(_ dialed: DialedLink, _ event: Logger.Message, at endpoint: Endpoint) {
         self.plan.connected(now: self.environment.now)
-        self.failedResumes = 0
+        self.forwardsLinks = dialed.peer.forwardsLinks
+        self.forwarding = !dialed.peer.isForwarded ? nil : endpoint == self.currentEndpoint ? .balanced : .detour(endpoint)
+        if self.forwarding == nil { self.directPath.linkedDirectly(now: self.environment.now) }
+        self.planDirectAttempt()
         self.peer = ServerIdentity(dialed.peer)
         self.certificate = dialed.certificate
         self.isServerRestarting = false
         (self.supportsRouting, self.isSilent, self.reportedDead) = (dialed.peer.supportsRouting, false, nil)
         self.healthyElsewhere = HealthyElsewhere([])
         self.downReason = nil
-        self.logger.notice(
-            event,
-            metadata: [
-                "server": "\(dialed.peer.name)", "address": "\(dialed.remoteAddress)", "version": "\(dialed.peer.software)",
-            ])
+        var metadata: Logger.Metadata = [
+            "server": "\(dialed.peer.name)", "address": "\(dialed.remoteAddress)", "version": "\(dialed.peer.software)",
+        ]
+        if self.forwarding != nil { metadata["forwarded"] = "true" }
+        self.logger.notice(event, metadata: metadata)
     }
 
     private func after(_ wait: Duration, _ body: @escaping (ServerConnection) -> Void) {
@@ -350,7 +432,10 @@ extension ServerConnection: SessionDelegate {
         self.logger.notice(
             "link lost; resuming the session", metadata: ["server": "\(self.peer?.name ?? "")", "cause": "\(cause.description)"])
         self.owner?.connection(self, lostLink: cause)
-        let pause = self.plan.lost(now: self.environment.now)
+        // If only our direction is cut, the server notices the silence first.
+        let isSilence = if case .closedByPeer(let close) = cause { close.code == .silent } else { cause == .silent }
+        self.directPath.lost(now: self.environment.now, isSilent: isSilence)
+        let pause = self.plan.lost(now: self.environment.now, isPathDown: isSilence || self.isDetoured)
         if pause == .zero { self.dialResume() } else { self.after(pause) { $0.dialResume() } }
     }
 
@@ -367,8 +452,10 @@ extension ServerConnection: SessionDelegate {
 }
 
 extension HandshakeError {
-    fileprivate var resumeFailure: ResumePlan.Failure {
-        switch (self.failure, self.heard?.code) {
+    fileprivate func resumeFailure(of server: ServerIdentity?) -> ResumePlan.Failure {
+        // A restarted server keeps its name, even if it has lost its disk.
+        if let other = self.otherServer, other.forwardsLinks, other.name != server?.name { return .otherServer }
+        return switch (self.failure, self.heard?.code) {
         case (.resume, .notMe?): .otherInstance
         case (.resume, _): .unknownSession
         // Rejecting the host that answered says nothing about the server that has the session.

@@ -95,6 +95,12 @@ extension ServerLinks: ServerConnectionOwner {
         self.note(failure: error.detail, kind: error.failure.rawValue, address: connection.currentEndpoint.description)
         // The server may have moved.
         if let step = self.plan.refresh(connection.endpoint.entry, now: self.now) { self.perform(step) }
+        self.endSessionsOfDeadServers()
+    }
+
+    func connection(_ connection: ServerConnection, foundAddressSharedBy server: String) {
+        self.plan.markShared(connection.currentEndpoint, with: server, now: self.now, using: &self.rng)
+        self.runPlan()
     }
 
     func connection(_ connection: ServerConnection, ended end: SessionEnd, isReplaced: Bool) {
@@ -131,8 +137,12 @@ extension ServerLinks: ServerConnectionOwner {
         }
     }
 
-    func otherEndpoints(of connection: ServerConnection) -> (aliases: [Endpoint], moved: [Endpoint]) {
-        (self.plan.aliases(of: connection.endpoint), self.plan.successors(of: connection.currentEndpoint))
+    func paths(of connection: ServerConnection) -> ResumePlan.Paths {
+        let (own, others) = (connection.currentEndpoint, self.connections.filter { $0 !== connection })
+        return ResumePlan.Paths(
+            own: own, isShared: self.plan.isShared(own), moved: self.plan.successors(of: own),
+            aliases: self.plan.aliases(of: connection.endpoint), detours: others.filter(\.canForward).map(\.currentEndpoint),
+            expectsDetour: connection.forwardsLinks && others.contains { $0.session == nil })
     }
 
     /// Ends the session if its server's certificate was accepted before a reload and no longer is.
@@ -158,8 +168,9 @@ extension ServerLinks: ServerConnectionOwner {
     // MARK: Link state
 
     /// Another session may be up soon, so hold new connections instead of refusing them.
-    private func expectAnother() {
-        if self.directory.addresses.count > 1 { self.opener.expectSession(for: .seconds(5)) }
+    func expectAnother() {
+        guard self.directory.addresses.count > 1 || self.plan.endpoints.contains(where: self.plan.isShared) else { return }
+        self.opener.expectSession(for: .seconds(5))
     }
 
     /// A session's resume window depends on whether another link is up. The server is always told the longer one, because no
@@ -182,7 +193,8 @@ extension ServerLinks: ServerConnectionOwner {
         let state = session.snapshot()
         self.plan.review(
             connection.endpoint,
-            isUsable: !state.isPeerDraining && !self.opener.isSuspect(path), lacksService: self.lacksService(connection),
+            isUsable: !state.isPeerDraining && !self.opener.isSuspect(path),
+            isDegraded: connection.isDetoured || self.lacksService(connection),
             isIdle: state.streams == 0, isActive: self.opener.isActive(path), roundTrip: state.roundTrip, now: self.now,
             using: &self.rng)
         self.runPlan()

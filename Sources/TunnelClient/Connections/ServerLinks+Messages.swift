@@ -63,7 +63,7 @@ extension ServerLinks {
                     "server": "\(connection.peer?.name ?? "")", "reason": "\(goAway.reason)", "suppressed": "\(suppressed)",
                 ])
         }
-        if !goAway.isCalledOff, self.directory.addresses.count > 1 { self.opener.expectSession(for: .seconds(5)) }
+        if !goAway.isCalledOff { self.expectAnother() }
         self.opener.drains(path, !goAway.isCalledOff)
         self.reviewUse(of: connection)
     }

@@ -31,11 +31,12 @@ extension ServerLinks {
     }
 
     func endSessionsOfDeadServers() {
-        guard self.table.values.contains(where: \.isSilent) else { return }
+        guard self.table.values.contains(where: \.isUnreachable) else { return }
         let connections = self.connections.filter { $0.session != nil }
         let dead = FailFast.deadServers(
             among: connections.map {
-                FailFast.Link(server: $0.peer?.name ?? "", isSilent: $0.isSilent, reportsDead: $0.isUp ? $0.reportedDead : nil)
+                FailFast.Link(
+                    server: $0.peer?.name ?? "", isSilent: $0.isUnreachable, reportsDead: $0.isUp ? $0.reportedDead : nil)
             })
         for connection in connections where dead.contains(connection.peer?.name ?? "") {
             guard let session = connection.session else { continue }

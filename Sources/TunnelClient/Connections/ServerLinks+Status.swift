@@ -7,12 +7,14 @@ extension ServerLinks {
     /// Every link that is up or was tried, those that are up first.
     var states: [LinkState] {
         let linked = self.connections.map { self.state(of: $0) }
-        let failed = self.failures.keys.filter { self.table[$0] == nil }.sorted { $0.description < $1.description }
-            .compactMap { endpoint in
-                self.failures[endpoint].map {
-                    LinkState(address: endpoint.description, state: .down, since: $0.since, reason: $0.reason)
-                }
+        let failed = self.failures.keys.filter { self.table[$0] == nil && $0.server == nil }.sorted {
+            $0.description < $1.description
+        }
+        .compactMap { endpoint in
+            self.failures[endpoint].map {
+                LinkState(address: endpoint.description, state: .down, since: $0.since, reason: $0.reason)
             }
+        }
         let all = linked + failed
         return all.filter { $0.state != .down } + all.filter { $0.state == .down }
     }
@@ -53,7 +55,8 @@ extension ServerLinks {
             reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
         guard connection.isUp, let path = connection.path, let session = connection.session?.snapshot() else { return state }
         state.roundTrip = session.roundTrip
-        state.reason = session.isPeerDraining ? "the server is draining" : connection.backupReason
+        state.reason =
+            session.isPeerDraining ? "the server is draining" : connection.backupReason ?? connection.forwarding?.description
         if session.isSuspect || self.opener.isSuspect(path) {
             state.state = .suspect
             state.reason = session.isSuspect ? "two heartbeats went unanswered" : "stream opens went unanswered"

@@ -84,7 +84,9 @@ final class ServerLinks {
 
     /// Established and pending connections, sorted by endpoint.
     var connections: [ServerConnection] {
-        self.table.values.sorted { $0.endpoint.description < $1.endpoint.description }
+        self.table.values.sorted {
+            ($0.endpoint.description, $0.endpoint.server ?? "") < ($1.endpoint.description, $1.endpoint.server ?? "")
+        }
     }
 
     var now: Instant { self.environment.now }
@@ -160,6 +162,7 @@ final class ServerLinks {
     func entriesChanged() {
         self.plan.setEntries(
             self.directory.addresses, configured: self.directory.configured.count, now: self.now, using: &self.rng)
+        self.plan.setServers(self.directory.serverNames, sharing: self.directory.sharedAddresses, now: self.now, using: &self.rng)
         self.forgetOldFailures()
         self.nodeInfoChanged()
         self.runPlan()

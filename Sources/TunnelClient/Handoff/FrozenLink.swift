@@ -35,6 +35,8 @@ struct FrozenLink: Codable, Sendable {
     /// The configured or learned address, and for a DNS name the IP address that was dialled.
     var entry: String
     var address: String?
+    /// The server that was asked for at a shared address.
+    var server: String?
     var peer: ServerIdentity
     var session: WireID
     /// 32 bytes.
@@ -42,12 +44,13 @@ struct FrozenLink: Codable, Sendable {
     var announced: [Service]
 
     private enum CodingKeys: String, CodingKey {
-        case entry, address, peer, session, secret, announced
+        case entry, address, server, peer, session, secret, announced
     }
 
     init(to endpoint: Endpoint, _ peer: ServerIdentity, _ ticket: ResumeTicket, announced: Services?) {
         self.entry = endpoint.entry.description
         self.address = endpoint.address?.description
+        self.server = endpoint.server
         self.peer = peer
         self.session = ticket.session
         self.secret = ticket.secret.reveal()
@@ -59,8 +62,8 @@ struct FrozenLink: Codable, Sendable {
     /// Nil if the stored text is not a valid address.
     var endpoint: Endpoint? {
         guard let entry = HostPort.server(self.entry) else { return nil }
-        guard let address else { return Endpoint(entry: entry) }
-        return HostPort(address).map { Endpoint(entry: entry, address: $0) }
+        guard let address else { return Endpoint(entry: entry).asking(for: self.server) }
+        return HostPort(address).map { Endpoint(entry: entry, address: $0).asking(for: self.server) }
     }
 
     var services: Services {

@@ -83,6 +83,7 @@ package final class GotunnelServer: Service {
             observer: HandshakeLog(logger: shared.logger),
             metrics: shared.metrics, peers: PeerAcceptor(control: engine.controlHost, hosts: await loops.bound { $0.relay }),
             enrolment: self.enrolment)
+        await loops.map { $0.dispatcher.links = links }
         links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
         self.announcer = Announcer(
             settings: shared.settings, admission: shared.admission, services: shared.services, servers: shared.servers,

@@ -55,6 +55,13 @@ final class PeerPool {
     /// The session with a server, with or without a link; nil while there is none.
     func driver(_ name: ServerName) -> SessionDriver? { self.peers[name]?.session?.driver }
 
+    /// The session with the server of a hint, if it answers and accepts forwarded links.
+    func driver(forwardingTo server: LinkHint.Server) -> SessionDriver? {
+        let session = self.peers.first { LinkHint.Server(name: $0.key) == server }?.value.session
+        guard let driver = session?.driver, driver.isResponsive, session?.peer?.supportsForwarding == true else { return nil }
+        return driver
+    }
+
     var drivers: [SessionDriver] { self.peers.values.compactMap { $0.session?.driver } }
 
     /// Drops the message if there is no session.

@@ -52,6 +52,8 @@ final class RelayService: PeerHost {
 
     var drivers: [SessionDriver] { self.inbound.values.map(\.driver) + self.outbound.drivers }
 
+    func session(forwardingTo server: LinkHint.Server) -> SessionDriver? { self.outbound.driver(forwardingTo: server) }
+
     // MARK: Inbound sessions
 
     func session(for peer: AuthenticatedPeer) -> SessionDecision {

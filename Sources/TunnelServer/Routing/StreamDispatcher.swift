@@ -30,6 +30,8 @@ final class StreamDispatcher {
 
     private static let retryInterval = TimeAmount.milliseconds(10)
 
+    /// Takes the links that peers forward. It is made after the event loops.
+    weak var links: LinkServer?
     private let rules: Live<ServerRules>
     private let services: ServiceRegistry
     private let directory: ClusterDirectory
@@ -71,9 +73,15 @@ final class StreamDispatcher {
             self.dial(self.services.targets(for: service)[...], of: service, request)
         case .relayToPeers(let servers): self.relay(request, to: servers[...])
         case .relayToClient(let client): self.relay(request, toClient: client)
+        case .acceptLink: self.acceptLink(request)
         case .wait: self.retry(request)
         case .refuse(let refusal): self.refuse(request, refusal)
         }
+    }
+
+    private func acceptLink(_ request: Request) {
+        guard let links = self.links else { return self.refuse(request, Refusal(.draining, "this server accepts no links")) }
+        links.accept(forwarded: request.id, of: request.driver, source: request.open.source)
     }
 
     private func retry(_ request: Request) {

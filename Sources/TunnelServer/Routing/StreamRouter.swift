@@ -33,6 +33,8 @@ enum StreamRouter {
         case tryUnhealthy(service: String, thenPeers: [ServerName])
         /// Pass it on to this client's session here.
         case relayToClient(String)
+        /// It is a client's link that a peer forwards: start its handshake.
+        case acceptLink
         /// Ask again in a moment.
         case wait
         case refuse(Refusal)
@@ -49,6 +51,7 @@ enum StreamRouter {
         // A stream is relayed once and never again, so it cannot go round in circles.
         case (.peer, .service(let service)): return self.route(to: service, mayRelay: false, facts)
         case (.peer, .exposure(let client, _)): return .relayToClient(client)
+        case (.peer, .link): return .acceptLink
         // A server never dials an address for another one.
         case (.peer, .address):
             return open.client.map { .relayToClient($0) }

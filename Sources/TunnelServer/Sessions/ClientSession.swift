@@ -178,6 +178,7 @@ final class ClientSession: SessionDelegate {
                 self.registration.map { $0.prohibition(of: exposure) != nil }
                     ?? !policy.mayExpose(name: exposure, port: .none, client: self.name).isAllowed
             case .address(let host, _): self.routing.isWithdrawn(host)
+            case .link: true
             }
         }
         self.announceServices()

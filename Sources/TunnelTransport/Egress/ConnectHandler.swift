@@ -48,7 +48,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
         // The kernel accepts the first write to a socket in full, so the stream's direct writes cannot overtake it.
         context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: ConnectRequestParser.success)), promise: nil)
         let pipeline = context.pipeline.syncOperations
-        let socket = StreamSocket(pipeline.tlsContext.map { .tls($0) } ?? .socket)
+        let socket = StreamSocket(pipeline.tlsContext.map { .pipeline($0) } ?? .socket)
         guard context.channel.isActive, (try? pipeline.addHandler(socket)) != nil else { return nil }
         if early.readableBytes > 0 { context.fireChannelRead(NIOAny(early)) }
         if self.sawEnd { context.fireUserInboundEventTriggered(ChannelEvent.inputClosed) }

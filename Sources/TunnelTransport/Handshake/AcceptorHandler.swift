@@ -73,7 +73,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let handshake = AcceptorHandshake(
             party: self.setup.party, authenticator: self.setup.authenticator(), certificate: self.setup.certificate,
             dialerCertificate: self.seen.value.identity, address: context.addressText, nonce: rng.nonce(),
-            enrolment: self.setup.enrolment)
+            enrolment: self.setup.enrolment, isForwarded: context.channel.linkOrigin.carrier == .peer)
         self.handshake = handshake
         context.writeAndFlush(self.wrapOutboundOut(handshake.start()), promise: nil)
     }
@@ -152,7 +152,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         guard let link = try self.becomeLink(context, welcome, secret) else { return }
         do {
             try driver.attach(
-                link, peerReceived: hello.resume?.received ?? 0, capabilities: hello.capabilities, unread: self.decoder.takeUnread())
+                link, peerReceived: hello.resume?.received ?? 0, capabilities: hello.capabilities,
+                unread: self.decoder.takeUnread())
         } catch {
             // The dialer is authenticated, but the received count it claims is impossible.
             driver.end(.violation(error))

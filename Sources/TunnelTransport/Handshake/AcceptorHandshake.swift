@@ -45,14 +45,17 @@ struct AcceptorHandshake {
     private let certificate: CertificateFingerprint
     private let dialerCertificate: CertificateIdentity?
     private let address: String
+    private let isForwarded: Bool
     private let hello: Hello
 
     /// - Parameters:
     ///   - certificate: the fingerprint of the leaf certificate that this process presents.
     ///   - dialerCertificate: the identity in the dialer's verified certificate, if it presented one.
+    ///   - isForwarded: a peer forwards the link.
     init(
         party: LocalParty, authenticator: Authenticator, certificate: CertificateFingerprint,
-        dialerCertificate: CertificateIdentity?, address: String, nonce: [UInt8], enrolment: (any EnrolmentHost)? = nil
+        dialerCertificate: CertificateIdentity?, address: String, nonce: [UInt8], enrolment: (any EnrolmentHost)? = nil,
+        isForwarded: Bool = false
     ) {
         self.enrolment = enrolment
         self.party = party
@@ -60,7 +63,10 @@ struct AcceptorHandshake {
         self.certificate = certificate
         self.dialerCertificate = dialerCertificate
         self.address = address
-        self.hello = party.hello(method: .token, tokenID: "\(certificate)", nonce: nonce, resume: nil)
+        self.isForwarded = isForwarded
+        self.hello = party.hello(
+            method: .token, tokenID: "\(certificate)", nonce: nonce, resume: nil,
+            capabilities: isForwarded ? HelloCapability.forwarded : 0)
     }
 
     /// The first frame.
@@ -105,6 +111,7 @@ struct AcceptorHandshake {
         guard dialer.role == .client || self.authenticator.peers != nil else {
             throw .forbidden("this server has no cluster section and accepts no peers: configure a cluster secret on both")
         }
+        guard dialer.role == .client || !self.isForwarded else { throw .forbidden("a server's link cannot be forwarded") }
         guard dialer.resume == nil || !(dialer.isControlLink || dialer.isRequestLink) else {
             throw .malformed(WireError(.unexpected, "a control or request link has no session to resume"))
         }

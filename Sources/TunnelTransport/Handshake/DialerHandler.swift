@@ -35,11 +35,15 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         var purpose = LinkPurpose.client
         /// Returns nil to accept the server that answered, or the CLOSE to send it.
         var vet: NIOLoopBound<(Hello) -> Close?>
+        /// See ``LinkDialer/takeOver``.
+        var takeOver: NIOLoopBound<() -> UInt64?>?
     }
 
-    private let setup: Setup
+    private var setup: Setup
     private let seen: SeenCertificate
     private var decoder = FrameDecoder(isHandshake: true)
+    /// The server's certificate, once TLS is established.
+    private var fingerprint: CertificateFingerprint?
     private var handshake: DialerHandshake?
     private var completion: ((Result<DialedLink, HandshakeError>) -> Void)?
     private var failure: HandshakeError?
@@ -83,6 +87,22 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             let reason = "cannot verify the server: certificate authentication needs a CA to trust or server_pins"
             return self.fail(context, HandshakeError(.authentication, reason))
         }
+        self.fingerprint = fingerprint
+        if self.setup.takeOver == nil { self.sendHello(context) }
+    }
+
+    /// Our HELLO fixes the received count, so it waits for the server's: the session keeps its link unless this one is right.
+    private func takeOver(after frame: DecodedFrame, _ context: ChannelHandlerContext) throws(HandshakeError) {
+        guard let takeOver = self.setup.takeOver.take() else { return }
+        let unwanted = HandshakeError.unwanted(Close(.superseded, "the client keeps its present link"))
+        guard try frame.handshake(Hello.self).message.instance == self.setup.ticket?.server, let received = takeOver.value()
+        else { throw unwanted }
+        self.setup.received = received
+        self.sendHello(context)
+    }
+
+    private func sendHello(_ context: ChannelHandlerContext) {
+        guard let fingerprint = self.fingerprint else { return }
         var rng = SystemRandomNumberGenerator()
         let handshake = DialerHandshake(
             party: self.setup.party, credential: self.setup.credential, certificate: fingerprint,
@@ -104,6 +124,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         do {
             while !self.isOver, let frame = try self.decoder.next() {
                 self.hasFrame = true
+                try self.takeOver(after: frame, context)
                 switch try self.handshake?.receive(frame) {
                 case .done(let result): try self.finish(context, result)
                 case .meet(let peer):
@@ -155,7 +176,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.isOver = true
         self.failure = error
         self.timer?.cancel()
-        if let closeFrame = error.closeFrame, self.handshake != nil {
+        if let closeFrame = error.closeFrame, self.fingerprint != nil {
             context.writeAndFlush(self.wrapOutboundOut(closeFrame.frame()), promise: nil)
         }
         context.close(promise: nil)
@@ -169,7 +190,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             var refusal = HandshakeError(.authentication, HandshakeError.certificateRejected)
             refusal.isAlert = true
             self.fail(context, refusal)
-        } else if self.handshake == nil {
+        } else if self.fingerprint == nil {
             let reason = "TLS handshake failed: \(LinkError.text(error)); check the server's address and port"
             self.fail(context, HandshakeError(.tls, "\(reason); \(HandshakeError.frontHint)"))
         } else {

@@ -101,7 +101,9 @@ struct DialerHandshake {
         }
         if let ticket = self.ticket, ticket.server != peer.instance {
             let reason = "another server instance answers at this address"
-            throw HandshakeError(.resume, reason, closeFrame: Close(.notMe, reason), heard: Close(.notMe, reason))
+            var error = HandshakeError(.resume, reason, closeFrame: Close(.notMe, reason), heard: Close(.notMe, reason))
+            error.otherServer = peer
+            throw error
         }
         let transcript = HandshakeTranscript(
             tokenID: self.hello.tokenID, dialerHello: self.hello.payload().readableBytesView, acceptorHello: bytes,

@@ -20,7 +20,7 @@ enum LinkPurpose: Equatable {
         }
     }
 
-    /// The SNI host name, from which the acceptor chooses the event loop.
+    /// The placement name, from which an acceptor without a hint chooses the event loop.
     func hostName(of party: LocalParty) -> String {
         switch self {
         case .client, .request: Placement.hostName(client: party.name)

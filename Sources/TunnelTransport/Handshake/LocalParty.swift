@@ -30,7 +30,9 @@ package struct LocalParty: Sendable {
         var hello = Hello(
             role: self.role, method: method, name: self.name, installation: self.installation, instance: self.instance,
             cluster: self.cluster, nonce: nonce, tokenID: tokenID, software: self.software, resume: resume)
-        hello.capabilities = capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
+        hello.capabilities =
+            capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
+            | HelloCapability.forwarding
         return hello
     }
 }
@@ -79,6 +81,8 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     package var closeFrame: Close?
     /// The CLOSE received, if the other end aborted the handshake.
     package var heard: Close?
+    /// The HELLO of the server that answered in place of the one that holds the session. It is not authenticated.
+    package var otherServer: Hello?
     /// The other end rejected our certificate with a TLS alert.
     var isAlert = false
     /// No TCP connection was established.

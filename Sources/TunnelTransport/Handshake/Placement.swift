@@ -1,8 +1,8 @@
 /// Maps links to a server's event loops.
 ///
-/// A session and its streams share a loop, so every link of a client must land on it. The client selects the loop by the SNI host
-/// name in its ClientHello, which is read first. That name is derived from the client's name alone and reveals at most 16 bits
-/// about it.
+/// A session and its streams share a loop, so every link of a client must land on it. The client selects the loop by a key in its
+/// ClientHello, which is read first: in its `LinkHint`, or else in a placement name as the SNI. The key is derived from the
+/// client's name alone and reveals at most 16 bits about it.
 package enum Placement {
     private static let suffix = ".gotunnel"
 
@@ -13,7 +13,7 @@ package enum Placement {
         return UInt16(truncatingIfNeeded: hash >> 16 ^ hash)
     }
 
-    /// The host name that a client sends: `p<key in hexadecimal>.gotunnel`.
+    /// A client's placement name: `p<key in hexadecimal>.gotunnel`.
     package static func hostName(client name: String) -> String {
         "p\(String(self.key(client: name), radix: 16))\(self.suffix)"
     }

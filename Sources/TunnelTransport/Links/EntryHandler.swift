@@ -1,6 +1,5 @@
 import NIOCore
 import NIOPosix
-import NIOTLS
 import TunnelWire
 
 #if canImport(Glibc)
@@ -8,7 +7,7 @@ import Glibc
 #endif
 
 /// The first handler of an accepted link. Waits for a gate slot, reads the ClientHello, and starts the handshake on the
-/// event loop that its SNI selects.
+/// event loop or the peer that it selects.
 final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
@@ -30,8 +29,8 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     init(server: LinkServer) { self.server = server }
 
     func channelActive(context: ChannelHandlerContext) {
-        let sni = SNIHandler { [channel = context.channel] result in self.placed(channel, by: result) }
-        try? context.pipeline.syncOperations.addHandler(ByteToMessageHandler(sni))
+        let reader = ClientHelloReader { [channel = context.channel] in self.place(channel, by: $0) }
+        try? context.pipeline.syncOperations.addHandler(reader)
         self.enterGate(context)
     }
 
@@ -72,27 +71,27 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         if let early = self.early.take() { channel.replay(early) }
     }
 
-    /// Continues on the event loop that the ClientHello selects.
-    private func placed(_ channel: any Channel, by result: SNIResult) -> EventLoopFuture<Void> {
-        guard !self.isOver, let deadline = self.deadline.take() else { return channel.eventLoop.makeSucceededVoidFuture() }
+    /// Continues on the event loop or the peer that the ClientHello selects.
+    private func place(_ channel: any Channel, by clientHello: ClientHello) {
+        guard !self.isOver, let deadline = self.deadline.take() else { return }
         self.isOver = true
         deadline.receivedClientHello()
-        let home = self.server.home(of: result)
+        let home = self.server.home(of: clientHello)
         let operations = channel.pipeline.syncOperations
         do {
-            if self.server.eventLoop(of: home) === channel.eventLoop {
+            if let peer = self.server.forwarder(for: clientHello, on: channel) {
+                try peer.forward(channel, deadline: deadline)
+            } else if self.server.eventLoop(of: home) === channel.eventLoop {
                 try self.server.addHandlers(to: channel, deadline: deadline, home: home)
             } else {
                 try operations.addHandler(MovingHandler(server: self.server, home: home, rest: deadline.handOver()))
             }
             operations.removeHandler(self, promise: nil)
-            return channel.eventLoop.makeSucceededVoidFuture()
         } catch {
             deadline.finish()
             let address = channel.linkOrigin.source?.shortText ?? "unknown"
             self.server.failed(HandshakeError(.disconnected, "connection closed after the TLS ClientHello"), address: address)
             channel.close(promise: nil)
-            return channel.eventLoop.makeFailedFuture(error)
         }
     }
 

@@ -19,6 +19,14 @@ package struct LinkDialer {
     var maxSegment: Int?
     /// Adds a protocol between the connection, which may go through a proxy, and the link's TLS.
     package var front: (@Sendable (any LinkConnector) -> any LinkConnector)?
+    /// The SNI of a client, in place of the host that is dialled.
+    package var serverName: String?
+    /// The server of the cluster that the link is for. Any other that accepts the connection forwards it.
+    package var wantedServer: ServerName?
+    /// For a resume while the session still has a link. Called once its server has answered; it must detach that link and
+    /// return the received count, or return nil to keep it.
+    package var takeOver: (() -> UInt64?)?
+    private let legacyPlacement = LegacyPlacement()
 
     /// - Parameter localAddress: the source address; nil lets the kernel choose.
     package init(
@@ -75,18 +83,21 @@ package struct LinkDialer {
     ) {
         let setup = DialerHandler.Setup(
             party: self.party, credential: self.credential, pins: self.pins, ticket: ticket, received: received,
-            limit: self.handshakeLimit, purpose: self.purpose, vet: NIOLoopBound(vet, eventLoop: self.eventLoop))
-        let hostName = self.purpose.hostName(of: self.party)
+            limit: self.handshakeLimit, purpose: self.purpose, vet: NIOLoopBound(vet, eventLoop: self.eventLoop),
+            takeOver: self.takeOver.map { NIOLoopBound($0, eventLoop: self.eventLoop) })
+        let names = DialerNames(self.purpose, of: self.party, host: self.serverName ?? host, server: self.wantedServer)
         let request = ConnectorRequest(
             host: host, port: port, eventLoop: self.eventLoop,
             connectTimeout: timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout,
             handshakeTimeout: self.handshakeLimit, localAddress: self.localAddress, maxSegment: self.maxSegment)
-        self.attempt(request, setup, hostName: hostName, completion: completion)
+        self.legacyPlacement.dial(
+            "\(host):\(port)", names, placementName: self.purpose.hostName(of: self.party),
+            attempt: { self.attempt(request, setup, names: $0, completion: $1) }, completion: completion)
     }
 
     /// One connection and its handshake.
     private func attempt(
-        _ request: ConnectorRequest, _ setup: DialerHandler.Setup, hostName: String,
+        _ request: ConnectorRequest, _ setup: DialerHandler.Setup, names: DialerNames,
         completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
     ) {
         let connector = TCPConnector()
@@ -95,7 +106,7 @@ package struct LinkDialer {
                 let pipeline = try result.get().pipeline.syncOperations
                 let seen = SeenCertificate()
                 let handler = DialerHandler(setup: setup, seen: seen)
-                try self.tls.addDialer(to: pipeline, hostName: hostName, seen: seen)
+                try self.tls.addDialer(to: pipeline, names: names, seen: seen)
                 try pipeline.addHandler(handler)
                 handler.whenDone(completion)
             } catch {

@@ -2,7 +2,6 @@ import Identity
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import NIOTLS
 import TunnelWire
 
 /// What a server presents and accepts. After a reload, handshakes in progress keep the certificate they were presented, but are
@@ -81,11 +80,18 @@ package final class LinkServer: Sendable {
         case control(PeerAcceptor)
     }
 
-    func home(of clientHello: SNIResult) -> Home {
-        guard case .hostname(let name) = clientHello else { return .loop(0) }
-        if name == Placement.controlHostName, let peers = self.peers { return .control(peers) }
-        guard let key = Placement.key(hostName: name) else { return .loop(0) }
+    func home(of clientHello: ClientHello) -> Home {
+        if clientHello.hint == nil, clientHello.serverName == Placement.controlHostName, let peers = self.peers {
+            return .control(peers)
+        }
+        let key = clientHello.hint?.placement ?? clientHello.serverName.flatMap(Placement.key(hostName:)) ?? 0
         return .loop(Placement.loop(key: key, count: self.loops.count))
+    }
+
+    /// The data session with the peer that a link is for; nil to serve it here. A link is forwarded once at most.
+    func forwarder(for clientHello: ClientHello, on channel: any Channel) -> SessionDriver? {
+        guard let server = clientHello.hint?.server, channel.linkOrigin.carrier != .peer else { return nil }
+        return self.peers?.hosts.first { $0.eventLoop === channel.eventLoop }?.value.session(forwardingTo: server)
     }
 
     func eventLoop(of home: Home) -> any EventLoop {

@@ -12,3 +12,11 @@ extension SocketAddress {
         return "[\(ip)]:\(port)"
     }
 }
+
+extension SocketAddress {
+    /// The inverse of `shortText` for an IP address and port.
+    init?(shortText text: String) {
+        guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()) else { return nil }
+        try? self.init(ipAddress: text[..<colon].filter { $0 != "[" && $0 != "]" }, port: Int(port))
+    }
+}

@@ -40,8 +40,9 @@ package struct TLSContext: Sendable {
         }
     }
 
-    func addDialer(to pipeline: ChannelPipeline.SynchronousOperations, hostName: String, seen: SeenCertificate) throws {
-        try self.factory.addHandlers(to: pipeline, serverName: hostName) { chain, verdict in
+    func addDialer(to pipeline: ChannelPipeline.SynchronousOperations, names: DialerNames, seen: SeenCertificate) throws {
+        try self.factory.addHandlers(to: pipeline, serverName: names.serverName, extraProtocol: names.hint?.protocolName) {
+            chain, verdict in
             guard let leaf = chain.first else { return verdict.succeed(false) }
             seen.set(fingerprint: CertificateFingerprint(ofDER: leaf))
             self.verify(chain, of: .acceptor, seen: seen, verdict)

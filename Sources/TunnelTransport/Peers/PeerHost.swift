@@ -5,6 +5,12 @@ import TunnelWire
 package protocol PeerHost: AnyObject {
     /// Finds the session that the peer wants to resume, or creates one.
     func session(for peer: AuthenticatedPeer) -> SessionDecision
+    /// The data session over which a link can be forwarded to this server now; nil if there is none.
+    func session(forwardingTo server: LinkHint.Server) -> SessionDriver?
+}
+
+extension PeerHost {
+    package func session(forwardingTo server: LinkHint.Server) -> SessionDriver? { nil }
 }
 
 /// Receives the control links that peers dialled. Bound to the control plane's event loop.

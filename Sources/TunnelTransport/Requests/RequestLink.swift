@@ -30,6 +30,8 @@ package struct RequestLink: Sendable {
 
     /// `TCP_MAXSEG`, for both directions.
     package var maxSegment: Int?
+    /// The SNI, in place of the host that is dialled.
+    package var serverName: String?
     /// For each of the TCP connection and the handshake.
     package var connectTimeout = Duration.seconds(5)
     /// See ``LinkDialer/front``.
@@ -91,6 +93,7 @@ package struct RequestLink: Sendable {
             purpose: .request)
         dialer.maxSegment = self.maxSegment
         dialer.front = self.front
+        dialer.serverName = self.serverName
         var server: Hello?
         func vet(_ hello: Hello) -> Close? {
             server = hello

@@ -65,6 +65,17 @@ struct ServerDirectory: Sendable {
     /// What was learned, by the announcer's name.
     var learned: [LearnedServers] { self.learnedByAnnouncer.values.sorted { $0.announcer < $1.announcer } }
 
+    /// The names of the announced servers, sorted.
+    var serverNames: [String] {
+        let names = self.learned.flatMap(\.announcement.servers).map(\.name).filter { !$0.isEmpty }
+        return names.withoutDuplicates().prefix(Self.maximumServers).sorted()
+    }
+
+    /// The addresses that one announcement lists for more than one server.
+    var sharedAddresses: Set<HostPort> {
+        Set(self.learned.flatMap { Dictionary(grouping: $0.announcement.addresses) { $0 }.filter { $0.value.count > 1 }.keys })
+    }
+
     /// A server's addresses, those from its own announcement first; empty if it is unknown.
     func addresses(ofServer name: String) -> [HostPort] {
         let name = name.lowercased()

@@ -6,6 +6,8 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     let entry: HostPort
     /// The resolved address; nil if `entry` is an IP address or is not resolved yet.
     let address: HostPort?
+    /// At an address that several servers share, the name of the one to ask for; nil takes the one that answers.
+    var server: String?
 
     /// The endpoint of an IP address, or of a name that is not resolved yet.
     init(entry: HostPort) {
@@ -19,8 +21,17 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.address = address
     }
 
-    /// What is dialled. Two endpoints with the same target are duplicates.
+    /// What is dialled.
     var target: HostPort { self.address ?? self.entry }
+
+    /// The same address, asking for this server.
+    func asking(for server: String?) -> Endpoint {
+        var endpoint = self
+        endpoint.server = server
+        return endpoint
+    }
+
+    func isDuplicate(of other: Endpoint) -> Bool { self.target == other.target && self.server == other.server }
 
     /// The IP address and port to dial; of a name that is not resolved yet, the name.
     var dialAddress: (host: String, port: Int) { (self.target.host.description, self.target.port) }

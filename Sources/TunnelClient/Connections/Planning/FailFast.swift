@@ -5,7 +5,7 @@
 enum FailFast {
     struct Link {
         var server: String
-        /// Heartbeats go unanswered, or the link was dropped for that.
+        /// Heartbeats go unanswered, the link was dropped for that, or dials to resume it keep failing.
         var isSilent: Bool
         /// The servers that this one reports dead; nil if it has no working link, or does not report.
         var reportsDead: Set<String>?

@@ -56,8 +56,26 @@ extension LinkPlan {
         var verdict = Verdict.go
     }
 
-    /// Every endpoint that may be dialled, in the order of the entries. A name without addresses stands for itself.
+    /// Every endpoint that may be dialled, in the order of the entries.
     var endpoints: [Endpoint] {
+        self.addressEndpoints.flatMap { endpoint in
+            guard self.isShared(endpoint) else { return [endpoint] }
+            // The server that answered may be too new to have been announced.
+            let servers = self.servers + [self.seenAsShared[endpoint.target]].compactMap(\.self)
+            return [endpoint] + servers.withoutDuplicates().map { endpoint.asking(for: $0) }
+        }
+    }
+
+    /// Whether several servers stand behind the endpoint's address. Servers that announce one name may also have one of its
+    /// addresses each, so the announcement counts only for a name with a single address.
+    func isShared(_ endpoint: Endpoint) -> Bool {
+        if endpoint.server != nil || self.seenAsShared[endpoint.target] != nil { return true }
+        let addresses = self.names[endpoint.entry]?.addresses.count ?? 1
+        return addresses == 1 && self.announcedAsShared.contains(endpoint.entry)
+    }
+
+    /// One endpoint for each address. A name without addresses stands for itself.
+    var addressEndpoints: [Endpoint] {
         self.entries.flatMap { entry in
             let addresses = self.names[entry]?.addresses ?? []
             return addresses.isEmpty ? [Endpoint(entry: entry)] : addresses.map { Endpoint(entry: entry, address: $0) }
@@ -69,7 +87,10 @@ extension LinkPlan {
         while let entry = self.demanded.first {
             let isWaiting = self.dials.values.contains { $0.isDemanded && now - $0.since < Self.attemptDelay }
             if isWaiting || self.names[entry]?.lookup != nil { return nil }
-            let untried = self.endpoints.filter { $0.entry == entry && !self.isTaken($0) && !self.demandTried.contains($0) }
+            let untried = self.endpoints.filter {
+                $0.entry == entry && $0.server == (self.isShared($0) ? self.demandedServer : nil) && !self.isTaken($0)
+                    && !self.demandTried.contains($0)
+            }
             let best = untried.min { self.preference($0) < self.preference($1) }
             guard let best else {
                 // A dial is already in flight: keep it from being rejected as surplus.
@@ -100,11 +121,13 @@ extension LinkPlan {
 
     /// Lower sorts first.
     private func preference(_ endpoint: Endpoint) -> (Int, Int, UInt64) {
-        guard let state = self.endpointStates[endpoint] else { return (3, 0, 0) }
+        guard let state = self.endpointStates[endpoint] else { return (4, 0, 0) }
         // A learned address that never answered ranks below configured ones, so that bad announcements cannot keep a client
         // from its configured servers.
         let isUnverified = state.server == nil && !self.configured.contains(endpoint.entry)
-        return (self.isAlias(endpoint) ? 2 : isUnverified ? 1 : 0, state.failures, state.rank)
+        // Asking for a server may give a forwarded link, which taking the one that answers never does.
+        let group = self.isAlias(endpoint) ? 3 : isUnverified ? 2 : endpoint.server != nil ? 1 : 0
+        return (group, state.failures, state.rank)
     }
 
     /// Dials the endpoint, or resolves its name first.
@@ -133,11 +156,10 @@ extension LinkPlan {
         return max(due, state.server.flatMap { self.avoidedUntil[$0] } ?? due)
     }
 
-    /// Whether it, or another endpoint with the same target, is in use.
+    /// Whether it or a duplicate is in use, or the server that it asks for has a session.
     func isTaken(_ endpoint: Endpoint) -> Bool {
-        if self.dials[endpoint] != nil || self.sessions[endpoint] != nil { return true }
-        let target = endpoint.target
-        return self.dials.keys.contains { $0.target == target } || self.sessions.keys.contains { $0.target == target }
+        self.dials.keys.contains { $0.isDuplicate(of: endpoint) }
+            || self.sessions.contains { $0.key.isDuplicate(of: endpoint) || $0.value.name == endpoint.server }
     }
 
     /// Whether it leads to a server that is already connected or connecting.

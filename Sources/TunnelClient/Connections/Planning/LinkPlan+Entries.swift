@@ -17,6 +17,21 @@ extension LinkPlan {
         self.updateEndpointStates(now: now, using: &rng)
     }
 
+    /// Sets the announced servers' names, and the entries that several of them announce.
+    mutating func setServers(
+        _ names: [String], sharing entries: Set<HostPort>, now: Instant, using rng: inout some RandomNumberGenerator
+    ) {
+        (self.servers, self.announcedAsShared) = (names, entries)
+        self.updateEndpointStates(now: now, using: &rng)
+    }
+
+    /// The address of a session has turned out to be shared, and leads to this server among others.
+    mutating func markShared(_ endpoint: Endpoint, with server: String, now: Instant, using rng: inout some RandomNumberGenerator)
+    {
+        self.seenAsShared[endpoint.target] = server
+        self.updateEndpointStates(now: now, using: &rng)
+    }
+
     /// Records a lookup. `addresses` are `IP:port` strings; invalid ones are skipped.
     mutating func resolved(
         _ entry: HostPort, _ addresses: [String], now: Instant, using rng: inout some RandomNumberGenerator
@@ -53,6 +68,7 @@ extension LinkPlan {
         if self.sessions.values.contains(where: { $0.name == server }) { return true }
         let known = Set(self.entries)
         self.demanded = addresses.withoutDuplicates().filter { known.contains($0) }
+        self.demandedServer = server
         self.demandTried = []
         return !self.demanded.isEmpty
     }
@@ -73,6 +89,8 @@ extension LinkPlan {
 
     /// Drops the state of removed endpoints and creates it for new ones.
     private mutating func updateEndpointStates(now: Instant, using rng: inout some RandomNumberGenerator) {
+        let targets = Set(self.addressEndpoints.map(\.target))
+        self.seenAsShared = self.seenAsShared.filter { targets.contains($0.key) }
         let current = self.endpoints
         let known = Set(current)
         let gone = self.endpointStates.filter { !known.contains($0.key) && !$0.key.isUnresolved }

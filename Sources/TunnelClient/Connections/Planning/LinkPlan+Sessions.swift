@@ -40,8 +40,8 @@ extension LinkPlan {
         var isUp = true
         /// False while its server is draining or suspect.
         var isUsable = true
-        /// A service that is forwarded here is down at its server.
-        var lacksService = false
+        /// A service that is forwarded here is down at its server, or the link depends on the server of another link.
+        var isDegraded = false
         /// About to be closed as surplus.
         var isRetiring = false
         /// No streams.
@@ -150,13 +150,13 @@ extension LinkPlan {
 
     /// Updates a session's state; see `SessionState` for the fields.
     mutating func review(
-        _ endpoint: Endpoint, isUsable: Bool, lacksService: Bool, isIdle: Bool, isActive: Bool, roundTrip: Duration?,
+        _ endpoint: Endpoint, isUsable: Bool, isDegraded: Bool, isIdle: Bool, isActive: Bool, roundTrip: Duration?,
         now: Instant,
         using rng: inout some RandomNumberGenerator
     ) {
         guard var session = self.sessions[endpoint] else { return }
         session.isUsable = isUsable
-        session.lacksService = lacksService
+        session.isDegraded = isDegraded
         session.isIdle = isIdle
         session.isActive = isActive
         session.roundTrip = roundTrip

@@ -10,6 +10,8 @@ import TunnelWire
 /// once. With no link up, it opens immediately. An open vacancy allows one attempt. After 300 ms without an answer another
 /// endpoint is tried in parallel, so that a blackholed server does not delay the rest.
 ///
+/// An address that several servers share, such as a balancer's, has one more endpoint for each server of the cluster.
+///
 /// An endpoint:
 /// ```
 /// waiting (until `due`) ── dialled ──→ in flight ── session began ──→ connected ── session ended ──→ waiting
@@ -54,6 +56,11 @@ struct LinkPlan: Sendable {
     /// The known entries, in the directory's order.
     var entries: [HostPort] = []
     var names: [HostPort: Name] = [:]
+    /// The names of the cluster's servers, and the entries that are announced for more than one of them.
+    var servers: [String] = []
+    var announcedAsShared: Set<HostPort> = []
+    /// The targets at which different servers of a cluster have answered, with the latest one's name.
+    var seenAsShared: [HostPort: String] = [:]
     var endpointStates: [Endpoint: EndpointState] = [:]
     var dials: [Endpoint: Dial] = [:]
     var sessions: [Endpoint: SessionState] = [:]
@@ -63,6 +70,7 @@ struct LinkPlan: Sendable {
     var avoidedUntil: [WireID: Instant] = [:]
     /// The addresses left to try for a requested server, and the endpoints already tried.
     var demanded: [HostPort] = []
+    var demandedServer: String?
     var demandTried: Set<Endpoint> = []
     /// The entries that come from the configuration.
     var configured: Set<HostPort> = []
@@ -91,12 +99,12 @@ struct LinkPlan: Sendable {
     /// Sessions that have a link and whose server takes new streams.
     var hotLinks: Int { self.sessions.values.count(where: \.isHot) }
 
-    /// Those that count towards `links`. A server whose forwarded service is down does not, so another one is dialled.
-    var fullLinks: Int { self.sessions.values.count { $0.isHot && !$0.lacksService } }
+    /// Those that count towards `links`. A degraded one does not, so another server is dialled.
+    var fullLinks: Int { self.sessions.values.count { $0.isHot && !$0.isDegraded } }
 
     /// Every known endpoint rejected this client's credentials on its last attempt, and none ever accepted them.
     var isRefusedEverywhere: Bool {
-        let known = self.endpoints
+        let known = self.addressEndpoints
         return !self.everBegan && !known.isEmpty && known.allSatisfy { self.endpointStates[$0]?.isRefused == true }
     }
 
