@@ -12,7 +12,8 @@ expectations:
   failed_new: 2 per fault
   slowest_new: 300ms
   longest_silence: 500ms
-  failed_get: 20%
+  failed_get: 0
+  broken: 0
   latest_event: 11s
   false_deaths: none
   ports: kept

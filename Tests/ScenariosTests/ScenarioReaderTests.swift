@@ -22,7 +22,7 @@ import Testing
         let names = Set(try ScenarioReader.names(in: Self.folder))
         let documented: Set = [
             "kill-each-peer", "kill-leader", "rolling-restart", "silent-cut", "one-way-cut", "ring-of-majorities",
-            "flapping-link",
+            "flapping-link", "long-cut", "balancer-resets",
             "slow-network", "cpu-starvation", "disk-full", "fd-exhaustion", "watchdog-hang", "apiserver-death", "client-reboot",
             "fleet-reconnect", "token-rotation", "voter-replaced", "everything",
         ]

@@ -48,6 +48,8 @@ package struct TopologySpec: Sendable, Equatable {
     package var apiserverDelay: Duration?
     /// Whether clients reach the servers through a `FaultProxy`, with which `reset` works on loopback and without root.
     package var isProxied = false
+    /// Whether one round-robin proxy stands before all servers. Implies `isProxied`.
+    package var isBalanced = false
     /// Extra configuration lines for the `server` sections and for the service `apiserver`.
     package var serverLines: [String] = []
     package var serviceLines: [String] = []

@@ -37,8 +37,8 @@ struct ScenarioValidator {
             self.problem(self.topologyKey, "apiserver_delay", "a delay needs network namespaces", "write network: namespaces")
         }
         if self.topology.isProxied, self.topology.network != .loopback {
-            self.problem(
-                self.topologyKey, "proxied", "proxies run on loopback only", "write network: loopback, or proxied: false")
+            let key = self.topology.isBalanced ? "balanced" : "proxied"
+            self.problem(self.topologyKey, key, "proxies run on loopback only", "write network: loopback, or \(key): false")
         }
         if self.topology.engine == .etcd, self.topology.network != .loopback || self.topology.isSupervised {
             self.problem(

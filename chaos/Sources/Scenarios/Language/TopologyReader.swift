@@ -19,7 +19,8 @@ enum TopologyReader {
         topology.disk = section.value("disk", .size((1 << 20)...(1 << 30), example: "8MiB"))
         topology.roundTrip = section.value("round_trip", .time) ?? .zero
         topology.apiserverDelay = section.value("apiserver_delay", .time)
-        topology.isProxied = section.value("proxied", .boolean) ?? false
+        topology.isBalanced = section.value("balanced", .boolean) ?? false
+        topology.isProxied = (section.value("proxied", .boolean) ?? false) || topology.isBalanced
         topology.serverLines = self.lines("server", section)
         topology.serviceLines = self.lines("service", section)
         topology.clientLines = self.lines("client", section)

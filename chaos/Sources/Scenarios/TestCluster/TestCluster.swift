@@ -129,7 +129,12 @@ package final class TestCluster: Sendable {
             _ = try TestError.markingUnsupported { try self.deployment.network?.begin(.delay(topology.hosts.count - 1, delay)) }
         }
         if spec.engine == .etcd { try await self.deployment.startEtcd() }
-        if spec.isProxied { try await self.insertProxies() }
+        if spec.isBalanced {
+            try await self.deployment.insertBalancer()
+        } else if spec.isProxied {
+            try await self.deployment.insertProxies()
+            try self.deployment.advertiseProxies()
+        }
         if self.scenario.streams != nil { try await StreamWorkload.startBackends(self.trafficProcesses) }
         self.defineApiserver(Observation.controlApiserver, self.controlAddress, on: self.controlHost)
         for name in topology.initialServers.map(\.apiserver) + [Observation.controlApiserver] { try self.deployment.start(name) }
@@ -137,16 +142,6 @@ package final class TestCluster: Sendable {
         try await self.deployment.startServers()
         if self.scenario.topology.fleet > 0 { try self.startFleet() }
         try await self.deployment.startClients()
-    }
-
-    private func insertProxies() async throws {
-        try await self.deployment.insertProxies()
-        // Otherwise the clients would learn the direct addresses from the cluster.
-        try self.deployment.update { [proxies = self.deployment.proxies] topology in
-            for (index, server) in topology.servers.enumerated() {
-                topology.servers[index].extraLines += proxies[server.id].map { ["advertise: [\"\($0.address)\"]"] } ?? []
-            }
-        }
     }
 
     private func defineApiserver(_ name: String, _ address: String, on host: TestHost) {

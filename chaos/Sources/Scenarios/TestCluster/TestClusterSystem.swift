@@ -54,9 +54,8 @@ struct TestClusterSystem: SystemUnderTest {
         let links = self.cluster.linksPerClient
         var differences = snapshot.disagreements
         for client in snapshot.clientStatuses {
-            if client.linkedServers.count < links {
-                differences.append("\(client.name) has \(client.linkedServers.count) of \(links) links")
-            }
+            let servers = Set(client.linkedServers).count
+            if servers < links { differences.append("\(client.name) has \(servers) of \(links) links") }
             for exposure in client.exposures where exposure.port == nil {
                 differences.append("\(client.name)/\(exposure.name) has no mapped port: \(exposure.reason ?? "no reason given")")
             }

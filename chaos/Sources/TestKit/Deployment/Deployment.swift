@@ -1,4 +1,5 @@
 import Foundation
+import NIOCore
 
 /// Runs a `Topology` with the real programs, as child processes or systemd units, together with helper processes such as
 /// backends and load generators. Nodes and helpers are addressed by id.
@@ -172,6 +173,30 @@ package final class Deployment: Sendable {
         try self.update { topology in
             for index in topology.clients.indices {
                 topology.clients[index].servers = topology.clients[index].servers.map { addresses[$0] ?? $0 }
+            }
+        }
+    }
+
+    /// Puts one round-robin `FaultProxy` in front of all servers, which advertise it, and has the clients dial only that. It is
+    /// the proxy of every server. Works on loopback only.
+    @discardableResult
+    package func insertBalancer() async throws -> FaultProxy {
+        let servers = self.topology.initialServers
+        let balancer = try await FaultProxy.start(
+            balancing: servers.map { try SocketAddress(ipAddress: $0.host.address, port: $0.port) })
+        self.state.with { state in for server in servers { state.proxies[server.id] = balancer } }
+        try self.update { topology in
+            for index in topology.clients.indices { topology.clients[index].servers = [balancer.address] }
+        }
+        try self.advertiseProxies()
+        return balancer
+    }
+
+    /// Has each server advertise its proxy. Otherwise the clients would learn the direct addresses from the cluster.
+    package func advertiseProxies() throws {
+        try self.update { [proxies = self.proxies] topology in
+            for (index, server) in topology.servers.enumerated() {
+                topology.servers[index].extraLines += proxies[server.id].map { ["advertise: [\"\($0.address)\"]"] } ?? []
             }
         }
     }

@@ -51,10 +51,16 @@ package final class FaultProxy: Sendable {
     package static func start(
         to serverPort: Int, host: String = "127.0.0.1", at place: (host: String, port: Int)? = nil
     ) async throws -> FaultProxy {
+        try await self.start(balancing: [SocketAddress(ipAddress: host, port: serverPort)], at: place)
+    }
+
+    /// Starts a proxy that gives its connections to the servers in turn, without checking their health.
+    package static func start(
+        balancing servers: [SocketAddress], at place: (host: String, port: Int)? = nil
+    ) async throws -> FaultProxy {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let place = try place ?? ("127.0.0.1", Ports.free())
-        let server = try SocketAddress(ipAddress: host, port: serverPort)
-        let state = try await loop.submit { NIOLoopBound(ProxyState(server: server), eventLoop: loop) }.get()
+        let state = try await loop.submit { NIOLoopBound(ProxyState(servers: servers), eventLoop: loop) }.get()
         let listener = try await ServerBootstrap(group: loop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
@@ -120,10 +126,10 @@ private final class ProxyState {
     var triggers: [FaultProxy.Trigger] = []
     var isRefusing = false
     private(set) var isPaused = false
-    private let server: SocketAddress
+    private let servers: [SocketAddress]
     private var pairs: [ObjectIdentifier: ProxyPair] = [:]
 
-    init(server: SocketAddress) { self.server = server }
+    init(servers: [SocketAddress]) { self.servers = servers }
 
     func accept(_ channel: any Channel) {
         let pair = ProxyPair(state: self)
@@ -143,7 +149,7 @@ private final class ProxyState {
             .channelInitializer { other in
                 other.eventLoop.makeCompletedFuture { try other.pipeline.syncOperations.addHandler(leg.value) }
             }
-            .connect(to: self.server)
+            .connect(to: self.servers[self.counts.connections % self.servers.count])
             .whenComplete { result in
                 if case .failure = result { bound.value.cut(.reset) } else { bound.value.readAgain() }
             }

@@ -5,7 +5,7 @@ package enum ContinuitySuite {
         func cut(_ name: String, _ title: String, _ fault: String) -> Experiment {
             self.experiment(
                 name, title, topology: "network: namespaces", longStreams, fault: "\(fault), at: 2s, for: 12s",
-                expect: "failed_new: in_flight, slowest_new: 300ms, affected_streams: reset within 10s")
+                expect: "failed_new: in_flight, slowest_new: 300ms, affected_streams: survive")
         }
         return [
             self.experiment(
