@@ -127,6 +127,9 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "mirror_addresses: true",
             "3: client.mirror_addresses: this key was replaced by interception; remove it and write kubernetes: {}"),
         InvalidLine(
+            "server_name: 10.0.0.1",
+            "3: client.server_name: expected a DNS name, found \"10.0.0.1\"; write server_name: tunnel.example.org"),
+        InvalidLine(
             "server_pins: [abcd]",
             "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at startup"
         ),

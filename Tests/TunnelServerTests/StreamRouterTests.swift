@@ -34,6 +34,11 @@ import TunnelWire
         if case .refuse(let refusal) = decision { refusal.code } else { nil }
     }
 
+    @Test func onlyAPeerMayForwardALink() {
+        #expect(self.fromPeer(Facts(), .link) == .acceptLink)
+        #expect(self.code(self.fromClient(Facts(), .link, isRelayed: true)) == .forbidden)
+    }
+
     @Test func aHealthyTargetHereComesBeforeAnyPeer() {
         #expect(self.fromClient(Facts(peers: ["b"])) == .dial(service: "s"))
         #expect(self.fromPeer(Facts(peers: ["b"])) == .dial(service: "s"))

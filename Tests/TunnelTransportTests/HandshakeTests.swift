@@ -1,6 +1,7 @@
 import Foundation
 import Identity
 import NIOCore
+import Settings
 import Testing
 import TunnelSession
 import TunnelWire
@@ -180,6 +181,21 @@ extension Transport {
                     for _ in 0..<4 { _ = try await bed.dial(try bed.dialer(name: name)).get() }
                 }
                 #expect(bed.hostEvents.count == names.count * 4)
+                #expect(bed.observer.kinds.isEmpty)
+            }
+        }
+
+        /// The hint also names a server, which one without peers must ignore.
+        @Test(arguments: TLSProviderName.allCases)
+        func theHintPlacesAClientThatSendsAnotherServerName(provider: TLSProviderName) async throws {
+            var options = TunnelBed.Options()
+            options.loops = 3
+            try await TunnelBed.with(options) { bed in
+                for number in 0..<12 {
+                    var dialer = try bed.dialer(name: "worker-\(number)", tls: .dialer(provider: provider))
+                    (dialer.serverName, dialer.wantedServer) = ("tunnel.example.org", "server-9")
+                    _ = try await bed.dial(dialer).get()
+                }
                 #expect(bed.observer.kinds.isEmpty)
             }
         }

@@ -141,7 +141,7 @@ import TunnelWire
 
     @Test func unknownKindsAreMalformed() {
         #expect(refusal(try Destination.decode([0])) == .malformed)
-        #expect(refusal(try Destination.decode([4, 1, 0x61])) == .malformed)
+        #expect(refusal(try Destination.decode([5, 1, 0x61])) == .malformed)
         for (role, method) in [(0, 1), (3, 1), (1, 0), (1, 3)] as [(UInt8, UInt8)] {
             let start = hex("0001 0001") + [role, method] + [UInt8](repeating: 0, count: 200)
             #expect(refusal(try Hello.decode(start)) == .malformed)

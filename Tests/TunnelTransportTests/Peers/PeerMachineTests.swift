@@ -16,7 +16,7 @@ import TunnelWire
             role: role, name: name, installation: .random(using: &rng), instance: .random(using: &rng), software: "tests")
     }
 
-    private func acceptor() throws -> AcceptorHandshake {
+    private func acceptor(isForwarded: Bool = false) throws -> AcceptorHandshake {
         var rng = SeededGenerator(seed: 3)
         let token = try Token(TunnelBed.tokenText)
         let ring = try TokenRing([TokenRing.Entry(token)], for: .clientToken, using: &rng)
@@ -24,7 +24,7 @@ import TunnelWire
         return AcceptorHandshake(
             party: self.party(.server, name: "server-b", seed: 2), authenticator: Authenticator(tokens: ring, peers: peers),
             certificate: self.certificate, dialerCertificate: nil, address: "192.0.2.1:5",
-            nonce: [UInt8](repeating: 2, count: 32))
+            nonce: [UInt8](repeating: 2, count: 32), isForwarded: isForwarded)
     }
 
     private func dialer(_ role: WireRole, isControlLink: Bool = false, ticket: ResumeTicket? = nil) throws -> DialerHandshake {
@@ -54,6 +54,12 @@ import TunnelWire
         } catch {
             return error as? HandshakeError
         }
+    }
+
+    @Test func aServersLinkIsRefusedIfItWasForwarded() throws {
+        var acceptor = try self.acceptor(isForwarded: true)
+        let hello = try self.frame(try self.dialer(.server).start())
+        #expect(self.failure { _ = try acceptor.receive(hello) }?.closeFrame?.code == .forbidden)
     }
 
     /// Only the role or the kind of link differs, yet the proof for one is invalid for the other.
