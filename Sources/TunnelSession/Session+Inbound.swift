@@ -112,6 +112,7 @@ extension Session {
         guard let slot = try self.liveStream(id) else { return nil }
         guard self.streams[slot].phase == .opening else { throw WireError(.unexpected, "ACCEPTED on stream \(id)") }
         self.streams[slot].phase = .accepted
+        if self.streams[slot].isFlow { self.flows.answered(id) }
         return .accepted(id)
     }
 
@@ -120,6 +121,7 @@ extension Session {
         let phase = self.streams[slot].phase
         guard phase == .opening || phase == .accepted else { throw WireError(.unexpected, "OPENED on stream \(id)") }
         self.streams[slot].phase = .open
+        if self.streams[slot].isFlow { self.flows.answered(id) }
         self.schedule(id, at: slot)
         self.markWantsRead(id, at: slot)
         self.finishIfDrained(id, at: slot)

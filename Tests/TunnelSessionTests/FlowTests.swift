@@ -84,8 +84,8 @@ extension Session {
         let limit = isMemoryLow ? 96 << 10 : 512 << 10
         #expect((limit / 2...limit).contains(couple.dialer.heldBytes))
         try couple.exchange()
-        let counts = try #require(couple.dialer.takeDatagramCounts())
-        #expect(counts.sent == couple.acceptorEvents.count && counts.dropped == [.queueFull: 5_000 - counts.sent])
+        let sent = couple.acceptorEvents.count
+        #expect(couple.dialer.takeDatagramCounts() == DatagramCounts(sent: sent, dropped: [.queueFull: 5_000 - sent]))
         #expect(couple.dialer.heldBytes == 0)
     }
 
@@ -125,12 +125,29 @@ extension Session {
         var couple = try Couple { $0.streams = 2 }
         let stream = try couple.openStream()
         couple.dialer.send(stream, .zeros(10))
-        let opened = (0..<10_000).compactMap { _ in try? couple.dialer.openFlow(.udp(), now: .start) }
-        #expect(opened.count == Session.flowsPerTurn)
+        let opened = (1...3).map { host in
+            (0..<1_000).count { (try? couple.dialer.openFlow(.udp(from: "10.0.0.\(host):\($0)"), now: .start)) != nil }
+        }
+        #expect(opened == [256, 256, 0], "one host gets half of the window")
         let second = try couple.dialer.open(.test)
         try couple.exchange()
         #expect(couple.acceptorEvents.suffix(2) == ["open \(second)", "data 1 10"])
         #expect(try couple.acceptor.isLive(couple.openFlow()), "although the streams are at their limit")
+    }
+
+    /// The answers keep the window open, but the link never gets to the end of the queued OPENs.
+    @Test func aSteadyFloodOfOpensLetsDataThrough() throws {
+        var couple = try Couple()
+        couple.dialer.send(try couple.openStream(), .zeros(10))
+        var labels: [String] = []
+        for _ in 0..<600 {
+            for _ in 0..<2 { _ = try? couple.dialer.openFlow(.udp(), now: .start) }
+            let frames = couple.dialer.frames(most: 1)
+            labels += frames.map(label)
+            try couple.acceptor.take(frames)
+            try couple.dialer.take(couple.acceptor.frames())
+        }
+        #expect(labels.contains("DATA 1 10"))
     }
 
     @Test func theBandwidthLimitAppliesInBothDirections() throws {

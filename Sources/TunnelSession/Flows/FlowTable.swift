@@ -10,32 +10,61 @@ package enum FlowEnd: String, Sendable, CaseIterable {
     case unsupported
 }
 
-/// Decides which of a session's flows end. UDP has no close, so they end when they are idle, or to make room.
+/// Decides which of a session's flows may begin, and which end. UDP has no close, so they end when they are idle, or to make room.
 struct FlowTable: Sendable {
     private struct Entry: Sendable {
         let host: Substring
         let isOwn: Bool
+        var isUnanswered: Bool
         var idleTimeout: Duration
         var lastUsed: Instant
     }
 
+    /// How many OPENs may be unanswered. Without a limit, a fast direction could fill a slow one with the answers.
+    static let window = 512
     private static let sweepInterval = Duration.seconds(1)
 
     private var entries: [StreamID: Entry] = [:]
+    /// This end's flows whose OPEN has no answer yet, by source host and in all.
+    private var unanswered: [Substring: Int] = [:]
+    private var unansweredCount = 0
     /// When to call `expired` next; nil while there are no flows.
     private(set) var nextSweep: Instant?
 
     var count: Int { self.entries.count }
     var ids: [StreamID] { self.entries.keys.sorted() }
 
+    /// Whether this end may open a flow for `source`. One host gets half of the window, so that its flood leaves room for others.
+    func mayOpen(source: String) -> Bool {
+        self.unansweredCount < Self.window && self.unanswered[Self.host(of: source), default: 0] < Self.window / 2
+    }
+
     /// - Parameter source: `host:port` of the program that sent the first datagram.
     mutating func add(_ id: StreamID, source: String, isOwn: Bool, idleTimeout: Duration, now: Instant) {
-        let host = source[..<(source.utf8.lastIndex(of: UInt8(ascii: ":")) ?? source.endIndex)]
-        self.entries[id] = Entry(host: host, isOwn: isOwn, idleTimeout: idleTimeout, lastUsed: now)
+        let host = Self.host(of: source)
+        self.entries[id] = Entry(host: host, isOwn: isOwn, isUnanswered: isOwn, idleTimeout: idleTimeout, lastUsed: now)
+        if isOwn { self.countUnanswered(1, of: host) }
         if self.nextSweep == nil { self.nextSweep = now + Self.sweepInterval }
     }
 
+    mutating func answered(_ id: StreamID) {
+        guard let entry = self.entries[id], entry.isUnanswered else { return }
+        self.entries[id]?.isUnanswered = false
+        self.countUnanswered(-1, of: entry.host)
+    }
+
+    private mutating func countUnanswered(_ change: Int, of host: Substring) {
+        let count = self.unanswered[host, default: 0] + change
+        self.unanswered[host] = count > 0 ? count : nil
+        self.unansweredCount += change
+    }
+
+    private static func host(of source: String) -> Substring {
+        source[..<(source.utf8.lastIndex(of: UInt8(ascii: ":")) ?? source.endIndex)]
+    }
+
     mutating func remove(_ id: StreamID) {
+        self.answered(id)
         self.entries[id] = nil
         if self.entries.isEmpty { self = FlowTable() }
     }

@@ -5,7 +5,7 @@ import TunnelWire
 /// Flows: streams that carry datagrams. They open and end like other streams, but have no credit, no FIN and no replay.
 extension Session {
     /// How many flows may be opened before DATA gets a turn. OPENs go ahead of DATA, so a flood of them would starve it.
-    static let flowsPerTurn = 256
+    static let flowsPerTurn = 512
     /// The queue limit while memory is low: room for the largest datagram and a few small ones.
     static let leastDatagramQueue = 96 << 10
 
@@ -16,8 +16,7 @@ extension Session {
         guard self.isPeerCarryingFlows else {
             throw Refusal(.other, "the other end runs a version of gotunnel without UDP; upgrade it")
         }
-        // Half of the threshold for streams, so that flows are refused first.
-        guard self.flowsSinceData < Self.flowsPerTurn, self.controlBytes <= self.configuration.controlBytes / 4 else {
+        guard self.flowsSinceData < Self.flowsPerTurn, self.flows.mayOpen(source: open.source) else {
             throw Refusal(.busy, "new UDP flows come faster than the link can open them")
         }
         let id = try self.open(open)
