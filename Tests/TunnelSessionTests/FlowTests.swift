@@ -132,7 +132,8 @@ extension Session {
         let second = try couple.dialer.open(.test)
         try couple.exchange()
         #expect(couple.acceptorEvents.suffix(2) == ["open \(second)", "data 1 10"])
-        #expect(try couple.acceptor.isLive(couple.openFlow()), "although the streams are at their limit")
+        let flow = try couple.openFlow()
+        #expect(couple.acceptor.isLive(flow), "although the streams are at their limit")
     }
 
     /// The answers keep the window open, but the link never gets to the end of the queued OPENs.
@@ -186,6 +187,7 @@ extension Session {
         let others = try (1...3).map { try couple.openFlow(from: "10.0.0.2:\($0)") }
         try couple.pass(10)
         couple.dialer.flood(others[0], 1)
+        try couple.exchange()
         _ = try couple.openFlow(from: "10.0.0.3:1")
         #expect(couple.acceptor.ended() == ["\(others[1]) evicted"])
         #expect(couple.dialer.flowCount == 4 && !couple.dialer.isLive(others[1]))

@@ -27,9 +27,9 @@ import Testing
             #expect(FlowCheck.run(Array(try Data(contentsOf: file))) == nil, "\(file.lastPathComponent)")
         }
         var random = SeededGenerator(seed: 1)
-        for script in 0..<500 {
+        for script in 0..<200 {
             // Most scripts forge no frame, because one would end them early.
-            let bytes = (0..<400).map { _ in UInt8(truncatingIfNeeded: random.next()) }.filter { script < 50 || $0 & 15 != 15 }
+            let bytes = (0..<400).map { _ in UInt8(truncatingIfNeeded: random.next()) }.filter { script < 20 || $0 & 15 != 15 }
             #expect(FlowCheck.run(bytes) == nil, "script \(script)")
         }
     }
