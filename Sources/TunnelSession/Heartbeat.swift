@@ -1,4 +1,5 @@
 import Support
+import TunnelWire
 
 /// Detects a silent link and measures its round trip.
 ///
@@ -7,15 +8,20 @@ import Support
 struct Heartbeat: Sendable {
     enum Verdict: Equatable, Sendable {
         case fine
-        /// Two intervals without a response: avoid the link for new streams.
+        /// Two intervals without a response, or one if the timeout is only three: avoid the link for new streams.
         case suspect
         /// The whole timeout without a response: close the link.
         case silent
     }
 
-    private let interval: Duration
-    private let idleInterval: Duration
-    private let timeout: Duration
+    /// What a peer may ask for: the bounds of a client's configuration.
+    private static let shortestInterval = Duration.milliseconds(50)
+    private static let longestTimeout = Duration.seconds(3 * 3_600)
+
+    private let configured: (interval: Duration, idleInterval: Duration, timeout: Duration, isAnnounced: Bool)
+    private var interval = Duration.zero
+    private var timeout = Duration.zero
+    private var isAnnouncementOwed = false
     private var lastHeard: Instant
     private var unansweredSince: Instant?
     private var lastPing: Instant?
@@ -29,15 +35,42 @@ struct Heartbeat: Sendable {
     private(set) var answeredPing: Instant?
 
     init(_ configuration: SessionConfiguration, now: Instant) {
-        // A timeout below four intervals would leave no time to probe, so shorten the interval.
-        let interval = min(configuration.heartbeatInterval, configuration.heartbeatTimeout / 4)
-        self.interval = interval
-        self.idleInterval = max(interval, configuration.idleHeartbeatInterval)
-        self.timeout = configuration.heartbeatTimeout
+        self.configured = (
+            configuration.heartbeatInterval, configuration.idleHeartbeatInterval, configuration.heartbeatTimeout,
+            configuration.announcesHeartbeat
+        )
         self.lastHeard = now
+        self.setTiming(interval: self.configured.interval, timeout: self.configured.timeout)
+    }
+
+    private var idleInterval: Duration { max(self.interval, self.configured.idleInterval) }
+
+    private mutating func setTiming(interval: Duration, timeout: Duration) {
+        // A timeout below three intervals would leave no time to probe, so shorten the interval.
+        self.interval = timeout >= interval * 3 ? interval : timeout / 4
+        self.timeout = timeout
+    }
+
+    /// The timing to send to the peer, once on each link.
+    mutating func takeAnnouncement() -> HeartbeatTiming? {
+        guard self.isAnnouncementOwed else { return nil }
+        self.isAnnouncementOwed = false
+        return HeartbeatTiming(
+            intervalMilliseconds: UInt32(clamping: self.interval.wholeMilliseconds),
+            timeoutMilliseconds: UInt32(clamping: self.timeout.wholeMilliseconds))
+    }
+
+    /// Keeps to the peer's timing on this link. The timeout only grows: a peer that wants a shorter one enforces it itself.
+    mutating func adopt(_ timing: HeartbeatTiming) {
+        self.setTiming(
+            interval: max(Self.shortestInterval, .milliseconds(timing.intervalMilliseconds)),
+            timeout: max(self.configured.timeout, min(.milliseconds(timing.timeoutMilliseconds), Self.longestTimeout)))
     }
 
     mutating func linkAttached(now: Instant) {
+        // The peer may be a new process with another configuration.
+        self.setTiming(interval: self.configured.interval, timeout: self.configured.timeout)
+        self.isAnnouncementOwed = self.configured.isAnnounced
         self.lastHeard = now
         self.unansweredSince = nil
         self.lastPing = nil
@@ -89,7 +122,7 @@ struct Heartbeat: Sendable {
     func verdict(now: Instant) -> Verdict {
         guard let since = self.unansweredSince else { return .fine }
         if now >= since + (self.timeout - self.interval) { return .silent }
-        return now >= since + self.interval * 2 ? .suspect : .fine
+        return now >= since + min(self.interval * 2, self.timeout - self.interval * 2) ? .suspect : .fine
     }
 
     /// The next time a PING is due or the link times out.

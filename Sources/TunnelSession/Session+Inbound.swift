@@ -46,6 +46,8 @@ extension Session {
             self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
             self.heartbeat.pongReceived(mark: try payload.readWire(UInt64.self, "mark"), now: now)
+        case .heartbeat:
+            if self.side == .acceptor { self.heartbeat.adopt(try HeartbeatTiming(reading: &payload)) }
         case .quickAck:
             self.acks.quicken(now: now)
         case .close:

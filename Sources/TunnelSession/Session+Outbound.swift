@@ -63,6 +63,7 @@ extension Session {
             return self.linkFrame(.pong, mark)
         }
         if self.heartbeat.isPingDue(now: now, hasStreams: !self.streams.isEmpty) {
+            if let timing = self.heartbeat.takeAnnouncement() { return timing.frame() }
             self.heartbeat.pingSent(now: now)
             return self.linkFrame(.ping, UInt64(bitPattern: now.nanoseconds))
         }

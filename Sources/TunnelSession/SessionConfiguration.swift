@@ -34,6 +34,8 @@ package struct SessionConfiguration: Sendable {
     package var idleHeartbeatInterval: Duration = .seconds(5)
     /// A link is closed if nothing is received for this long despite PINGs.
     package var heartbeatTimeout: Duration = .seconds(4)
+    /// Whether the peer is asked to keep to this end's heartbeat timing.
+    package var announcesHeartbeat = false
     /// How long the session waits for a new link.
     package var resumeWindow: Duration = .seconds(30)
     /// What a stream may send per turn while others wait: with its header, one full TLS record.

@@ -46,6 +46,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package static let pong = FrameType(rawValue: 0x43)
     package static let close = FrameType(rawValue: 0x44)
     package static let quickAck = FrameType(rawValue: 0xC0)
+    package static let heartbeat = FrameType(rawValue: 0xE8)
 
     // A control link between servers (unsequenced, stream 0)
     package static let cluster = FrameType(rawValue: 0x60)
@@ -66,7 +67,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .gossip, .cluster: Limits.framePayload
         case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move, .backup:
             Limits.streamControl
-        case .ack, .ping, .pong, .close, .quickAck: Limits.unsequenced
+        case .ack, .ping, .pong, .close, .quickAck, .heartbeat: Limits.unsequenced
         case .datagram: Limits.datagram
         case .hello: Limits.hello
         case .proof, .welcome: Limits.handshakeReply
@@ -79,7 +80,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset, .datagram: true
         case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .backup, .gossip, .cluster: true
         case .routes, .node, .dead, .elsewhere, .request, .response: true
-        case .ack, .ping, .pong, .close, .quickAck, .hello, .proof, .welcome: true
+        case .ack, .ping, .pong, .close, .quickAck, .heartbeat, .hello, .proof, .welcome: true
         default: false
         }
     }

@@ -83,7 +83,7 @@ import TunnelWire
         #expect(heartbeat.verdict(now: .ms(3000)) == .fine)
     }
 
-    @Test(arguments: [(500, 125), (100, 25), (3999, 999), (4000, 1000), (60_000, 1000)])
+    @Test(arguments: [(500, 125), (100, 25), (2999, 749), (3000, 1000), (60_000, 1000)])
     func aShortTimeoutShortensTheInterval(timeout: Int, interval: Int) {
         var heartbeat = Self.heartbeat(timeout: timeout)
         heartbeat.pingSent(now: .start)
@@ -127,6 +127,47 @@ import TunnelWire
             try session.take(LinkFrames.ping(1), now: .ms(second * 1000 + 500))
         }
         #expect(session.labels(now: .ms(20_500)) == ["PONG", "PING"])
+    }
+
+    private static let metered = HeartbeatTiming(intervalMilliseconds: 60_000, timeoutMilliseconds: 180_000)
+
+    @Test func timingIsAnnouncedOnceOnEachLink() throws {
+        var session = try Session.attached(.dialer) { $0.announcesHeartbeat = true }
+        session.detach(now: .ms(1))
+        for link in 1...2 {
+            try session.attach(peerReceived: 0, now: .ms(link * 10_000))
+            #expect(session.labels(now: .ms(link * 10_000)) == ["HEARTBEAT", "PING"])
+            #expect(session.labels(now: .ms(link * 10_000 + 1_000)) == ["PING"])
+            session.detach(now: .ms(link * 10_000 + 1_000))
+        }
+    }
+
+    @Test(arguments: [(SessionSide.acceptor, 60_000), (.dialer, 5_000)])
+    func onlyAnAcceptorAdoptsThePeersTiming(side: SessionSide, nextPing: Int) throws {
+        var session = try Session.attached(side)
+        _ = session.labels(now: .start)
+        try session.take(Self.metered.frame(), now: .ms(1))
+        #expect(session.nextTimer == .ms(nextPing))
+    }
+
+    @Test func anAdoptedTimingLastsForOneLink() {
+        var heartbeat = Self.heartbeat()
+        heartbeat.adopt(Self.metered)
+        heartbeat.pingSent(now: .start)
+        #expect(heartbeat.deadline(hasStreams: true) == .ms(60_000))
+        #expect([59_999, 60_000, 120_000].map { heartbeat.verdict(now: .ms($0)) } == [.fine, .suspect, .silent])
+        heartbeat.linkAttached(now: .start)
+        heartbeat.pingSent(now: .start)
+        #expect(heartbeat.verdict(now: .ms(3_000)) == .silent)
+    }
+
+    @Test(arguments: [(UInt32.min, 50, 3_950), (.max, 2_700_000, 8_100_000)])
+    func anAdoptedTimingIsBounded(value: UInt32, interval: Int, silent: Int) {
+        var heartbeat = Self.heartbeat()
+        heartbeat.adopt(HeartbeatTiming(intervalMilliseconds: value, timeoutMilliseconds: value))
+        heartbeat.pingSent(now: .start)
+        #expect(heartbeat.deadline(hasStreams: true) == .ms(interval))
+        #expect([silent - 1, silent].map { heartbeat.verdict(now: .ms($0)) } == [.suspect, .silent])
     }
 
     @Test func roundTripIsSmoothed() {

@@ -130,6 +130,8 @@ import TunnelWire
         #expect(LinkFrames.ping(1).bytes == hex("00000000 42 000008  0000000000000001"))
         #expect(LinkFrames.pong(1).bytes == hex("00000000 43 000008  0000000000000001"))
         #expect(LinkFrames.quickAck.bytes == hex("00000000 c0 000000"))
+        let timing = HeartbeatTiming(intervalMilliseconds: 60_000, timeoutMilliseconds: 180_000)
+        #expect(timing.frame().bytes == hex("00000000 e8 000008 0000ea60 0002bf20"))
     }
 
     @Test func data() throws {

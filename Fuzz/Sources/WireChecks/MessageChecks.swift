@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 21) {
+        switch Self.choose(input, of: 22) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -37,6 +37,7 @@ package enum MessageChecks {
         case 18: Self.roundTrip(HealthyElsewhere.self, input, hosts: \.names) ?? Self.controlMessage(.elsewhere, input)
         case 19: Self.roundTrip(LinkRequest.self, input)
         case 20: Self.roundTrip(Backup.self, input, texts: { [$0.reason ?? ""] }) ?? Self.controlMessage(.backup, input)
+        case 21: Self.roundTrip(HeartbeatTiming.self, input)
         case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }

@@ -297,6 +297,8 @@ extension ClientSettings {
         var configuration = SessionConfiguration()
         configuration.replayBuffer = self.replayBuffer
         configuration.isLowLatency = self.isLowLatency
+        configuration.announcesHeartbeat =
+            (self.heartbeatInterval, self.heartbeatTimeout) != (configuration.heartbeatInterval, configuration.heartbeatTimeout)
         configuration.heartbeatInterval = self.heartbeatInterval
         configuration.heartbeatTimeout = self.heartbeatTimeout
         configuration.resumeWindow = self.resumeWindow.alone

@@ -39,7 +39,7 @@ func label(_ frame: ByteBuffer) -> String {
     let names: [FrameType: String] = [
         .open: "OPEN", .accepted: "ACCEPTED", .opened: "OPENED", .refused: "REFUSED", .data: "DATA", .credit: "CREDIT",
         .fin: "FIN", .reset: "RESET", .register: "REGISTER", .goAway: "GOAWAY", .resumeWindow: "RESUME_WINDOW", .ack: "ACK",
-        .ping: "PING", .pong: "PONG", .quickAck: "QUICK_ACK", .datagram: "DATAGRAM",
+        .ping: "PING", .pong: "PONG", .quickAck: "QUICK_ACK", .heartbeat: "HEARTBEAT", .datagram: "DATAGRAM",
     ]
     let name = names[header.type] ?? "\(header.type.rawValue)"
     if header.type == .data || header.type == .datagram { return "\(name) \(header.stream) \(header.length)" }
