@@ -68,8 +68,11 @@ package struct Examination: Sendable {
         guard let settings else { return nil }
         let daemon = await self.daemon(.client, settings.admin)
         let credentials = try? GotunnelClient.credentials(settings, self.environment)
+        // An unreadable password file is reported with the configuration. Even then, the proxy is not bypassed.
+        var policy = (try? settings.proxy.policy(in: self.environment)) ?? .direct
+        if policy == .direct, case .url(let url, _) = settings.proxy { policy = .required(url) }
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
-            .facts(of: ServerTargets.of(client: settings, status: daemon.client))
+            .facts(of: ServerTargets.of(client: settings, status: daemon.client), policy: policy)
         async let worker = self.worker(settings.kubernetes, daemon)
 
         var findings = [DaemonDiagnosis.daemon(daemon)]

@@ -10,17 +10,31 @@ import TunnelWire
 /// The joining machine's side of enrolment.
 package struct EnrolmentClient: Sendable {
     private let tls: TLSContext
+    private let proxy: ProxyPolicy
+    private let history = DialHistory()
 
     /// Longer than a server waits for its leader.
     private static let responseTimeout = Duration.seconds(25)
 
-    package init(tls: TLSContext) { self.tls = tls }
+    package init(tls: TLSContext, proxy: ProxyPolicy = .direct) {
+        self.tls = tls
+        self.proxy = proxy
+    }
+
+    /// The proxy through which a server was reached, if any.
+    package var usedProxy: ProxyURL? { self.history.routes.compactMap(\.proxy).first }
+
+    private func link(name: String, key: AuthenticationKey) -> RequestLink {
+        var link = RequestLink(name: name, credential: .token(key), tls: self.tls)
+        (link.proxy, link.history) = (self.proxy, self.history)
+        return link
+    }
 
     /// Exchanges the invitation for `credential`, a new token that the caller has already stored: with the same one the call can
     /// be repeated. Only the key derived from it is sent, and only after the server has proved that it knows the invitation.
     package func join(_ invitation: Invitation, name: String, credential: Token) async throws(EnrolmentError) -> JoinAnswer {
         let request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
-        let link = RequestLink(name: name, credential: .token(invitation.key), tls: self.tls)
+        let link = self.link(name: name, key: invitation.key)
         let body = try await Self.send(request, over: link, to: invitation.addresses) { Self.explain(invitation, unknownTo: $0) }
         guard let answer = try? JSONDecoder().decode(JoinAnswer.self, from: Data(body.readableBytesView)) else {
             throw EnrolmentError(.unanswered, "the server's answer is invalid: run the same version on both machines")
@@ -30,7 +44,7 @@ package struct EnrolmentClient: Sendable {
 
     /// Revokes this worker's own credential. Throws `refused` if it is not an enrolled one, or no longer.
     package func leave(name: String, credential: Token, addresses: [PeerAddress]) async throws(EnrolmentError) {
-        let link = RequestLink(name: name, credential: .token(AuthenticationKey(credential, for: .clientToken)), tls: self.tls)
+        let link = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
         _ = try await Self.send(LinkRequest(.leave), over: link, to: addresses) { _ in
             "the servers no longer accept the token of \(name)"
         }
@@ -61,7 +75,8 @@ package struct EnrolmentClient: Sendable {
         if let unknown { throw EnrolmentError(.refused, unknown) }
         throw EnrolmentError(
             .unreachable,
-            "no server can be reached (\(unreachable.joined(separator: "; "))): check that the port is open to this machine")
+            "no server can be reached (\(unreachable.joined(separator: "; "))): check that the port is open to this machine"
+                + (link.proxy == .direct ? ", or pass --proxy" : ""))
     }
 
     /// A server tells an unauthenticated dialer nothing, so the reason comes from the invitation itself.

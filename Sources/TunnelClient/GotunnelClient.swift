@@ -251,6 +251,7 @@ extension ClientSettings {
             merged.tls?.rules = tls.ca == old.ca ? tls.rules : old.rules.addingDenials(of: tls.rules)
         }
         merged.servers = self.servers
+        merged.proxy = self.proxy
         merged.links = self.links
         merged.forwards = self.forwards
         merged.exposures = self.exposures

@@ -15,6 +15,7 @@ struct ServerDiagnosis {
         var endpoint: ServerFacts.Endpoint
         var kind: ServerTarget.Kind
         var label: String
+        var isProxied: Bool
         /// What it means if this address does not work.
         var severity: Finding.Status
 
@@ -30,7 +31,7 @@ struct ServerDiagnosis {
         let isAlone = self.servers.allSatisfy(\.target.kind.isOwn)
         let none = isAlone ? "there is no other server" : "needs a handshake with \(self.own == nil ? "a" : "another") server"
         let checks: [(Finding.Check, [Finding])] = [
-            (.port, subjects.map(Self.port)),
+            (.port, subjects.map(Self.port) + self.servers.compactMap(Self.bypass)),
             (.identity, subjects.compactMap { self.identity($0, among: answering) }),
             (.clock, others.compactMap(Self.clock)),
             (.mtu, subjects.compactMap(Self.mtu)),
@@ -41,24 +42,35 @@ struct ServerDiagnosis {
 
     private static func subjects(of server: ServerFacts) -> [Subject] {
         // A name often has an address that is of no use here, such as IPv6 on an IPv4 network.
-        let isServed = server.endpoints.contains { $0.outcome.identity != nil }
+        let isServed = server.isServed
         return server.endpoints.map { endpoint in
             let isName = endpoint.address.host != server.target.address.host
             return Subject(
                 endpoint: endpoint, kind: server.target.kind,
-                label: "\(server.target.address)" + (isName ? " (\(endpoint.address.host))" : ""),
+                label: "\(server.target.address)" + (isName ? " (\(endpoint.address.host))" : "")
+                    + (server.proxy.map { " via \($0)" } ?? ""),
+                isProxied: server.proxy != nil,
                 severity: isServed && endpoint.outcome.identity == nil ? .warning : server.target.kind.severity)
         }
     }
 
     private static func dns(_ server: ServerFacts) -> Finding? {
         guard case .name(let name) = server.target.address.host else { return nil }
+        if let proxy = server.proxy { return Finding(.dns, .ok, about: name, "left to the proxy \(proxy)") }
         if let failure = server.lookupFailure {
             return Finding(
                 .dns, server.target.kind.severity, failure,
                 remedy: "correct the name, its DNS record or /etc/resolv.conf, or add it to /etc/hosts")
         }
         return Finding(.dns, .ok, about: name, server.endpoints.map { "\($0.address.host)" }.joined(separator: ", "))
+    }
+
+    private static func bypass(_ server: ServerFacts) -> Finding? {
+        server.bypassedProxy.map {
+            Finding(
+                .port, .warning, about: "\(server.target.address)", "answers directly, but not via \($0) from the environment",
+                remedy: "add the server to NO_PROXY, or set client.proxy to none")
+        }
     }
 
     private static func port(_ subject: Subject) -> Finding {
@@ -68,6 +80,8 @@ struct ServerDiagnosis {
         case .answered, .unverified, .rejected, .failed: return subject.finding(.port, .ok, "open")
         case .connectionRefused:
             (message, remedy) = ("connection refused", "start gotunnel-server there, and check that server.addr has this port")
+        case .unreachable(let reason) where subject.isProxied:
+            (message, remedy) = (reason, "check the proxy's address, credentials and rules, and that it can reach the server")
         case .unreachable(let reason):
             (message, remedy) = (reason, "check that the machine is up and that firewalls allow TCP port \(port)")
         case .stalled:

@@ -76,5 +76,11 @@ struct ServerFacts: Sendable {
     var target: ServerTarget
     /// Why the name has no address.
     var lookupFailure: String?
+    /// The proxy that was asked to connect, and to resolve the name.
+    var proxy: ProxyURL?
+    /// A proxy from the environment that failed, although the server can be reached without it.
+    var bypassedProxy: ProxyURL?
     var endpoints: [Endpoint] = []
+
+    var isServed: Bool { self.endpoints.contains { $0.outcome.identity != nil } }
 }

@@ -15,27 +15,37 @@ struct ServerProbe: Sendable {
     var timeout: Duration
     /// Of the target that is being examined.
     var front: LinkFront?
+    var proxy: ProxyURL?
 
     /// More than one packet of a network with jumbo frames.
     private static let padding = 12_000
 
-    func facts(of targets: [ServerTarget]) async -> [ServerFacts] {
+    func facts(of targets: [ServerTarget], policy: ProxyPolicy = .direct) async -> [ServerFacts] {
         await targets.concurrentMap(width: 8) { target in
-            switch await Lookup.addresses(of: target.address, by: .ofServers, timeout: self.timeout) {
-            case .failure(let failure): ServerFacts(target: target, lookupFailure: failure.description)
-            case .success(let addresses):
-                ServerFacts(
-                    target: target,
-                    endpoints: await addresses.concurrentMap { await self.aimed(at: target).examine($0, as: target.kind) })
-            }
+            var probe = self
+            probe.front = target.address.front
+            let directProbe = probe
+            probe.proxy = policy.proxy(for: "\(target.address.host)")
+            let facts = await probe.facts(of: target)
+            guard probe.proxy != nil, !facts.isServed, !policy.isRequired else { return facts }
+            var direct = await directProbe.facts(of: target)
+            direct.bypassedProxy = probe.proxy
+            return direct.isServed ? direct : facts
         }
     }
 
-    private func aimed(at target: ServerTarget) -> ServerProbe {
-        var probe = self
-        probe.front = target.address.front
-        return probe
+    private func facts(of target: ServerTarget) async -> ServerFacts {
+        if let proxy {
+            return ServerFacts(target: target, proxy: proxy, endpoints: [await self.examine(target.address, as: target.kind)])
+        }
+        return switch await Lookup.addresses(of: target.address, by: .ofServers, timeout: self.timeout) {
+        case .failure(let failure): ServerFacts(target: target, lookupFailure: failure.description)
+        case .success(let addresses):
+            ServerFacts(target: target, endpoints: await addresses.concurrentMap { await self.examine($0, as: target.kind) })
+        }
     }
+
+    private var policy: ProxyPolicy { self.proxy.map(ProxyPolicy.required) ?? .direct }
 
     private func examine(_ address: HostPort, as kind: ServerTarget.Kind) async -> ServerFacts.Endpoint {
         guard let link, !kind.isOwn else { return .init(address: address, outcome: await self.greet(address)) }
@@ -47,8 +57,7 @@ struct ServerProbe: Sendable {
 
     private func probe(_ address: HostPort, over link: RequestLink, packetSize: Int?) async -> ProbeOutcome {
         var link = link
-        link.connectTimeout = self.timeout
-        link.front = self.front
+        (link.connectTimeout, link.front, link.proxy) = (self.timeout, self.front, self.policy)
         // The segment size excludes the IP and TCP headers. The server learns it from the SYN, so it limits both directions.
         let headers = if case .address(let ip) = address.host, ip.isIPv6 { 60 } else { 40 }
         link.maxSegment = packetSize.map { $0 - headers }
@@ -89,10 +98,12 @@ struct ServerProbe: Sendable {
         let party = LocalParty(
             role: .client, name: "doctor", installation: .random(using: &rng), instance: .random(using: &rng),
             software: "gotunnel/\(Version.current)")
-        return LinkDialer(
+        var dialer = LinkDialer(
             eventLoop: loop, tls: try TLSContext.dialer(provider: self.provider), party: party,
             credential: .token(AuthenticationKey(Token.generate(using: &rng), for: .clientToken)), pins: CertificatePins([]),
             connectTimeout: TimeAmount(self.timeout), handshakeLimit: TimeAmount(self.timeout))
+        dialer.proxy = self.policy
+        return dialer
     }
 }
 

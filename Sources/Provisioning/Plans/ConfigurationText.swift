@@ -51,7 +51,9 @@ enum ConfigurationText {
         return lines.map { "\n    \($0)" }.joined()
     }
 
-    static func client(_ record: SetupRecord, on machine: Machine) -> String {
+    static func client(_ record: SetupRecord, hasProxyPassword: Bool = false, on machine: Machine) -> String {
+        let password = hasProxyPassword ? "\n  proxy_password_file: \(credential(Machine.proxyPasswordName))" : ""
+        let proxy = record.proxy.map { "\n  proxy: \(quoted($0))\(password)" } ?? ""
         let kubernetes = """
 
               # This machine is a Node: carry its apiserver traffic, and let the apiserver reach its kubelet and pods.
@@ -65,7 +67,7 @@ enum ConfigurationText {
               name: \(quoted(record.name))
               token_file: \(credential(Role.client.secretName))
               # The controllers to dial first. Those that join later are found automatically.
-              server_addrs: \(list(record.addresses))
+              server_addrs: \(list(record.addresses))\(proxy)
             \(directories(.client, machine))
             \(record.kubernetes ? kubernetes : "")
               # A forward listens on this machine and connects to a service of the controllers.

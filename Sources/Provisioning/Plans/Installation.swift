@@ -12,6 +12,8 @@ package struct Installation: Sendable {
     package var configuration: String?
     /// The cluster secret or the worker's token, without its newline.
     package var secret: String?
+    /// The password of a worker's proxy.
+    var proxyPassword: Secret?
     /// The contents of the file of an unfinished join.
     package var pendingJoin: String?
     package var hasClusterState = false
@@ -34,6 +36,9 @@ package struct Installation: Sendable {
         }
         found.configuration = try FileChanges.read(found.configurationPath)?.text
         found.secret = try FileChanges.read(found.secretPath).map { $0.text.filter { !$0.isWhitespace } }
+        if found.record?.proxy != nil {
+            found.proxyPassword = try FileChanges.read(machine.proxyPassword).map { Secret($0.text.filter { !$0.isNewline }) }
+        }
         found.pendingJoin = try FileChanges.read(machine.pendingJoin(of: role))?.text
         found.hasClusterState = FileChanges.exists("\(machine.stateDirectory(of: role))/cluster.state")
         found.isRunning = UnixSocket.probe(machine.adminSocket(of: role)) == .live

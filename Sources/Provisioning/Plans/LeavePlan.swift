@@ -71,6 +71,7 @@ package struct LeavePlan: Sendable {
         }
         steps += afterStop + extra.after
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
+        if existing.proxyPassword != nil { steps.append(.remove(machine.proxyPassword)) }
         steps += EtcdProfile.File.allCases.filter { existing.record?.etcd?.files[$0] != nil }.map { .remove(machine.secret($0)) }
         steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
         if role == .server { steps.append(.remove(machine.lowPortDropIn)) }

@@ -10,6 +10,7 @@ package struct SetupPlan: Sendable {
     private let configuration: String
     private let secret: String
     private var hasLowPort = false
+    private var proxyPassword: Secret?
     private var etcdFiles: [EtcdProfile.File: String] = [:]
 
     /// Plans `gotunnelctl init`.
@@ -56,8 +57,17 @@ package struct SetupPlan: Sendable {
         return plan
     }
 
-    package static func worker(_ existing: Installation, record: SetupRecord, token: String) -> SetupPlan {
-        SetupPlan(existing, record: record, configuration: ConfigurationText.client(record, on: existing.machine), secret: token)
+    /// - Parameter proxy: nil keeps that of an earlier run.
+    package static func worker(
+        _ existing: Installation, record: SetupRecord, token: String, proxy: ProxySettings? = nil
+    ) -> SetupPlan {
+        var record = record
+        record.proxy = proxy.map(\.text) ?? existing.record?.proxy
+        let password = proxy.map(\.password) ?? existing.proxyPassword
+        let text = ConfigurationText.client(record, hasProxyPassword: password != nil, on: existing.machine)
+        var plan = SetupPlan(existing, record: record, configuration: text, secret: token)
+        plan.proxyPassword = password
+        return plan
     }
 
     private init(_ existing: Installation, record: SetupRecord, configuration: String, secret: String) {
@@ -73,7 +83,7 @@ package struct SetupPlan: Sendable {
     /// Whether the daemon runs with these files afterwards. If not, the operator has to start or restart it.
     package var leavesDaemonRunning: Bool {
         let isCurrent = existing.secret == secret && (existing.isEdited || existing.configuration == configuration)
-        return existing.machine.usesSystemd || existing.isRunning && isCurrent
+        return existing.machine.usesSystemd || existing.isRunning && isCurrent && existing.proxyPassword == proxyPassword
     }
 
     package func steps(with extra: ExtraSteps = ExtraSteps()) throws -> [Step] {
@@ -86,6 +96,12 @@ package struct SetupPlan: Sendable {
                 existing.configurationPath, contents: configuration, mode: 0o644,
                 ifDifferent: existing.isEdited ? .keep : .replace),
         ]
+        if let proxyPassword {
+            steps.append(
+                .file(machine.proxyPassword, contents: proxyPassword.reveal() + "\n", mode: 0o600, ifDifferent: .replace))
+        } else if existing.proxyPassword != nil, !existing.isEdited {
+            steps.append(.remove(machine.proxyPassword))
+        }
         if machine.usesSystemd, hasLowPort {
             steps.append(.file(machine.lowPortDropIn, contents: ConfigurationText.lowPortDropIn, mode: 0o644, ifDifferent: .keep))
         }
@@ -114,7 +130,7 @@ package struct SetupPlan: Sendable {
 }
 
 extension Installation {
-    fileprivate func requireEdited(_ keys: String, is matching: Bool) throws(SetupError) {
+    func requireEdited(_ keys: String, is matching: Bool) throws(SetupError) {
         guard !matching else { return }
         throw SetupError(
             .configuration,

@@ -27,6 +27,8 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var apiserverHost: String?
     /// Without the contents of its files; nil for the embedded engine.
     package var etcd: EtcdProfile?
+    /// A worker's `client.proxy`, without its password.
+    package var proxy: String?
     /// Of the configuration as it was written, to detect edits.
     package var checksum: String?
 
@@ -55,6 +57,9 @@ extension Machine {
     func secret(_ file: EtcdProfile.File) -> String { secret(file.secretName) }
 
     package func record(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).setup" }
+
+    static let proxyPasswordName = "proxy-password"
+    var proxyPassword: String { secret(Self.proxyPasswordName) }
 
     var lowPortDropIn: String { path("/etc/systemd/system/gotunnel-server.service.d/gotunnelctl-low-port.conf") }
 

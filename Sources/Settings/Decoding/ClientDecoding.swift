@@ -20,6 +20,7 @@ struct ClientDecoder {
         settings.tlsProvider = provider
         settings.tls = certificates.map(clientTLS)
         settings.token = token(settings)
+        settings.proxy = section.proxySettings(context)
         settings.kubernetes = section.section("kubernetes").map(kubernetes)
         // With a link to each of the usual three controllers, no apiserver depends on another controller to reach this node.
         if settings.kubernetes != nil { settings.links = 3 }

@@ -13,6 +13,8 @@ extension PrintableText {
     /// Whether a text has the shape of a token, so that a token written under a wrong key is not repeated in a message.
     package static func looksLikeSecret(_ text: String) -> Bool {
         if text.contains("gt1_") { return true }
+        // A proxy's URL with credentials.
+        if text.drop(while: { $0 != ":" }).contains("@") { return true }
         var run = 0
         for byte in text.utf8 {
             let isHex = (0x30...0x39).contains(byte) || (0x41...0x46).contains(byte) || (0x61...0x66).contains(byte)

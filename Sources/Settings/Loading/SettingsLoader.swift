@@ -203,5 +203,8 @@ private struct FileDecoder {
         let serverSecrets = (server?.tokens.map(\.source) ?? []) + (server?.cluster?.secrets ?? [])
         if serverSecrets.contains(where: isInline) { report.notice(top.line(of: "server"), "server", text) }
         if isInline(client?.token) { report.notice(top.line(of: "client"), "client", text) }
+        if case .url(let url, _) = client?.proxy, url.password != nil {
+            report.notice(top.line(of: "client"), "client.proxy", text.replacing("token_file", with: "proxy_password_file"))
+        }
     }
 }

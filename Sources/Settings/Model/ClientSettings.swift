@@ -10,6 +10,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var servers: [HostPort]
     /// The TLS server name (SNI) of every link, in place of the name that is dialled.
     package var serverName: String?
+    /// How links leave this machine.
+    package var proxy = ProxySettings.environment
     /// How many servers to hold a session with, 1 to 8. Default 2, and 3 on a Kubernetes node.
     package var links = 2
     /// Listeners here that open streams to services.

@@ -20,11 +20,15 @@ enum ClientCredentials {
         private let tls: TLSContext
         private let credential: DialerCredential
         private let pins: CertificatePins
+        private let proxy: ProxyPolicy
 
         init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
             (self.tls, self.credential, self.expiries, self.trust, self.certificate) = try ClientCredentials.load(
                 settings, configEnvironment)
+            self.proxy = try StartupError.naming("client.proxy_password_file") {
+                try settings.proxy.policy(in: configEnvironment)
+            }
         }
 
         /// The configuration keys whose files have other contents than those that `old` was loaded from.
@@ -35,6 +39,7 @@ enum ClientCredentials {
             }
             if self.certificate != old.certificate { keys.append("client.tls.certificate") }
             if self.trust?.version.authorities != old.trust?.version.authorities { keys.append("client.tls.ca") }
+            if self.proxy != old.proxy { keys.append("client.proxy") }
             return keys
         }
 
@@ -51,6 +56,7 @@ enum ClientCredentials {
                 eventLoop: eventLoop, tls: self.tls, party: party, credential: self.credential, pins: self.pins,
                 connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds), localAddress: localAddress)
             dialer.serverName = settings.serverName
+            dialer.proxy = self.proxy
             return dialer
         }
     }

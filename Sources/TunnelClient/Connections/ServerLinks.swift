@@ -74,6 +74,7 @@ final class ServerLinks {
         self.settings = settings
         self.counts = counts
         self.dialer = dialer
+        self.dialer.history = DialHistory(logger: logger)
         self.file = file
         self.opener = opener
         self.environment = environment
@@ -120,7 +121,9 @@ final class ServerLinks {
     /// Applies reloaded settings, from the next dial on.
     func apply(_ settings: ClientSettings, dialer: LinkDialer) {
         self.settings = settings
+        let history = self.dialer.history
         self.dialer = dialer
+        self.dialer.history = history
         self.directory.replaceConfigured(settings.servers)
         self.plan.setLinks(settings.links)
         self.entriesChanged()
@@ -205,6 +208,7 @@ final class ServerLinks {
     }
 
     private func resolve(_ entry: HostPort) {
+        if self.dialer.leavesNameToProxy(entry) { return self.plan.resolvedByProxy(entry, now: self.now, using: &self.rng) }
         self.resolver.resolve(host: entry.host.description, port: entry.port, on: self.environment.eventLoop)
             .assumeIsolated().whenComplete { result in
                 switch result {

@@ -13,7 +13,7 @@ package struct DialedLink {
     /// The server that answered.
     package let peer: Hello
     package let welcome: Welcome
-    package let remoteAddress: String
+    package var remoteAddress: String
     /// The server's certificate, if a trusted CA signed it.
     package var certificate: VerifiedCertificate?
     var fingerprint: CertificateFingerprint?
@@ -107,7 +107,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         let handshake = DialerHandshake(
             party: self.setup.party, credential: self.setup.credential, certificate: fingerprint,
             serverCertificate: self.seen.value.identity, ticket: self.setup.ticket, received: self.setup.received,
-            nonce: rng.nonce(), purpose: self.setup.purpose)
+            nonce: rng.nonce(), purpose: self.setup.purpose, padding: PacketLossWatch.padding(on: context.channel))
         self.handshake = handshake
         context.writeAndFlush(self.wrapOutboundOut(handshake.start()), promise: nil)
     }

@@ -39,15 +39,17 @@ struct DialerHandshake {
     private let certificate: CertificateFingerprint
     private let serverCertificate: CertificateIdentity?
     private let hello: Hello
+    private let helloPayload: ByteBuffer
 
     /// - Parameters:
     ///   - certificate: the fingerprint of the server's leaf certificate on this connection.
     ///   - serverCertificate: the identity in that certificate, if a trusted CA signed it.
     ///   - received: bytes of sequenced frames received in the session that `ticket` is for.
+    ///   - padding: zeros after the HELLO's last field, which the acceptor ignores.
     init(
         party: LocalParty, credential: DialerCredential, certificate: CertificateFingerprint,
         serverCertificate: CertificateIdentity? = nil, ticket: ResumeTicket?, received: UInt64, nonce: [UInt8],
-        purpose: LinkPurpose = .client
+        purpose: LinkPurpose = .client, padding: Int = 0
     ) {
         self.credential = credential
         self.ticket = ticket
@@ -58,10 +60,17 @@ struct DialerHandshake {
         self.hello = party.hello(
             method: credential.method, tokenID: credential.tokenID, nonce: nonce, resume: resume,
             capabilities: purpose.capability)
+        var payload = self.hello.payload()
+        payload.writeRepeatingByte(0, count: padding)
+        self.helloPayload = payload
     }
 
     /// The first frame.
-    func start() -> ByteBuffer { self.hello.frame() }
+    func start() -> ByteBuffer {
+        var frame = ByteBuffer(integer: FrameHeader(stream: 0, type: .hello, length: self.helloPayload.readableBytes).packed)
+        frame.writeImmutableBuffer(self.helloPayload)
+        return frame
+    }
 
     mutating func receive(_ frame: DecodedFrame) throws(HandshakeError) -> Step {
         switch self.state {
@@ -106,7 +115,7 @@ struct DialerHandshake {
             throw error
         }
         let transcript = HandshakeTranscript(
-            tokenID: self.hello.tokenID, dialerHello: self.hello.payload().readableBytesView, acceptorHello: bytes,
+            tokenID: self.hello.tokenID, dialerHello: self.helloPayload.readableBytesView, acceptorHello: bytes,
             certificate: self.certificate)
         self.state = .met(peer: peer, transcript)
         return .meet(peer)

@@ -25,6 +25,8 @@ package struct ConnectorRequest: Sendable {
     package var localAddress: SocketAddress?
     /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
     package var maxSegment: Int?
+
+    var addressText: String { self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)" }
 }
 
 /// A direct TCP connection.

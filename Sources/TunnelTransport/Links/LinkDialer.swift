@@ -1,5 +1,6 @@
 import Identity
 import NIOCore
+import Settings
 import TunnelWire
 
 /// Dials links of one client, or of one server to its peers: TCP, TLS, handshake.
@@ -17,6 +18,9 @@ package struct LinkDialer {
     package var limiter: DialLimiter?
     /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
     var maxSegment: Int?
+    package var proxy = ProxyPolicy.direct
+    /// Nil makes every dial like the first, and never retries with smaller packets.
+    package var history: DialHistory?
     /// Adds a protocol between the connection, which may go through a proxy, and the link's TLS.
     package var front: (@Sendable (any LinkConnector) -> any LinkConnector)?
     /// The SNI of a client, in place of the host that is dialled.
@@ -90,17 +94,21 @@ package struct LinkDialer {
             host: host, port: port, eventLoop: self.eventLoop,
             connectTimeout: timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout,
             handshakeTimeout: self.handshakeLimit, localAddress: self.localAddress, maxSegment: self.maxSegment)
+        func tryRoutes(names: DialerNames, completion: @escaping DialDriver.Completion) {
+            let driver = DialDriver(request: request, proxy: self.proxy, history: self.history) {
+                self.attempt($0, over: $1, setup, names: names, completion: $2)
+            }
+            driver.run(isResume: ticket != nil, completion: completion)
+        }
         self.legacyPlacement.dial(
-            "\(host):\(port)", names, placementName: self.purpose.hostName(of: self.party),
-            attempt: { self.attempt(request, setup, names: $0, completion: $1) }, completion: completion)
+            "\(host):\(port)", names, placementName: self.purpose.hostName(of: self.party), attempt: tryRoutes, completion: completion)
     }
 
     /// One connection and its handshake.
     private func attempt(
-        _ request: ConnectorRequest, _ setup: DialerHandler.Setup, names: DialerNames,
+        _ request: ConnectorRequest, over connector: any LinkConnector, _ setup: DialerHandler.Setup, names: DialerNames,
         completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
     ) {
-        let connector = TCPConnector()
         (self.front?(connector) ?? connector).connect(request).assumeIsolated().whenComplete { result in
             do {
                 let pipeline = try result.get().pipeline.syncOperations

@@ -13,10 +13,15 @@ struct TCPInfo {
     let quietTime: Duration
     /// Nil before Linux 4.6.
     let path: PathSample?
+    /// Retransmission timeouts since data was last acknowledged.
+    let retransmits: Int
+    /// Packets received after a gap; 0 before Linux 5.4.
+    let receivedOutOfOrder: Int
 
     /// Byte offsets of the `tcpi_` fields with these names.
     private enum Offset {
-        static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148, end = 152
+        static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148
+        static let retransmits = 2, rcvOoopack = 224, end = 228
     }
 
     /// Nil if the channel is closed or not TCP. Call on the channel's event loop.
@@ -33,7 +38,9 @@ struct TCPInfo {
         func field(_ offset: Int) -> Int { Int(bytes.load(fromByteOffset: offset, as: UInt32.self)) }
         guard bytes.count >= Offset.lastDataRecv + 4 else { return nil }
         self.quietTime = .milliseconds(field(Offset.lastDataRecv))
-        guard bytes.count >= Offset.end else {
+        self.retransmits = Int(bytes[Offset.retransmits])
+        self.receivedOutOfOrder = bytes.count >= Offset.end ? field(Offset.rcvOoopack) : 0
+        guard bytes.count >= Offset.minRTT + 4 else {
             self.path = nil
             return
         }

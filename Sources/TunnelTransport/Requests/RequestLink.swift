@@ -1,6 +1,7 @@
 import Identity
 import NIOCore
 import NIOPosix
+import Settings
 import Support
 import TunnelWire
 
@@ -32,6 +33,9 @@ package struct RequestLink: Sendable {
     package var maxSegment: Int?
     /// The SNI, in place of the host that is dialled.
     package var serverName: String?
+    package var proxy = ProxyPolicy.direct
+    /// See ``LinkDialer/history``.
+    package var history: DialHistory?
     /// For each of the TCP connection and the handshake.
     package var connectTimeout = Duration.seconds(5)
     /// See ``LinkDialer/front``.
@@ -91,7 +95,7 @@ package struct RequestLink: Sendable {
             eventLoop: eventLoop, tls: self.tls, party: self.party, credential: self.credential, pins: self.pins,
             connectTimeout: TimeAmount(self.connectTimeout), handshakeLimit: TimeAmount(self.connectTimeout), localAddress: nil,
             purpose: .request)
-        dialer.maxSegment = self.maxSegment
+        (dialer.maxSegment, dialer.proxy, dialer.history) = (self.maxSegment, self.proxy, self.history)
         dialer.front = self.front
         dialer.serverName = self.serverName
         var server: Hello?

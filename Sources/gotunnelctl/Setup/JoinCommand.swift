@@ -28,6 +28,7 @@ struct Join: AsyncParsableCommand {
     @Option(help: ArgumentHelp("This machine's name, if it is not the host name.", valueName: "name"))
     var name: String?
 
+    @OptionGroup(title: "Worker options") var proxy: ProxyOption
     @OptionGroup(title: "Controller options") var addresses: AddressOptions
     @OptionGroup var options: SetupOptions
 
@@ -47,7 +48,7 @@ struct Join: AsyncParsableCommand {
         let joining = Joining(
             invitation: invitation, existing: existing, request: request,
             addresses: isController ? try addresses.addresses(for: existing) : nil, startCommand: try existing.startCommand(),
-            report: SetupReport(options))
+            proxy: try proxy.settings(for: existing), report: SetupReport(options))
         try await joining.run(isDryRun: options.report.dryRun)
     }
 
@@ -78,6 +79,8 @@ private struct Joining {
     /// Nil for a worker.
     let addresses: ControllerAddresses?
     let startCommand: String?
+    /// Nil unless `--proxy` was given.
+    let proxy: ProxySettings?
     let report: SetupReport
 
     func run(isDryRun: Bool) async throws {
@@ -94,7 +97,10 @@ private struct Joining {
             return try await setUp(
                 existing, assumed, secret: addresses == nil ? request.token : existing.secret ?? "", extra: extra)
         }
-        let answer = try await ask()
+        let client = try enrolmentClient()
+        let answer = try await ask(client)
+        // The service does not inherit this environment, so a proxy from it is written down if it was the way to the servers.
+        let inherited = existing.proxy == .environment ? client.usedProxy.map { ProxySettings.url($0) } : nil
         var record = record(addresses: answer.controller?.peers ?? answer.addresses, kubernetes: answer.isKubernetes)
         record.apiserverHost = answer.apiserver.flatMap(HostPort.init)?.host.description
         extra = try await kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
@@ -102,7 +108,7 @@ private struct Joining {
         report.summary.advice = answer.advice
         try await setUp(
             request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, etcd: answer.controller?.etcd,
-            extra: extra)
+            inheritedProxy: inherited, extra: extra)
     }
 
     private var summary: String { "join as the \(existing.role.machine) \(request.name)" }
@@ -112,14 +118,20 @@ private struct Joining {
         return SetupRecord(name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes)
     }
 
-    private func ask() async throws -> JoinAnswer {
+    private func enrolmentClient() throws -> EnrolmentClient {
+        let settings = addresses == nil ? proxy ?? existing.proxy : .direct
+        let environment = ConfigSource.configEnvironment
+        if settings == .environment { do { _ = try ProxyPolicy(environment) } catch { Console.remark("\(error)") } }
+        return EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: environment))
+    }
+
+    private func ask(_ client: EnrolmentClient) async throws -> JoinAnswer {
         var executor = Executor(machine: existing.machine, isDryRun: false, console: nil)
         try await executor.run(request.steps)
         report.begin(summary)
         defer { report.eraseAnnouncement() }
         do {
-            let answer = try await EnrolmentClient(tls: .dialer()).join(
-                invitation, name: request.name, credential: Token(request.token))
+            let answer = try await client.join(invitation, name: request.name, credential: Token(request.token))
             guard (answer.controller == nil) == (addresses == nil) else {
                 throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
             }
@@ -138,12 +150,16 @@ private struct Joining {
     }
 
     private func setUp(
-        _ existing: Installation, _ record: SetupRecord, secret: String, etcd: EtcdProfile? = nil, extra: ExtraSteps
+        _ existing: Installation, _ record: SetupRecord, secret: String, etcd: EtcdProfile? = nil,
+        inheritedProxy: ProxySettings? = nil, extra: ExtraSteps
     ) async throws {
         let plan =
             try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret, etcd: etcd) }
-            ?? SetupPlan.worker(existing, record: record, token: secret)
+            ?? SetupPlan.worker(existing, record: record, token: secret, proxy: proxy ?? inheritedProxy)
         var paragraphs = [try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)]
+        if case .url(let url, _) = inheritedProxy, existing.configuration == nil {
+            paragraphs.append("The proxy \(url) from the environment is now client.proxy in \(existing.configurationPath).")
+        }
         if addresses == nil, record.kubernetes { paragraphs.append("To make it a node, run kubeadm join as usual.") }
         try report.finish(paragraphs)
     }

@@ -74,7 +74,8 @@ struct Leave: AsyncParsableCommand {
     private static func revoke(_ existing: Installation) async throws -> Outcome {
         guard let name = existing.record?.name, let token = try? Token(existing.secret ?? "") else { return .unchanged }
         let addresses = existing.serverAddresses.map(\.peerAddress)
-        let client = EnrolmentClient(tls: try .dialer())
+        let proxy = (try? existing.proxy.policy(in: ConfigSource.configEnvironment)) ?? .direct
+        let client = EnrolmentClient(tls: try .dialer(), proxy: proxy)
         do {
             try await client.leave(name: name, credential: token, addresses: addresses)
             return .done

@@ -38,7 +38,7 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
 
     /// `10.0.0.11:17000`, or `k8s.example.org:17000 (10.0.0.11:17000)`.
     var description: String {
-        guard let address = self.address else { return "\(self.entry)" }
+        guard let address = self.address, address != self.entry else { return "\(self.entry)" }
         return "\(self.entry) (\(address))"
     }
 

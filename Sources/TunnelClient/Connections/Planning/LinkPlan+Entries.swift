@@ -43,6 +43,13 @@ extension LinkPlan {
         self.updateEndpointStates(now: now, using: &rng)
     }
 
+    /// Ends a lookup that is left to a proxy: the name itself is dialled, and stands for one server.
+    mutating func resolvedByProxy(_ entry: HostPort, now: Instant, using rng: inout some RandomNumberGenerator) {
+        self.lookupEnded(entry, now: now, using: &rng)
+        self.names[entry]?.addresses = [entry]
+        self.updateEndpointStates(now: now, using: &rng)
+    }
+
     /// Records a failed lookup. The previous addresses stay in use.
     mutating func resolveFailed(_ entry: HostPort, now: Instant, using rng: inout some RandomNumberGenerator) {
         self.lookupEnded(entry, now: now, using: &rng)

@@ -1,0 +1,31 @@
+import Settings
+
+extension Installation {
+    /// The proxy in a worker's configuration.
+    package var proxy: ProxySettings {
+        let settings = editedSettings?.client?.proxy ?? record?.proxy.flatMap { try? ProxySettings($0) } ?? .environment
+        // Only the service can open the file as a credential.
+        guard case .url(var url, let file) = settings, url.password == nil, file?.hasPrefix("/") != true else { return settings }
+        url.password = proxyPassword
+        return .url(url)
+    }
+
+    /// Throws if `proxy` could not be written, because the configuration is the operator's by now.
+    package func checkEdits(allow proxy: ProxySettings) throws(SetupError) {
+        guard let edited = editedSettings?.client?.proxy else { return }
+        try requireEdited("client.proxy", is: edited.text == proxy.text)
+    }
+}
+
+extension ProxySettings {
+    /// The value of `client.proxy`, without a password.
+    var text: String? {
+        switch self {
+        case .environment: nil
+        case .direct: "none"
+        case .url(let url, _): url.textWithoutPassword
+        }
+    }
+
+    var password: Secret? { if case .url(let url, _) = self { url.password } else { nil } }
+}

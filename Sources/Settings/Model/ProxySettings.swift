@@ -1,0 +1,78 @@
+import Support
+
+/// `client.proxy` and its password.
+package enum ProxySettings: Sendable, Equatable {
+    /// The key is absent, so the environment decides.
+    case environment
+    /// `proxy: none`.
+    case direct
+    /// A password in a file is read when it is needed, and again on a reload.
+    case url(ProxyURL, passwordFile: String? = nil)
+
+    /// The value of `client.proxy` or `--proxy`.
+    package init(_ text: String) throws(ProxyURL.ParseError) {
+        self = text == "none" || text.isEmpty ? .direct : .url(try ProxyURL(text))
+    }
+
+    package func policy(in configEnvironment: ConfigEnvironment) throws(SecretError) -> ProxyPolicy {
+        switch self {
+        case .environment: return (try? ProxyPolicy(configEnvironment)) ?? .direct
+        case .direct: return .direct
+        case .url(var url, let file):
+            if let file { url.password = try Self.password(at: file, in: configEnvironment) }
+            return .required(url)
+        }
+    }
+
+    /// Unlike a token, a password may contain spaces.
+    private static func password(at path: String, in configEnvironment: ConfigEnvironment) throws(SecretError) -> Secret {
+        var bytes = try SecretSource.privateBytes(path, in: configEnvironment, limit: SecretSource.largestFile)
+        while bytes.last.map("\r\n".utf8.contains) == true { bytes.removeLast() }
+        guard !bytes.isEmpty, let text = ProxyURL.credential(bytes) else {
+            throw SecretError(
+                message: "\(PrintableText.clean(path)) is not one line of 1 to \(ProxyURL.longestCredential) bytes",
+                hint: "put only the password in it")
+        }
+        return Secret(text)
+    }
+}
+
+/// Which proxy a worker's links go through.
+package enum ProxyPolicy: Sendable, Equatable {
+    case direct
+    /// Configured, and so the only way out.
+    case required(ProxyURL)
+    /// From the environment, which may be meant for other programs: if it fails, a direct dial follows.
+    case preferred(ProxyURL, except: NoProxyList)
+
+    /// A variable whose value cannot be used. Never contains the value.
+    package struct VariableError: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    /// Reads the variables in the order that curl does for an `https` URL.
+    package init(_ configEnvironment: ConfigEnvironment) throws(VariableError) {
+        let names = ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"]
+        let exceptions = NoProxyList(configEnvironment.variable("no_proxy") ?? configEnvironment.variable("NO_PROXY") ?? "")
+        guard let name = names.first(where: { configEnvironment.variable($0) != nil }) else {
+            self = .direct
+            return
+        }
+        do {
+            self = .preferred(try ProxyURL(configEnvironment.variable(name) ?? ""), except: exceptions)
+        } catch {
+            throw VariableError(description: "$\(name) is ignored: \(error)")
+        }
+    }
+
+    /// - Parameter host: a name, or an IP address without brackets.
+    package func proxy(for host: String) -> ProxyURL? {
+        switch self {
+        case .direct: nil
+        case .required(let url): url
+        case .preferred(let url, let exceptions): Host(host).map(exceptions.contains) == true ? nil : url
+        }
+    }
+
+    package var isRequired: Bool { if case .required = self { true } else { false } }
+}

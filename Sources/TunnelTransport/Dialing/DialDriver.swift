@@ -1,0 +1,47 @@
+import NIOCore
+import Settings
+
+/// Tries the routes of a `DialPlan` until one gives a link.
+struct DialDriver {
+    typealias Completion = (Result<DialedLink, HandshakeError>) -> Void
+
+    let request: ConnectorRequest
+    let proxy: ProxyPolicy
+    let history: DialHistory?
+    /// Makes one connection and its handshake.
+    let attempt: (ConnectorRequest, any LinkConnector, @escaping Completion) -> Void
+
+    func run(isResume: Bool, completion: @escaping Completion) {
+        let record = self.history?.record(host: self.request.host, port: self.request.port) ?? DialPlan.Record()
+        self.follow(DialPlan(host: self.request.host, policy: self.proxy, record: record, isResume: isResume), completion)
+    }
+
+    private func follow(_ plan: DialPlan, _ completion: @escaping Completion) {
+        var request = self.request
+        request.maxSegment = plan.route.maxSegment ?? request.maxSegment
+        var connector: any LinkConnector = plan.route.proxy.map(ProxyConnector.init) ?? TCPConnector()
+        let watch = PacketLossWatch()
+        if self.history != nil {
+            connector = WatchedConnector(base: connector, watch: NIOLoopBound(watch, eventLoop: request.eventLoop))
+        }
+        self.attempt(request, connector) { result in
+            watch.stop()
+            var plan = plan
+            switch result {
+            case .success(var dialed):
+                if let proxy = plan.route.proxy { dialed.remoteAddress = "\(request.addressText) via \(proxy)" }
+                plan.succeeded()
+                self.history?.update(from: plan, isLinked: true, to: request)
+                completion(.success(dialed))
+            case .failure(var error):
+                if watch.hasEndedConnection { error = HandshakeError(.timeout, "packets are lost during the handshake") }
+                if let proxy = plan.route.proxy, !error.isConnectFailure { error.detail += " (via proxy \(proxy))" }
+                guard let error = plan.failed(error, isLosingPackets: error.failure == .timeout && watch.isLosingPackets) else {
+                    return self.follow(plan, completion)
+                }
+                self.history?.update(from: plan, isLinked: false, to: request)
+                completion(.failure(error))
+            }
+        }
+    }
+}
