@@ -18,6 +18,12 @@ struct Heartbeat: Sendable {
     private static let shortestInterval = Duration.milliseconds(50)
     private static let longestTimeout = Duration.seconds(3 * 3_600)
 
+    /// How much later than the dialer's PING an idle acceptor's own is due.
+    private static let idleGrace = Duration.milliseconds(500)
+    /// An idle acceptor that hears the dialer measures the round trip once in this many intervals.
+    private static let idleIntervalsPerPing = 12
+
+    private let side: SessionSide
     private let configured: (interval: Duration, idleInterval: Duration, timeout: Duration, isAnnounced: Bool)
     private var interval = Duration.zero
     private var timeout = Duration.zero
@@ -34,7 +40,8 @@ struct Heartbeat: Sendable {
     /// When the last PING that was answered had been sent.
     private(set) var answeredPing: Instant?
 
-    init(_ configuration: SessionConfiguration, now: Instant) {
+    init(_ configuration: SessionConfiguration, side: SessionSide = .dialer, now: Instant) {
+        self.side = side
         self.configured = (
             configuration.heartbeatInterval, configuration.idleHeartbeatInterval, configuration.heartbeatTimeout,
             configuration.announcesHeartbeat
@@ -134,6 +141,9 @@ struct Heartbeat: Sendable {
 
     private func nextPing(hasStreams: Bool) -> Instant {
         guard let lastPing = self.lastPing else { return self.lastHeard }
-        return lastPing + (hasStreams || self.unansweredSince != nil ? self.interval : self.idleInterval)
+        if hasStreams || self.unansweredSince != nil { return lastPing + self.interval }
+        guard self.side == .acceptor else { return lastPing + self.idleInterval }
+        // The dialer's PINGs show that the link is alive, which spares a server with many idle clients half of its packets.
+        return min(self.lastHeard + self.idleInterval + Self.idleGrace, lastPing + self.idleInterval * Self.idleIntervalsPerPing)
     }
 }

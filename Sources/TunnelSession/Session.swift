@@ -91,7 +91,7 @@ package struct Session: Sendable {
         self.side = side
         self.configuration = configuration
         self.acks = AckSchedule(bytes: configuration.acknowledgementBytes, delay: configuration.acknowledgementDelay)
-        self.heartbeat = Heartbeat(configuration, now: now)
+        self.heartbeat = Heartbeat(configuration, side: side, now: now)
         self.nextStream = side == .dialer ? 1 : 2
         self.highestPeerStream = 0
         self.turn = configuration.quantum

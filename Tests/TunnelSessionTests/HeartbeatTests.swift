@@ -129,6 +129,18 @@ import TunnelWire
         #expect(session.labels(now: .ms(20_500)) == ["PONG", "PING"])
     }
 
+    @Test func anIdleAcceptorPingsOnlyIfTheDialerDoesNotOrOnceAMinute() throws {
+        var session = try Session.attached(.acceptor)
+        _ = session.labels(now: .start)
+        for second in stride(from: 0, to: 60, by: 5) {
+            try session.take(LinkFrames.ping(1), now: .ms(second * 1000))
+            #expect(session.labels(now: .ms(second * 1000)) == ["PONG"])
+            #expect(session.nextTimer == .ms(min(second * 1000 + 5_500, 60_000)))
+        }
+        #expect(session.labels(now: .ms(60_000)) == ["PING"])
+        #expect(session.onTimer(now: .ms(63_000)) == .linkSilent)
+    }
+
     private static let metered = HeartbeatTiming(intervalMilliseconds: 60_000, timeoutMilliseconds: 180_000)
 
     @Test func timingIsAnnouncedOnceOnEachLink() throws {
@@ -142,7 +154,7 @@ import TunnelWire
         }
     }
 
-    @Test(arguments: [(SessionSide.acceptor, 60_000), (.dialer, 5_000)])
+    @Test(arguments: [(SessionSide.acceptor, 60_501), (.dialer, 5_000)])
     func onlyAnAcceptorAdoptsThePeersTiming(side: SessionSide, nextPing: Int) throws {
         var session = try Session.attached(side)
         _ = session.labels(now: .start)
