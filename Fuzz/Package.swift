@@ -51,6 +51,8 @@ let package = Package(
         fuzzTarget("ControlMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("ClusterMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("LinkPrefaceFuzz", checks: "WireChecks"),
+        fuzzTarget("ProxyHandshakeFuzz", checks: "WireChecks"),
+        fuzzTarget("ProxyURLFuzz", checks: "SettingsChecks"),
         fuzzTarget("SessionFuzz", checks: "SessionChecks"),
         fuzzTarget("FlowFuzz", checks: "SessionChecks"),
         fuzzTarget("HandoffFuzz", checks: "SessionChecks"),

@@ -5,6 +5,7 @@ import Testing
 @Suite struct FuzzReplayTests {
     @Test(arguments: [
         "FrameDecoderFuzz", "HandshakeMessagesFuzz", "ControlMessagesFuzz", "ClusterMessagesFuzz", "LinkPrefaceFuzz",
+        "ProxyHandshakeFuzz",
     ])
     func replay(target: String) throws {
         let check =
@@ -13,6 +14,7 @@ import Testing
             case "HandshakeMessagesFuzz": MessageChecks.handshake
             case "ClusterMessagesFuzz": ClusterChecks.message
             case "LinkPrefaceFuzz": LinkPrefaceCheck.run
+            case "ProxyHandshakeFuzz": ProxyHandshakeCheck.run
             default: MessageChecks.control
             }
         let seeds = try Self.inputs("corpus", target)

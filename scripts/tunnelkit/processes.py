@@ -33,6 +33,8 @@ class Children:
 
         Unless it `may_end` by itself, `check_alive` takes its end for a failure.
         """
+        # A client would send its links to this machine's proxy.
+        options.setdefault("env", {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")})
         with open(self.log_path(name), "ab") as log:
             process = subprocess.Popen(
                 [str(word) for word in command],

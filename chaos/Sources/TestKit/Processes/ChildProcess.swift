@@ -24,9 +24,11 @@ package final class ChildProcess: Sendable {
             descriptors.append(descriptor)
         }
         (self.name, self.outputPath, self.logPath) = (name, output, log)
+        // A client would send its links to this machine's proxy.
+        let inherited = ProcessInfo.processInfo.environment.filter { !$0.key.lowercased().hasSuffix("_proxy") }
         do {
             self.pid = try Spawn.start(
-                command, environment: ProcessInfo.processInfo.environment.merging(environment) { $1 }, output: descriptors[0],
+                command, environment: inherited.merging(environment) { $1 }, output: descriptors[0],
                 errors: descriptors[1], searchesPath: true)
         } catch {
             throw TestError("cannot run \(name): \(error)")

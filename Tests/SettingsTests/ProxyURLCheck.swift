@@ -1,0 +1,1 @@
+../../Fuzz/Sources/SettingsChecks/ProxyURLCheck.swift
