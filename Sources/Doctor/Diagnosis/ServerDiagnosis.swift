@@ -81,7 +81,9 @@ struct ServerDiagnosis {
         case .connectionRefused:
             (message, remedy) = ("connection refused", "start gotunnel-server there, and check that server.addr has this port")
         case .unreachable(let reason) where subject.isProxied:
-            (message, remedy) = (reason, "check the proxy's address, credentials and rules, and that it can reach the server")
+            // The reason names the proxy, as the label does.
+            message = String(reason.split(separator: ": ", maxSplits: 1).last ?? "")
+            remedy = "check the proxy, and client.proxy or $HTTPS_PROXY"
         case .unreachable(let reason):
             (message, remedy) = (reason, "check that the machine is up and that firewalls allow TCP port \(port)")
         case .stalled:
