@@ -35,6 +35,12 @@ import TunnelWire
         #expect(plan.failed(self.refused, isLosingPackets: false)?.detail == "first; without the proxy: connection refused")
     }
 
+    @Test func aProxyThatInterceptsTLSIsBypassed() {
+        var plan = self.plan(self.fromEnvironment)
+        let intercepted = HandshakeError(.tls, "re-encrypted", closeFrame: Close(.authenticationFailed, "re-encrypted"))
+        #expect(plan.failed(intercepted, isLosingPackets: false) == nil)
+    }
+
     @Test func aServersAnswerIsFinal() {
         var plan = self.plan(self.fromEnvironment)
         let busy = HandshakeError(.disconnected, "busy", heard: Close(.busy, "busy"))

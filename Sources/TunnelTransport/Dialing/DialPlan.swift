@@ -68,6 +68,8 @@ struct DialPlan {
 }
 
 extension HandshakeError {
-    /// False if a gotunnel server has answered. A proxy that intercepts TLS fails as one that is down does.
-    fileprivate var mayBeCausedByProxy: Bool { self.heard == nil && self.closeFrame == nil && !self.isAlert }
+    /// False if a gotunnel server has answered, unless the proxy has intercepted TLS.
+    fileprivate var mayBeCausedByProxy: Bool {
+        self.failure == .tls || self.heard == nil && self.closeFrame == nil && !self.isAlert
+    }
 }
