@@ -101,7 +101,8 @@ package struct LinkDialer {
             driver.run(isResume: ticket != nil, completion: completion)
         }
         self.legacyPlacement.dial(
-            "\(host):\(port)", names, placementName: self.purpose.hostName(of: self.party), attempt: tryRoutes, completion: completion)
+            "\(host):\(port)", names, placementName: self.purpose.hostName(of: self.party), attempt: tryRoutes,
+            completion: completion)
     }
 
     /// One connection and its handshake.
