@@ -76,7 +76,10 @@ import Testing
             "remote_port: it has 2 ports, but the target has 1 port; write remote_port: 2000, or a range in the target"),
         InvalidLine(
             "target: 'h:1-2', remote_port: 0-1",
-            #"remote_port: "0-1" is not a range of ports within 1 to 65535; write remote_port: "21000-21009""#),
+            #"remote_port: expected a range of ports, found 0-1; write remote_port: "21000-21001""#),
+        InvalidLine(
+            "target: 'h:1', remote_port: 53/udp",
+            #"remote_port: expected a whole number from 0 to 65535, found "53/udp"; remove /udp and write protocol: udp"#),
         InvalidLine(
             "target: 'h:1', remote_port: 0, protocol: udp",
             "remote_port: a dynamic port cannot have protocol: udp; write a fixed port, such as remote_port: 20022"),

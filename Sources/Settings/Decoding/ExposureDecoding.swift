@@ -32,12 +32,14 @@ struct ExposureDecoder {
 
     private mutating func add(_ entry: Section) {
         let name = entry.found("name", .label)
-        if !entry.has("name") { report.problem(entry.line, entry.keyPath("name"), "an exposure needs a name", "write name: kubelet") }
+        if !entry.has("name") {
+            report.problem(entry.line, entry.keyPath("name"), "an exposure needs a name", "write name: kubelet")
+        }
         let targets = entry.found("target", Self.targets)
         if !entry.has("target") {
             report.problem(entry.line, entry.keyPath("target"), "an exposure needs a target", "write target: \"127.0.0.1:10250\"")
         }
-        let ports = entry.found("remote_port", Self.remotePorts)
+        let ports = entry.found("remote_port", Self.remotePorts(count: targets?.value.count ?? 1))
         if !entry.has("remote_port") {
             report.notice(
                 entry.line, entry.keyPath("remote_port"),
@@ -136,16 +138,20 @@ struct ExposureDecoder {
     }()
 
     /// One port, 0 for a dynamic one, or `FIRST-LAST`.
-    private static let remotePorts: Rule<ClosedRange<Int>> = {
+    /// - Parameter count: how many the target has, for the hint.
+    private static func remotePorts(count: Int) -> Rule<ClosedRange<Int>> {
         let one = Rule<Int>.number(0...65_535, example: "20022")
-        return Rule(one.expected, example: one.example) { text, quoted in
-            guard isRange(text) else { return one.parse(text, quoted).map { $0...$0 }.mapError { _ in .init() } }
+        let range = "\"21000-\(21_000 + count - 1)\""
+        return Rule(count == 1 ? one.expected : "a range of ports", example: count == 1 ? one.example : range) { text, quoted in
+            if text.lowercased().hasSuffix("/udp") {
+                return .failure(.init(hint: "remove /udp and write protocol: udp"))
+            }
+            guard isRange(text) else { return one.parse(text, quoted).map { $0...$0 }.mapError { .init($0) } }
             return Rule<PortRange>.portRange.parse(text.filter { $0 != " " }, quoted).map { $0.first...$0.last }.mapError {
-                let message = "\(PrintableText.quoted(text)) is not a range of ports within 1 to 65535"
-                return .init(message: $0.message ?? message, suggestion: $0.suggestion ?? "\"21000-21009\"")
+                .init($0)
             }
         }
-    }()
+    }
 
     /// Whether it is meant as a range: two numbers and a hyphen, with or without spaces around that.
     private static func isRange(_ text: String) -> Bool {

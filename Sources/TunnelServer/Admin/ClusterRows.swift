@@ -79,27 +79,8 @@ enum ClusterExposures {
 
     static func rows(_ directory: ClusterDirectory, _ loops: PerLoop<ServerLoop>) async -> [ExposureRow] {
         let name = directory.name
-        let own = await loops.map { loop in
-            loop.sessions.all.flatMap { session in
-                let isLinked = session.driver.isAttached
-                return (session.registration?.entries ?? []).map { entry in
-                    let problem = session.registration?.problem(of: entry)
-                    return ExposureRow(
-                        client: session.name, name: entry.declaration.name,
-                        port: entry.wantedPort.map { Int($0.number) },
-                        healthy: problem == nil && entry.declaration.isHealthy && isLinked, servers: [name],
-                        reason: problem
-                            ?? (!isLinked ? "its client has no link" : entry.declaration.isHealthy ? nil : "its target is down"),
-                        isUDP: entry.declaration.listener.isUDP, bind: entry.declaration.listener.bind)
-                }
-            }
-        }.flatMap(\.self)
-        var rows: [PortHolder: Row] = [:]
-        for row in own {
-            rows[PortHolder(client: row.client, exposure: row.name)] = Row(
-                port: row.port, isHealthy: row.healthy, servers: [name], reason: row.reason,
-                listener: ListenerOptions(isUDP: row.protocol != nil, bind: row.bind))
-        }
+        let own = await loops.map { loop in loop.sessions.all.flatMap { self.rows(of: $0, at: name) } }
+        var rows = Dictionary(own.joined(), uniquingKeysWith: { _, last in last })
         for (client, owners) in directory.clientsElsewhere {
             for owner in owners {
                 for exposure in owner.record.exposures {
@@ -125,6 +106,20 @@ enum ClusterExposures {
                 servers: row.servers.sorted(),
                 reason: row.isHealthy ? nil : row.reason, isUDP: row.listener.isUDP, bind: row.listener.bind)
         }.sorted { ($0.client, $0.name) < ($1.client, $1.name) }
+    }
+
+    private static func rows(of session: ClientSession, at server: ServerName) -> [(PortHolder, Row)] {
+        guard let registration = session.registration else { return [] }
+        return registration.entries.map { entry in
+            let reason =
+                registration.problem(of: entry)
+                ?? (!session.driver.isAttached
+                    ? "its client has no link" : entry.declaration.isHealthy ? nil : "its target is down")
+            let row = Row(
+                port: entry.wantedPort.map { Int($0.number) }, isHealthy: reason == nil, servers: [server], reason: reason,
+                listener: entry.declaration.listener)
+            return (registration.holder(of: entry), row)
+        }
     }
 
     private static func add(
