@@ -127,7 +127,9 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
         case name, target, port, healthy, reason, `protocol`, bind
     }
 
-    package init(name: String, target: String, port: Int?, healthy: Bool, reason: String? = nil, isUDP: Bool = false, bind: String? = nil) {
+    package init(
+        name: String, target: String, port: Int?, healthy: Bool, reason: String? = nil, isUDP: Bool = false, bind: String? = nil
+    ) {
         self.name = name
         self.target = target
         self._port = OrNull(wrappedValue: port)

@@ -39,7 +39,8 @@ package struct ReservationRecord: Equatable, Sendable {
             buffer.writeInteger(entry.port.number)
             buffer.writeInteger(entry.claimedAt)
             buffer.writeInteger(entry.updatedAt)
-            buffer.writeInteger(UInt8(entry.isReleased ? 1 : 0) | UInt8(entry.pickedFor == nil ? 0 : 2) | UInt8(entry.port.isUDP ? 4 : 0))
+            buffer.writeInteger(
+                UInt8(entry.isReleased ? 1 : 0) | UInt8(entry.pickedFor == nil ? 0 : 2) | UInt8(entry.port.isUDP ? 4 : 0))
             if let exposure = entry.pickedFor { buffer.writePackedName(exposure) }
         }
     }
@@ -56,7 +57,8 @@ package struct ReservationRecord: Equatable, Sendable {
             let flags = try buffer.readWire(UInt8.self, "reservation flags")
             self.ports.append(
                 PortReservation(
-                    port: ListenPort(port, isUDP: flags & 4 != 0), claimedAt: claimedAt, updatedAt: updatedAt, isReleased: flags & 1 != 0,
+                    port: ListenPort(port, isUDP: flags & 4 != 0), claimedAt: claimedAt, updatedAt: updatedAt,
+                    isReleased: flags & 1 != 0,
                     pickedFor: flags & 2 != 0 ? try buffer.readPackedName("exposure") : nil))
         }
     }

@@ -34,7 +34,8 @@ import Testing
 
     @Test func tcpAndUDPMayShareAPort() throws {
         let found = try self.exposures(
-            "{name: a, target: 'h:53', remote_port: 2053}, {name: b, target: 'h:53', remote_port: 2053, protocol: udp, bind: '::'}"
+            "{name: a, target: 'h:53', remote_port: 2053}, "
+                + "{name: b, target: 'h:53', remote_port: 2053, protocol: udp, bind: '::'}"
         )
         #expect(found.map(\.portProtocol) == [.tcp, .udp] && found.map(\.bind) == [nil, IPAddress("::")])
         let forwards = "forwards: [{listen: ':53', service: a}, {listen: ':53', service: b, protocol: udp}]"

@@ -13,7 +13,8 @@ extension RegistryDelta {
         delta.knowsRoutes = true
         guard !peerKnowsRoutes else { return delta }
         for index in delta.parts.indices {
-            delta.parts[index].entries = delta.parts[index].entries.filter { !$0.key.kind.needsRouting }.map(\.withoutListenerOptions)
+            delta.parts[index].entries = delta.parts[index].entries.filter { !$0.key.kind.needsRouting }.map(
+                \.withoutListenerOptions)
         }
         if delta.parts != self.parts { delta.omitsRoutes = true }
         return delta
@@ -34,7 +35,8 @@ extension RegistryEntry {
     fileprivate var withoutListenerOptions: RegistryEntry {
         guard case .client(var client) = self.record else { return self }
         client.exposures = client.exposures.map {
-            $0.listener.isDefault ? $0 : ExposureRecord(name: $0.name, port: $0.listener.isUDP ? .none : $0.port, isHealthy: false)
+            $0.listener.isDefault
+                ? $0 : ExposureRecord(name: $0.name, port: $0.listener.isUDP ? .none : $0.port, isHealthy: false)
         }
         return RegistryEntry(key: self.key, version: self.version, record: .client(client))
     }

@@ -85,11 +85,10 @@ struct ExposureDecoder {
 
     private func checkTogether() {
         if exposures.count > Bounds.exposures {
-            let isFromRanges = !section.has("local_ports")
+            let counting = section.has("local_ports") ? "together with local_ports" : "with each port of a range"
             report.problem(
                 section.line(of: "exposures"), section.keyPath("exposures"),
-                "expected at most \(Bounds.exposures) \(isFromRanges ? "with each port of a range" : "together with local_ports"), "
-                    + "found \(exposures.count)", "remove some")
+                "expected at most \(Bounds.exposures) \(counting), found \(exposures.count)", "remove some")
         }
         report.duplicates(names, what: "the name", hint: "choose another name", same: ==)
         report.duplicates(claims, what: "the mapped port", hint: "choose another port", same: ==)

@@ -50,6 +50,7 @@ extension Section {
 
     func check(_ target: Found<TargetAddress>, carries portProtocol: PortProtocol) {
         guard portProtocol == .udp, case .unix = target.value else { return }
-        report.problem(target.line, target.path, "a Unix socket cannot be a UDP target", "write host:port, or remove protocol: udp")
+        report.problem(
+            target.line, target.path, "a Unix socket cannot be a UDP target", "write host:port, or remove protocol: udp")
     }
 }

@@ -49,7 +49,8 @@ extension ServiceSettings {
     /// `services`, with this controller's own kube-apiserver unless they have a service of that name.
     static func includingApiserver(_ services: [ServiceSettings]) -> [ServiceSettings] {
         guard !services.contains(where: { $0.name == apiserverName }) else { return services }
-        var apiserver = ServiceSettings(name: apiserverName, targets: [.network(HostPort(unchecked: .address(.loopback), port: 6_443))])
+        var apiserver = ServiceSettings(
+            name: apiserverName, targets: [.network(HostPort(unchecked: .address(.loopback), port: 6_443))])
         apiserver.health = HealthSettings(.https)
         apiserver.health.path = "/readyz"
         // Its certificate does not name 127.0.0.1, and the check sends no credentials.

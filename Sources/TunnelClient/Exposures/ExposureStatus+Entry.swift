@@ -10,6 +10,7 @@ extension ExposureStatus {
         let healthProblem = entry.health.isHealthy ? nil : entry.health.reason ?? "its target is down"
         self.init(
             name: entry.settings.name, target: "\(entry.settings.target)", port: entry.port,
-            healthy: entry.health.isHealthy && !isRefused, reason: entry.problem ?? healthProblem, isUDP: entry.listener.isUDP, bind: entry.listener.bind)
+            healthy: entry.health.isHealthy && !isRefused, reason: entry.problem ?? healthProblem, isUDP: entry.listener.isUDP,
+            bind: entry.listener.bind)
     }
 }

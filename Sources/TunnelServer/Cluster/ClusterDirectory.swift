@@ -159,7 +159,9 @@ final class ClusterDirectory: Sendable {
         self.changePorts { $0.keepOnly(exposures, of: client, time: WallClock.milliseconds) }
     }
 
-    func release(_ port: UInt16) -> PortTable.Release { self.changePorts { $0.release(number: port, time: WallClock.milliseconds) } }
+    func release(_ port: UInt16) -> PortTable.Release {
+        self.changePorts { $0.release(number: port, time: WallClock.milliseconds) }
+    }
 
     func sweepReservations() { self.changePorts { $0.sweepReservations(time: WallClock.milliseconds) } }
 

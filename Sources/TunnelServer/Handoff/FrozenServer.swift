@@ -94,7 +94,9 @@ extension FrozenClient.Exposure {
     }
 
     var declaration: ExposureDeclaration {
-        ExposureDeclaration(name: self.name, mappedPort: self.mappedPort ?? self.listener?.port, isHealthy: self.isHealthy, wantsPort: self.wantsPort, listener: ListenerOptions(isUDP: self.listener?.isUDP ?? false, bind: self.listener?.bind))
+        ExposureDeclaration(
+            name: self.name, mappedPort: self.mappedPort ?? self.listener?.port, isHealthy: self.isHealthy,
+            wantsPort: self.wantsPort, listener: ListenerOptions(isUDP: self.listener?.isUDP ?? false, bind: self.listener?.bind))
     }
 }
 

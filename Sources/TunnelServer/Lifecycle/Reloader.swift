@@ -127,6 +127,7 @@ extension LinkCredentials {
 extension ServerSettings {
     /// Resolves the names of the services' targets, so that the first stream does not wait for DNS.
     func prefetchTargets(on eventLoop: any EventLoop) {
-        NameResolver.ofTargets.prefetch(self.services.flatMap(\.targets).compactMap { $0.hostPort?.host.description }, on: eventLoop)
+        NameResolver.ofTargets.prefetch(
+            self.services.flatMap(\.targets).compactMap { $0.hostPort?.host.description }, on: eventLoop)
     }
 }

@@ -15,6 +15,7 @@ struct BindPolicy: Sendable {
 
     func access(to address: String?) -> AccessDecision {
         guard let address, !self.allowed.contains(address) else { return .allowed }
-        return .refused("bind address \(PrintableText.clean(address, limit: 45)) is not allowed: add it to server.exposures.allow_bind")
+        return .refused(
+            "bind address \(PrintableText.clean(address, limit: 45)) is not allowed: add it to server.exposures.allow_bind")
     }
 }

@@ -165,7 +165,8 @@ struct PortTable: Sendable {
             case .assigned: health[holder] = exposure.isHealthy
             case .fixed(let number, let claimedAt):
                 let port = ListenPort(number, isUDP: exposure.listener.isUDP)
-                let claim = Claim(holder: holder, claimedAt: claimedAt, isHealthy: exposure.isHealthy, bind: exposure.listener.bind)
+                let claim = Claim(
+                    holder: holder, claimedAt: claimedAt, isHealthy: exposure.isHealthy, bind: exposure.listener.bind)
                 if claims[port].map(claim.precedes) ?? true { claims[port] = claim }
                 // A dynamic port that it had before would lead to it by TCP, at the default address.
                 if !exposure.listener.isDefault { health[holder] = false }

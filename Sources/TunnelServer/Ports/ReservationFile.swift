@@ -35,7 +35,8 @@ struct ReservationFile: Sendable {
 
         var reservation: PortReservation {
             PortReservation(
-                port: ListenPort(self.port, isUDP: self.isUDP ?? false), claimedAt: self.claimedAt, updatedAt: self.updatedAt, isReleased: self.isReleased,
+                port: ListenPort(self.port, isUDP: self.isUDP ?? false), claimedAt: self.claimedAt, updatedAt: self.updatedAt,
+                isReleased: self.isReleased,
                 pickedFor: self.pickedFor)
         }
     }
@@ -64,7 +65,8 @@ struct ReservationFile: Sendable {
         let entries = records.sorted { $0.key < $1.key }.flatMap { client, record in
             record.ports.map {
                 Entry(
-                    client: client, port: $0.port.number, claimedAt: $0.claimedAt, updatedAt: $0.updatedAt, isReleased: $0.isReleased,
+                    client: client, port: $0.port.number, claimedAt: $0.claimedAt, updatedAt: $0.updatedAt,
+                    isReleased: $0.isReleased,
                     pickedFor: $0.pickedFor, isUDP: $0.port.isUDP ? true : nil)
             }
         }

@@ -4,8 +4,8 @@ import NIOCore
 import Glibc
 #endif
 
-/// Connects over loopback or to a Unix socket synchronously. The kernel completes such a connection within the call, which saves a new stream one
-/// event loop iteration and a separate message to the peer.
+/// Connects over loopback or to a Unix socket synchronously. The kernel completes such a connection within the call, which saves
+/// a new stream one event loop iteration and a separate message to the peer.
 enum LoopbackConnection {
     /// Returns a connected non-blocking socket, or nil if the connect is still in progress, as with a full backlog. The caller
     /// then uses the asynchronous path, which has a timeout. Throws `IOError`.

@@ -178,8 +178,10 @@ extension Integration.PortOptionsTests {
                 exposures:
                   - {name: unix, target: "\(self.socket)", remote_port: \(group.mapped), proxy_protocol: v2}
                   - {name: echo, target: "127.0.0.1:\(self.udpTarget)", remote_port: \(group.mapped), protocol: udp}
-                  - {name: range, target: "127.0.0.1:\(self.range[0])-\(self.range[1])", remote_port: 0, proxy_protocol: v1}
-                  - {name: bound, target: "\(self.socket)", remote_port: \(self.bound), proxy_protocol: v1, bind: \(otherAddress)}
+                  - {name: range, target: "127.0.0.1:\(self.range[0])-\(self.range[1])", remote_port: 0,
+                     proxy_protocol: v1}
+                  - {name: bound, target: "\(self.socket)", remote_port: \(self.bound), proxy_protocol: v1,
+                     bind: \(otherAddress)}
                 """.lines
             try group.deployment.configure(client)
         }
