@@ -19,7 +19,7 @@ let externalModules = [
     "swift-http-types": ["HTTPTypes"],
     "swift-log": ["Logging"],
     "swift-metrics": ["CoreMetrics", "Metrics"],
-    "swift-nio": ["NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix", "NIOTLS"],
+    "swift-nio": ["NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket"],
     "swift-nio-extras": ["NIOHTTPTypes"],
     "swift-nio-http2": ["NIOHTTP2"],
     "swift-nio-ssl": ["NIOSSL"],
@@ -75,6 +75,7 @@ let package = Package(
         .package(url: "https://github.com/google/swift-benchmark", from: "0.1.2"),
     ],
     targets: [
+        .systemLibrary(name: "CEpoll"),
         .systemLibrary(name: "CMemory"),
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CSpawn"),
@@ -120,7 +121,9 @@ let package = Package(
                 "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL",
                 "NIOTLS", "X509", "Yams",
             ]),
-        library("Enrolment", ["ClusterAPI", "Identity", "Settings", "Support", "TunnelTransport", "TunnelWire", "NIOCore"]),
+        library(
+            "Enrolment",
+            ["ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "NIOCore"]),
         library("Identity", ["Support", "Crypto", "SwiftASN1", "X509"]),
         library("Intercept", ["Settings", "NIOCore"]),
         library("Kubernetes", ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
@@ -133,7 +136,9 @@ let package = Package(
         library("TLSAPI", ["NIOCore"]),
         library("TLSBoringSSL", ["TLSAPI", "NIOCore", "NIOSSL"]),
         library("TLSOpenSSL", ["COpenSSL", "TLSAPI", "NIOCore", "NIOTLS"]),
-        library("TLSProviders", ["Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport"]),
+        library(
+            "TLSProviders",
+            ["Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore", "NIOSSL", "NIOTLS"]),
         library(
             "TunnelClient",
             [
@@ -146,15 +151,14 @@ let package = Package(
             [
                 "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "ClusterEtcd", "Daemon", "Enrolment",
                 "Identity", "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession",
-                "TunnelTransport", "TunnelWire", "AsyncHTTPClient", "Logging", "NIOCore", "NIOPosix", "NIOSSL",
-                "ServiceLifecycle",
+                "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle",
             ]),
         library("TunnelSession", ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
             "TunnelTransport",
             [
-                "Identity", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics", "DequeModule",
-                "NIOConcurrencyHelpers", "NIOCore", "NIOPosix", "NIOTLS",
+                "CEpoll", "Identity", "Settings", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics",
+                "DequeModule", "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket",
             ]),
         library("TunnelWire", ["NIOCore"]),
         program("gotunnel-client", ["DaemonCommands", "ArgumentParser"]),
