@@ -26,6 +26,9 @@ package struct AdminClient: Sendable {
     /// For a whole request, except a drain with `wait`.
     package let timeout: Duration
 
+    /// `total` is the number of rows of a list that match the filter.
+    package typealias Answer = (body: [UInt8], total: Int?)
+
     /// The stream list of a very busy server takes tens of megabytes.
     private static let maximumResponse = 256 * 1024 * 1024
     /// How long a daemon waits for its leader.
@@ -118,7 +121,21 @@ package struct AdminClient: Sendable {
 
     /// The unparsed body of a GET, for `--json` and `/metrics`.
     package func raw(_ path: String) async throws -> [UInt8] {
-        try await request(path, .GET, body: nil, timeout: timeout)
+        try await request(path, .GET, body: nil, timeout: timeout).body
+    }
+
+    /// The unparsed rows of `/v1/<resource>` that `query` selects, and how many match its filter.
+    package func list(_ resource: String, _ query: ListQuery) async throws -> Answer {
+        guard query != ListQuery() else { return (try await raw("/v1/\(resource)"), nil) }
+        let parameters =
+            "filter=\(query.filter.percentEncoded)&offset=\(query.offset)" + (query.limit.map { "&limit=\($0)" } ?? "")
+        let answer = try await request("/v1/\(resource)?\(parameters)", .GET, body: nil, timeout: timeout)
+        guard answer.total != nil else {
+            throw AdminClientError(
+                description: "this daemon is too old to filter and page its lists; upgrade it to \(Version.current)", exitCode: 69
+            )
+        }
+        return answer
     }
 
     private func get<Value: Decodable>(_ path: String) async throws -> Value {
@@ -126,14 +143,14 @@ package struct AdminClient: Sendable {
     }
 
     private func post<Value: Decodable>(_ path: String) async throws -> Value {
-        try Self.decode(await request(path, .POST, body: nil, timeout: timeout))
+        try Self.decode(await request(path, .POST, body: nil, timeout: timeout).body)
     }
 
     private func post<Value: Decodable>(_ path: String, _ body: some Encodable, timeout: Duration) async throws -> Value {
-        try Self.decode(await request(path, .POST, body: AdminJSON.encode(body), timeout: timeout))
+        try Self.decode(await request(path, .POST, body: AdminJSON.encode(body), timeout: timeout).body)
     }
 
-    private func request(_ path: String, _ method: HTTPMethod, body: [UInt8]?, timeout: Duration) async throws -> [UInt8] {
+    private func request(_ path: String, _ method: HTTPMethod, body: [UInt8]?, timeout: Duration) async throws -> Answer {
         try checkSocket()
         let host = socket.percentEncoded
         var request = HTTPClientRequest(url: "http+unix://\(host)\(path)")
@@ -155,10 +172,12 @@ package struct AdminClient: Sendable {
         }
     }
 
-    private func send(_ request: HTTPClientRequest, with http: HTTPClient, timeout: Duration) async throws -> [UInt8] {
+    private func send(_ request: HTTPClientRequest, with http: HTTPClient, timeout: Duration) async throws -> Answer {
         let response = try await http.execute(request, timeout: TimeAmount(timeout))
         let bytes = Array(try await response.body.collect(upTo: Self.maximumResponse).readableBytesView)
-        if (200..<300).contains(response.status.code) { return bytes }
+        if (200..<300).contains(response.status.code) {
+            return (bytes, response.headers.first(name: ListQuery.totalHeader).flatMap { Int($0) })
+        }
         let code = Int(response.status.code)
         let message =
             (try? AdminJSON.decode(ErrorBody.self, from: bytes))?.error ?? String(decoding: bytes.prefix(200), as: UTF8.self)
@@ -202,7 +221,7 @@ package struct AdminClient: Sendable {
         }
     }
 
-    private static func decode<Value: Decodable>(_ bytes: [UInt8]) throws -> Value {
+    package static func decode<Value: Decodable>(_ bytes: [UInt8]) throws -> Value {
         do {
             return try AdminJSON.decode(from: bytes)
         } catch {

@@ -14,16 +14,12 @@ package enum StatusText {
     private static func render(_ status: ServerStatus, _ width: Int?) -> String {
         var lines = [
             headline(
-                status.name, "server \(status.version), \(status.role.rawValue)", status.ready, status.reason, status.draining),
-            "clients \(status.clients)   streams \(status.streams)   \(sessions(status.sessions))",
-            process(status.process),
+                status.name, "server \(status.version), \(status.role.rawValue)", status.ready, status.reason, status.draining)
         ]
-        if status.role != .single {
-            let etcd = status.engine == "etcd" || status.etcdEndpoint != nil
-            lines.append(
-                "leader \(status.leader.map { PrintableText.clean($0) } ?? "none")   term \(status.term)"
-                    + (etcd ? "   etcd \(PrintableText.clean(status.etcdEndpoint ?? "not connected"))" : ""))
-        }
+        if status.role != .single { lines += ["cluster:", "  " + cluster(status)] }
+        let own =
+            ["clients \(status.clients)   streams \(status.streams)   \(sessions(status.sessions))"] + process(status.process)
+        lines += ["this server:"] + own.map { "  " + $0 }
         if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
         if let warning = status.engineWarning { lines.append("WARNING: \(PrintableText.clean(warning))") }
         var text = lines.joined(separator: "\n") + "\n"
@@ -33,12 +29,11 @@ package enum StatusText {
     }
 
     private static func render(_ status: ClientStatus, _ width: Int?) -> String {
-        var text = [
+        let lines = [
             headline(status.name, "client \(status.version)", status.ready, status.reason, status.draining),
             "streams \(status.streams)   \(sessions(status.sessions))",
-            process(status.process),
-        ].joined(separator: "\n")
-        text += "\n"
+        ]
+        var text = (lines + process(status.process)).joined(separator: "\n") + "\n"
         if let reason = status.backup { text += "backup: \(PrintableText.clean(reason))\n" }
         if status.stateInMemory == true { text += "state in memory: state_dir is on a read-only file system\n" }
         if !status.links.isEmpty { text += "\n" + Tables.links(status.links).render(width: width) }
@@ -58,10 +53,19 @@ package enum StatusText {
             + (totals.resumes > 0 ? " (\(HumanText.bytes(totals.resumedBytes)) sent again)" : "")
     }
 
-    private static func process(_ process: ProcessStatus) -> String {
-        "up \(HumanText.duration(process.uptimeSeconds))   buffers \(HumanText.bytes(process.memoryBytes))"
+    private static func cluster(_ status: ServerStatus) -> String {
+        let etcd = status.engine == "etcd" || status.etcdEndpoint != nil
+        return (status.clusterClients.map { "clients \($0)   " } ?? "")
+            + "leader \(status.leader.map { PrintableText.clean($0) } ?? "none")   term \(status.term)"
+            + (etcd ? "   etcd \(PrintableText.clean(status.etcdEndpoint ?? "not connected"))" : "")
+    }
+
+    private static func process(_ process: ProcessStatus) -> [String] {
+        let usage =
+            "up \(HumanText.duration(process.uptimeSeconds))   buffers \(HumanText.bytes(process.memoryBytes))"
             + " of \(HumanText.bytes(process.memoryBudgetBytes))   resident \(HumanText.bytes(process.residentBytes))"
             + "   fds \(process.openFds)" + (process.congestionControl.map { "   tcp \(PrintableText.clean($0))" } ?? "")
-            + (process.tls.map { "\ntls \(PrintableText.clean($0.provider)) (\(PrintableText.clean($0.version)))" } ?? "")
+        guard let tls = process.tls else { return [usage] }
+        return [usage, "tls \(PrintableText.clean(tls.provider)) (\(PrintableText.clean(tls.version)))"]
     }
 }

@@ -77,6 +77,15 @@ package enum Tables {
         return table
     }
 
+    package static func events(_ rows: [EventRow]) -> Table {
+        var table = Table([.init("TIME"), .init("LEVEL"), .init("EVENT"), .init("FIELDS")])
+        for row in rows {
+            let fields = row.fields.map { $1.contains(" ") ? "\($0)=\"\($1)\"" : "\($0)=\($1)" }.sorted()
+            table.add([row.time.description.prefix(19) + "Z", row.level, row.message, fields.joined(separator: " ")])
+        }
+        return table
+    }
+
     package static func links(_ rows: [LinkStatus]) -> Table {
         var table = Table([.init("SERVER"), .init("ADDR"), .init("LINK"), .init("RTT", .right), .init("SINCE"), .init("REASON")])
         for row in rows {

@@ -7,7 +7,7 @@ package protocol AdminSource: Sendable {
     func readiness() async -> String?
     func status() async throws -> DaemonStatus
     func peers() async throws -> [PeerStatus]
-    func clients() async throws -> [ClientRow]
+    func clients(_ query: ListQuery) async throws -> Page<ClientRow>
     func exposures() async throws -> [ExposureRow]
     func streams() async throws -> [StreamRow]
     func routes() async throws -> [RouteRow]

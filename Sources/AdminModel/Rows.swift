@@ -28,10 +28,26 @@ package struct ClientRow: Codable, Sendable, Equatable {
     package var bytesOut: Int
     /// True if this session does not hold the name, and so has no ports and routes; left out otherwise.
     package var backup: Bool?
+    /// The Kubernetes Node that is reached through this client; left out if there is none.
+    package var node: Node?
+
+    package struct Node: Codable, Sendable, Equatable {
+        package var addresses: [String]
+        package var podCidrs: [String]
+
+        private enum CodingKeys: String, CodingKey {
+            case addresses, podCidrs
+        }
+
+        package init(addresses: [String], podCidrs: [String]) {
+            self.addresses = addresses
+            self.podCidrs = podCidrs
+        }
+    }
 
     private enum CodingKeys: String, CodingKey {
         case name, instance, addr, servers, since, streams, exposures, version, linked, rttSeconds, resumes, replayBytes
-        case bytesIn, bytesOut, backup
+        case bytesIn, bytesOut, backup, node
     }
 
     package init(

@@ -41,6 +41,8 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var peers: [PeerStatus]
     /// How many clients have a session here.
     package var clients: Int
+    /// How many client names have a session on any server; nil from a daemon of version 0.1.0.
+    package var clusterClients: Int?
     /// How many streams are open here.
     package var streams: Int
     package var services: [ServiceStatus]
@@ -49,7 +51,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
-        case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting
+        case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
     }
 
     package init(
@@ -57,7 +59,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         cluster: String? = nil, voters: [String] = [], servers: [String]? = nil, engine: String? = nil,
         engineWarning: String? = nil,
         etcdEndpoint: String? = nil, waiting: String? = nil, ready: Bool, reason: String? = nil, draining: Bool,
-        peers: [PeerStatus] = [], clients: Int, streams: Int,
+        peers: [PeerStatus] = [], clients: Int, clusterClients: Int? = nil, streams: Int,
         services: [ServiceStatus], process: ProcessStatus, sessions: SessionTotals = SessionTotals()
     ) {
         self.name = name
@@ -77,6 +79,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         self.draining = draining
         self.peers = peers
         self.clients = clients
+        self.clusterClients = clusterClients
         self.streams = streams
         self.services = services
         self.process = process

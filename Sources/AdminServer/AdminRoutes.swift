@@ -14,16 +14,20 @@ struct AdminRoutes {
     /// Nil: the process cannot be upgraded or stopped from here.
     var lifecycle: (any AdminLifecycle)?
     let registry: MetricsRegistry
+    let events: RecentEvents
     let limits: AdminLimits
     /// False on TCP, where every POST is refused.
     let allowsActions: Bool
     /// Nil on a Unix socket, which no browser reaches.
     var hostCheck: HostCheck?
+    var passwordCheck: PasswordCheck?
 
     func responder() -> RouterResponder<Context> {
         let router = Router(context: Context.self, options: .autoGenerateHeadEndpoints)
         router.add(middleware: PlainErrors())
         if let hostCheck { router.add(middleware: hostCheck) }
+        if let passwordCheck { router.add(middleware: passwordCheck) }
+        router.addDashboard()
         addQueries(to: router)
         addActions(to: router)
         return router.buildResponder()
@@ -31,24 +35,21 @@ struct AdminRoutes {
 
     private func addQueries(to router: Router<Context>) {
         let (source, registry) = (source, registry)
-        router.get("/healthz") { _, _ in Self.text("ok\n") }
+        router.get("/healthz") { _, _ in Response.text("ok\n") }
         router.get("/readyz") { _, _ in
             let reason = try await withDeadline(limits.answer) { await source.readiness() }
-            guard let reason else { return Self.text("ready\n") }
-            return Self.text("not ready: \(PrintableText.clean(reason))\n", status: .serviceUnavailable)
+            guard let reason else { return Response.text("ready\n") }
+            return Response.text("not ready: \(PrintableText.clean(reason))\n", status: .serviceUnavailable)
         }
-        router.get("/metrics") { _, _ in Self.text(registry.exposition(), type: Exposition.contentType) }
+        router.get("/metrics") { _, _ in Response.text(registry.exposition(), type: Exposition.contentType) }
         get("/v1/status", router) { try await source.status() }
-        get("/v1/peers", router) { try await source.peers() }
-        get("/v1/clients", router) { try await source.clients() }
-        get("/v1/exposures", router) { try await source.exposures() }
-        get("/v1/routes", router) { try await source.routes() }
         get("/v1/enrolment", router) { try source.enrolment().list() }
-        let (limit, limiter) = (limits.answer, ResponseLimiter())
-        router.get("/v1/streams") { _, _ in
-            let permit = try limiter.take()
-            return try Self.json(try await withDeadline(limit) { try await source.streams() }, until: permit)
-        }
+        list("/v1/peers", router) { $0.page(of: try await source.peers()) }
+        list("/v1/clients", router) { try await source.clients($0) }
+        list("/v1/exposures", router) { $0.page(of: try await source.exposures()) }
+        list("/v1/routes", router) { $0.page(of: try await source.routes()) }
+        list("/v1/streams", router, limiter: ResponseLimiter()) { $0.page(of: try await source.streams()) }
+        list("/v1/events", router) { [events] in $0.page(of: events.rows) }
     }
 
     private func addActions(to router: Router<Context>) {
@@ -168,7 +169,18 @@ struct AdminRoutes {
         _ path: RouterPath, _ router: Router<Context>, _ read: @escaping @Sendable () async throws -> some Encodable & Sendable
     ) {
         let limit = limits.answer
-        router.get(path) { _, _ in try Self.json(try await withDeadline(limit, read)) }
+        router.get(path) { _, _ in try Response.json(try await withDeadline(limit, read)) }
+    }
+
+    private func list(
+        _ path: RouterPath, _ router: Router<Context>, limiter: ResponseLimiter? = nil,
+        _ read: @escaping @Sendable (ListQuery) async throws -> Page<some Encodable & Sendable>
+    ) {
+        let limit = limits.answer
+        router.get(path) { request, _ in
+            let (query, permit) = (try ListQuery(request), try limiter?.take())
+            return try Response.json(page: try await withDeadline(limit) { try await read(query) }, until: permit)
+        }
     }
 
     private func post(
@@ -180,7 +192,7 @@ struct AdminRoutes {
             guard allowed else {
                 throw AdminError(403, "this address is read-only; use the admin socket for actions, as gotunnelctl does")
             }
-            return try Self.json(try await act(request, context))
+            return try Response.json(try await act(request, context))
         }
     }
 
@@ -220,67 +232,5 @@ struct AdminRoutes {
             throw AdminError(400, "\"\(PrintableText.clean(name, limit: 80))\" is not a valid \(what) name")
         }
         return name
-    }
-
-    private static func text(
-        _ text: String, status: HTTPResponse.Status = .ok, type: String = "text/plain; charset=utf-8"
-    ) -> Response {
-        Response(status: status, headers: headers(type), body: ResponseBody(byteBuffer: ByteBuffer(string: text)))
-    }
-
-    private static func json(_ value: some Encodable) throws -> Response {
-        let bytes = try AdminJSON.encode(value) + Array("\n".utf8)
-        return Response(
-            status: .ok, headers: headers("application/json"), body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
-    }
-
-    /// Holds `permit` until the response is written or abandoned.
-    private static func json(_ value: some Encodable, until permit: ResponseLimiter.Permit) throws -> Response {
-        let bytes = ByteBuffer(bytes: try AdminJSON.encode(value) + Array("\n".utf8))
-        let body = ResponseBody(contentLength: bytes.readableBytes) { writer in
-            try await writer.write(bytes)
-            try await writer.finish(nil)
-            withExtendedLifetime(permit) {}
-        }
-        return Response(status: .ok, headers: headers("application/json"), body: body)
-    }
-
-    static func error(_ error: AdminError) -> Response {
-        let body = ErrorBody(error: PrintableText.lines(error.message))
-        let bytes = (try? AdminJSON.encode(body)) ?? []
-        var headers = headers("application/json")
-        // Close instead of reading the rest of an oversized body.
-        if error.status == 413 { headers[.connection] = "close" }
-        return Response(
-            status: HTTPResponse.Status(code: (400...599).contains(error.status) ? error.status : 500), headers: headers,
-            body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes + Array("\n".utf8))))
-    }
-
-    private static func headers(_ type: String) -> HTTPFields {
-        [.contentType: type, .cacheControl: "no-store"]
-    }
-}
-
-/// Renders every error as `{"error": "…"}`. The text of an unexpected error is sanitized and truncated.
-private struct PlainErrors: RouterMiddleware {
-    typealias Context = BasicRequestContext
-
-    func handle(
-        _ request: Request, context: Context, next: (Request, Context) async throws -> Response
-    ) async throws -> Response {
-        do {
-            return try await next(request, context)
-        } catch let error as AdminError {
-            return AdminRoutes.error(error)
-        } catch let error as HTTPError where error.status == .notFound {
-            return AdminRoutes.error(
-                AdminError(404, "no such endpoint: \(request.method.rawValue) \(PrintableText.clean(request.uri.path))"))
-        } catch let error as HTTPError {
-            return AdminRoutes.error(AdminError(error.status.code, error.body ?? error.status.reasonPhrase))
-        } catch is CancellationError {
-            return AdminRoutes.error(AdminError(503, "the process is stopping"))
-        } catch {
-            return AdminRoutes.error(AdminError(500, "internal error: \(PrintableText.clean(String(describing: error)))"))
-        }
     }
 }

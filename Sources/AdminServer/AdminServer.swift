@@ -13,22 +13,40 @@ import Synchronization
 /// Serves the admin API on bound listeners. It has its own event loop, so neither a scrape nor a stuck caller affects the
 /// data plane.
 package struct AdminServer: Service {
-    private let source: any AdminSource
-    private let lifecycle: (any AdminLifecycle)?
-    private let registry: MetricsRegistry
+    /// Returns the current `admin.password`.
+    package typealias Password = @Sendable () throws -> String
+
+    private let responder: @Sendable (AdminListener) -> RouterResponder<BasicRequestContext>
     private let listeners: [AdminListener]
     private let limits: AdminLimits
     private let logger: Logger
 
+    /// - Parameter password: asked for on TCP only.
     package init(
-        source: any AdminSource, lifecycle: (any AdminLifecycle)? = nil, registry: MetricsRegistry, listeners: [AdminListener],
+        source: any AdminSource, lifecycle: (any AdminLifecycle)? = nil, registry: MetricsRegistry,
+        events: RecentEvents = RecentEvents(), listeners: [AdminListener], password: Password? = nil,
         limits: AdminLimits = AdminLimits(), logger: Logger
     ) {
-        self.source = source
-        self.lifecycle = lifecycle
-        self.registry = registry
+        self.responder = { listener in
+            var routes = AdminRoutes(
+                source: source, lifecycle: lifecycle, registry: registry, events: events, limits: limits,
+                allowsActions: listener.allowsActions)
+            if !listener.allowsActions {
+                routes.hostCheck = HostCheck(configured: listener.host)
+                routes.passwordCheck = password.map(PasswordCheck.init)
+            }
+            return routes.responder()
+        }
         self.listeners = listeners
         self.limits = limits
+        self.logger = logger
+    }
+
+    /// Serves the web page for a daemon in another process.
+    package init(_ proxy: DashboardProxy, listener: AdminListener, logger: Logger) {
+        self.responder = { _ in proxy.responder() }
+        self.listeners = [listener]
+        self.limits = AdminLimits()
         self.logger = logger
     }
 
@@ -113,11 +131,7 @@ package struct AdminServer: Service {
     }
 
     private func channel(for listener: AdminListener) -> HTTP1Channel {
-        let routes = AdminRoutes(
-            source: source, lifecycle: lifecycle, registry: registry, limits: limits, allowsActions: listener.allowsActions,
-            hostCheck: listener.allowsActions ? nil : HostCheck(configured: listener.host))
-        let responder = routes.responder()
-        let (limits, logger) = (limits, logger)
+        let (responder, limits, logger) = (responder(listener), limits, logger)
         var configuration = HTTP1Channel.Configuration(
             additionalChannelHandlers: [RequestDeadlineHandler(limits: limits)])
         configuration.httpDecoder = .init(

@@ -123,7 +123,8 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
         let journal = DaemonLog.bootstrap(loaded.settings.log)
         defer { journal?.flush(timeout: .seconds(1)) }
         MetricsSystem.bootstrap(RegistryMetricsFactory(registry))
-        let logger = Logger(label: self.name)
+        let events = RecentEvents()
+        let logger = events.recording(Logger(label: self.name))
         let supervisor = Supervisor(inheritedState.manager, logger: logger)
         supervisor.logStartup()
         inheritedState.logStartup(logger)
@@ -149,7 +150,11 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             supervisor.observe(metrics)
             let upgrades = UpgradeCoordinator(setup, supervisor: supervisor, journal: journal, logger: logger)
             let admin = AdminServer(
-                source: daemon.admin, lifecycle: upgrades, registry: registry, listeners: sockets.listeners, logger: logger)
+                source: daemon.admin, lifecycle: upgrades, registry: registry, events: events, listeners: sockets.listeners,
+                password: loaded.settings.admin.password.map { source in
+                    { @Sendable in try source.read(in: configEnvironment).reveal() }
+                },
+                logger: logger)
             let group = self.group(daemon, admin, supervisor, logger)
             upgrades.serve(daemon, admin: sockets) { await group.triggerGracefulShutdown() }
             if setup.environment[UpgradeCoordinator.endingVariable] != nil { await group.triggerGracefulShutdown() }

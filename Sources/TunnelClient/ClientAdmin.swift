@@ -51,7 +51,7 @@ struct ClientAdmin: AdminSource {
                 backup: backup, stateInMemory: self.client.keepsStateInMemory ? true : nil))
     }
 
-    func clients() async throws -> [ClientRow] {
+    func clients(_ query: ListQuery) async throws -> Page<ClientRow> {
         throw AdminError.notSupported("this is a client: it has no clients")
     }
 

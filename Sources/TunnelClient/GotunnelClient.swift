@@ -51,7 +51,7 @@ package final class GotunnelClient: Service {
         let state = try ClientState(directory: settings.stateDirectory, instance: instance, logger: logger)
         let party = LocalParty(
             role: .client, name: settings.name, installation: state.installation, instance: instance,
-            software: "gotunnel/\(Version.current)")
+            software: Faults.isOn(.markupVersion) ? "<img src=x onerror=alert(1)>" : "gotunnel/\(Version.current)")
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
         let budget = MemoryBudget(limit: settings.memoryBudget)

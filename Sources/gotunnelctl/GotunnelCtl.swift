@@ -25,8 +25,9 @@ struct GotunnelCtl: AsyncParsableCommand {
             CommandGroup(
                 name: "Inspection",
                 subcommands: [
-                    Status.self, DoctorCommand.self, Peers.self, Clients.self, Exposures.self, Streams.self, Routes.self,
-                    OpenTest.self, Leader.self,
+                    Status.self, DashboardCommand.self, DoctorCommand.self, Peers.self, Clients.self, Exposures.self,
+                    Streams.self, Routes.self,
+                    Events.self, OpenTest.self, Leader.self,
                 ]),
             CommandGroup(
                 name: "Control",

@@ -3,21 +3,47 @@ import AdminModel
 import ArgumentParser
 import Support
 
+/// The options that select rows of a list.
+struct Selection: ParsableArguments {
+    @Option(
+        help: ArgumentHelp("Only rows with this text in a name, address, state or reason; a,b means either.", valueName: "text"))
+    var filter = ""
+
+    @Option(help: ArgumentHelp("Skip this many rows.", valueName: "number"))
+    var offset = 0
+
+    @Option(help: ArgumentHelp("Print at most this many rows.", valueName: "number"))
+    var limit: Int?
+
+    var query: ListQuery { ListQuery(filter: filter, offset: offset, limit: limit) }
+
+    func validate() throws {
+        guard offset >= 0, limit ?? 0 >= 0 else { throw ValidationError("--offset and --limit must be 0 or more.") }
+    }
+}
+
 /// A command that prints one list of the admin API, as a table or with `--json` as it was received.
 protocol TableCommand: AsyncParsableCommand {
+    associatedtype Row: Decodable
+
     /// The list is at `/v1/<resource>`.
     static var resource: String { get }
     var connection: Connection { get }
     var output: Output { get }
+    var selection: Selection { get }
 
-    func table(from client: AdminClient) async throws -> Table
+    func table(of rows: [Row]) -> Table
 }
 
 extension TableCommand {
     func run() async throws {
-        let client = connection.client
-        if output.json { return Console.write(try await client.raw("/v1/\(Self.resource)")) }
-        show(try await table(from: client), empty: "no \(Self.resource)")
+        let (body, total) = try await connection.client.list(Self.resource, selection.query)
+        if output.json { return Console.write(body) }
+        let rows: [Row] = try AdminClient.decode(body)
+        let subject = selection.filter.isEmpty ? Self.resource : "matching \(Self.resource)"
+        guard let total, rows.count < total else { return show(table(of: rows), empty: "no \(subject)") }
+        show(table(of: rows), empty: "none of \(total) \(subject) selected")
+        if !rows.isEmpty { Console.remark("\(selection.offset + 1) to \(selection.offset + rows.count) of \(total) \(subject)") }
     }
 }
 
@@ -27,18 +53,20 @@ struct Peers: TableCommand {
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+    @OptionGroup var selection: Selection
 
-    func table(from client: AdminClient) async throws -> Table { Tables.peers(try await client.peers()) }
+    func table(of rows: [PeerStatus]) -> Table { Tables.peers(rows) }
 }
 
 struct Clients: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the clients that have a session.")
+    static let configuration = CommandConfiguration(abstract: "List the clients that have a session on any server.")
     static let resource = "clients"
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+    @OptionGroup var selection: Selection
 
-    func table(from client: AdminClient) async throws -> Table { Tables.clients(try await client.clients(), now: .now()) }
+    func table(of rows: [ClientRow]) -> Table { Tables.clients(rows, now: .now()) }
 }
 
 struct Exposures: TableCommand {
@@ -47,18 +75,20 @@ struct Exposures: TableCommand {
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+    @OptionGroup var selection: Selection
 
-    func table(from client: AdminClient) async throws -> Table { Tables.exposures(try await client.exposures()) }
+    func table(of rows: [ExposureRow]) -> Table { Tables.exposures(rows) }
 }
 
 struct Streams: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the open streams.")
+    static let configuration = CommandConfiguration(abstract: "List the open streams of this server or client.")
     static let resource = "streams"
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+    @OptionGroup var selection: Selection
 
-    func table(from client: AdminClient) async throws -> Table { Tables.streams(try await client.streams(), now: .now()) }
+    func table(of rows: [StreamRow]) -> Table { Tables.streams(rows, now: .now()) }
 }
 
 struct Routes: TableCommand {
@@ -67,8 +97,20 @@ struct Routes: TableCommand {
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+    @OptionGroup var selection: Selection
 
-    func table(from client: AdminClient) async throws -> Table { Tables.routes(try await client.routes()) }
+    func table(of rows: [RouteRow]) -> Table { Tables.routes(rows) }
+}
+
+struct Events: TableCommand {
+    static let configuration = CommandConfiguration(abstract: "List recent log entries, newest first.")
+    static let resource = "events"
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var output: Output
+    @OptionGroup var selection: Selection
+
+    func table(of rows: [EventRow]) -> Table { Tables.events(rows) }
 }
 
 /// Prints a table, truncated to fit only on a terminal. An empty one becomes a note on standard error, so `wc -l` counts 0.

@@ -32,7 +32,7 @@ final class FakeSource: AdminSource {
 
     func readiness() async -> String? { reason.withLock { $0 } }
     func status() async throws -> DaemonStatus { .server(Samples.server) }
-    func clients() async throws -> [ClientRow] { [Samples.clientRow] }
+    func clients(_ query: ListQuery) async throws -> Page<ClientRow> { query.slice([Samples.clientRow]) }
     func exposures() async throws -> [ExposureRow] { [Samples.exposureRow] }
     func streams() async throws -> [StreamRow] { [Samples.streamRow] }
     func drain(wait: Bool) async throws -> ActionResult { record("drain \(wait)") }

@@ -9,8 +9,9 @@ import Testing
         #expect(
             StatusText.render(.server(Samples.server)) == """
                 controller-1: server 0.1.0, single, ready
-                clients 2   streams 5   sessions 2 linked, 0 waiting   resumes 3 (68 KiB sent again)
-                up 12s   buffers 1.0 KiB of 512 MiB   resident 28 MiB   fds 17
+                this server:
+                  clients 2   streams 5   sessions 2 linked, 0 waiting   resumes 3 (68 KiB sent again)
+                  up 12s   buffers 1.0 KiB of 512 MiB   resident 28 MiB   fds 17
 
                 SERVICE    HEALTHY  TARGETS
                 apiserver  yes      127.0.0.1:6443, 127.0.0.1:6444 (refused)
@@ -23,6 +24,7 @@ import Testing
         status.role = .follower
         status.leader = "controller-2"
         status.term = 7
+        status.clusterClients = 9
         status.ready = false
         status.reason = "draining"
         status.draining = true
@@ -30,7 +32,7 @@ import Testing
         status.peers = [PeerStatus(name: "controller-2", addr: "10.0.0.12:17000", state: .alive, rttSeconds: 0.001)]
         let text = StatusText.render(.server(status))
         #expect(text.hasPrefix("controller-1: server 0.1.0, follower, NOT READY: draining\n"))
-        #expect(text.contains("\nleader controller-2   term 7\n"))
+        #expect(text.contains("\ncluster:\n  clients 9   leader controller-2   term 7\nthis server:\n  clients 2   "))
         #expect(
             text.hasSuffix(
                 "PEER          ADDR             STATE     RTT  VERSION\ncontroller-2  10.0.0.12:17000  alive  1.0 ms  -\n"))

@@ -29,6 +29,8 @@ package enum Faults {
         case heartbeatOff = "heartbeat-off"
         /// The watchdog is fed even when a component hangs.
         case watchdogAlwaysFed = "watchdog-always-fed"
+        /// A client reports HTML as its version.
+        case markupVersion = "markup-version"
     }
 
     package static func isOn(_ name: Name) -> Bool {

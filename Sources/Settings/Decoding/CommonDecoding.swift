@@ -79,6 +79,11 @@ extension Section {
         settings.socket = admin.value("socket", .socketPath) ?? settings.socket
         let address = admin.found("addr", .listenAddress(context.role == .server ? "127.0.0.1:17080" : "127.0.0.1:17081"))
         settings.address = address?.value
+        let password = admin.secretSource("password", "password_file", context)
+        settings.password = password?.value
+        if let password, !admin.has("addr") {
+            report.notice(password.line, password.path, "it has no effect without addr: the socket asks for no password")
+        }
         admin.finish()
         return (settings, address)
     }

@@ -206,5 +206,8 @@ private struct FileDecoder {
         if case .url(let url, _) = client?.proxy, url.password != nil {
             report.notice(top.line(of: "client"), "client.proxy", text.replacing("token_file", with: "proxy_password_file"))
         }
+        for (role, admin) in [("server", server?.admin), ("client", client?.admin)] where isInline(admin?.password) {
+            report.notice(top.line(of: role), "\(role).admin.password", text.replacing("token_file", with: "password_file"))
+        }
     }
 }

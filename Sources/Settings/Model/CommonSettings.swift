@@ -21,6 +21,8 @@ package struct AdminSettings: Sendable, Equatable {
     package var socket: String
     /// The TCP address of the read-only part; off when nil.
     package var address: HostPort?
+    /// What `address` asks for; nothing when nil.
+    package var password: SecretSource?
 
     package init(socket: String, address: HostPort? = nil) {
         self.socket = socket

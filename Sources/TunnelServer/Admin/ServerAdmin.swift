@@ -19,7 +19,7 @@ struct ServerAdmin: AdminSource {
     func readiness() async -> String? { self.server.readinessProblem }
 
     func status() async throws -> DaemonStatus {
-        let rows = await self.rows()
+        let sessions = await self.sessionTotals()
         let problem = self.server.readinessProblem
         let view = await self.shared.cluster.view()
         let isSingle = self.isSingle
@@ -34,30 +34,16 @@ struct ServerAdmin: AdminSource {
                 etcdEndpoint: view.etcdEndpoint, waiting: isSingle ? nil : view.waiting, ready: problem == nil, reason: problem,
                 draining: self.shared.admission.isDraining,
                 peers: view.peers(besides: self.shared.name, self.shared.directory),
-                clients: rows.count, streams: await self.loops.streamCount(), services: self.services,
+                clients: sessions.linked + sessions.waiting, clusterClients: self.shared.directory.clientCount,
+                streams: await self.loops.streamCount(), services: self.services,
                 process: ProcessStatus.current(
                     since: self.server.startedAt, budget: self.shared.budget,
                     handoff: self.shared.inherited?.handoff, tls: self.shared.settings.current.tlsProvider),
-                sessions: SessionTotals(
-                    linked: rows.count(where: \.linked), waiting: rows.count { !$0.linked },
-                    resumes: self.shared.metrics.totals.resumes,
-                    resumedBytes: self.shared.metrics.totals.resumedBytes,
-                    replayBytes: rows.reduce(0) { $0 + $1.replayBytes },
-                    bytesIn: rows.reduce(0) { $0 + $1.bytesIn }, bytesOut: rows.reduce(0) { $0 + $1.bytesOut })))
+                sessions: sessions))
     }
 
-    func clients() async throws -> [ClientRow] {
-        let own = await self.rows()
-        var rows = Dictionary(own.filter { $0.backup == nil }.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
-        for (client, owners) in self.shared.directory.clientsElsewhere {
-            let servers = owners.map(\.server)
-            if let row = rows[client] {
-                rows[client]?.servers = (row.servers + servers).sorted()
-            } else if let youngest = owners.max(by: { $0.record.since < $1.record.since }) {
-                rows[client] = ClientRow(client, youngest.record, servers: servers)
-            }
-        }
-        return (rows.values + own.filter { $0.backup != nil }).sorted { $0.name < $1.name }
+    func clients(_ query: ListQuery) async throws -> Page<ClientRow> {
+        await ClientListing(directory: self.shared.directory, routing: self.shared.routing, loops: self.loops).page(query)
     }
 
     func exposures() async throws -> [ExposureRow] { await ClusterExposures.rows(self.shared.directory, self.loops) }
@@ -202,9 +188,9 @@ struct ServerAdmin: AdminSource {
     private func absence(of client: String) -> AdminError {
         let name = PrintableText.clean(client)
         // Same source as `clients`, so that the two agree.
-        let owners = self.shared.directory.clientsElsewhere.first { $0.client == client }?.owners ?? []
+        let owners = self.shared.directory.holders(of: client)
         guard !owners.isEmpty else { return .notFound("no client named \(name) is connected; see gotunnelctl clients") }
-        let servers = owners.map(\.server).joined(separator: ", ")
+        let servers = owners.map(\.server).sorted().joined(separator: ", ")
         return .notFound("\(name) is linked to \(servers), not to this server: run the command there")
     }
 
@@ -231,21 +217,21 @@ struct ServerAdmin: AdminSource {
         }
     }
 
-    private func rows() async -> [ClientRow] {
-        let server = self.shared.name
-        let rows = await self.loops.map { loop in loop.sessions.all.map { ClientRow($0, server: server) } }
-        return rows.flatMap { $0 }.sorted { $0.name < $1.name }
-    }
-}
-
-extension ClientRow {
-    init(_ session: ClientSession, server: String) {
-        let state = session.driver.snapshot()
-        self.init(
-            name: session.name, instance: session.instance.description, addr: session.address, servers: [server],
-            since: session.since, streams: state.streams, exposures: session.registration?.entries.map(\.declaration.name) ?? [],
-            version: session.software, linked: state.isAttached, rttSeconds: state.roundTrip?.inSeconds, resumes: state.resumes,
-            replayBytes: state.replayBytes, bytesIn: Int(clamping: state.bytesReceived), bytesOut: Int(clamping: state.bytesSent))
-        self.backup = session.holdsName ? nil : true
+    /// Summed on each loop without building rows, because the web page asks every second.
+    private func sessionTotals() async -> SessionTotals {
+        let parts = await self.loops.map { loop in
+            loop.sessions.all.reduce(into: SessionTotals()) { totals, session in
+                let state = session.driver.snapshot()
+                if state.isAttached { totals.linked += 1 } else { totals.waiting += 1 }
+                totals.replayBytes += state.replayBytes
+                totals.bytesIn += Int(clamping: state.bytesReceived)
+                totals.bytesOut += Int(clamping: state.bytesSent)
+            }
+        }
+        func sum(_ value: (SessionTotals) -> Int) -> Int { parts.map(value).reduce(0, +) }
+        let totals = self.shared.metrics.totals
+        return SessionTotals(
+            linked: sum(\.linked), waiting: sum(\.waiting), resumes: totals.resumes, resumedBytes: totals.resumedBytes,
+            replayBytes: sum(\.replayBytes), bytesIn: sum(\.bytesIn), bytesOut: sum(\.bytesOut))
     }
 }

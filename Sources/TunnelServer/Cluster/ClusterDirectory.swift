@@ -113,6 +113,15 @@ final class ClusterDirectory: Sendable {
         }
     }
 
+    /// The registrations of clients on other servers. A copy on write, so that a search of a large fleet holds no lock.
+    var registrations: [String: [ServerName: ClientRecord]] { self.state.withLock { $0.owners } }
+
+    /// How many client names have a session on any server.
+    var clientCount: Int {
+        let (own, owners) = self.state.withLock { ($0.own, $0.owners) }
+        return owners.count + own.keys.count { owners[$0] == nil }
+    }
+
     var leadership: Leadership? { self.state.withLock { $0.leadership } }
 
     // MARK: Ports

@@ -8,7 +8,7 @@ extension Integration {
             ["gotunnel-server"], ["gotunnel-client"], ["gotunnelctl"], ["gotunnelctl", "status"], ["gotunnelctl", "peers"],
             ["gotunnelctl", "clients"], ["gotunnelctl", "exposures"], ["gotunnelctl", "streams"], ["gotunnelctl", "leader"],
             ["gotunnelctl", "drain"], ["gotunnelctl", "undrain"], ["gotunnelctl", "reload"], ["gotunnelctl", "evict"],
-            ["gotunnelctl", "upgrade"], ["gotunnelctl", "stop"], ["gotunnelctl", "release"],
+            ["gotunnelctl", "upgrade"], ["gotunnelctl", "stop"], ["gotunnelctl", "release"], ["gotunnelctl", "dashboard"],
             ["gotunnelctl", "move"], ["gotunnelctl", "token"], ["gotunnelctl", "token", "new"], ["gotunnelctl", "token", "list"],
             ["gotunnelctl", "pki"], ["gotunnelctl", "pki", "init"], ["gotunnelctl", "pki", "issue"], ["gotunnelctl", "config"],
             ["gotunnelctl", "config", "check"], ["gotunnelctl", "config", "example"], ["gotunnelctl", "config", "migrate"],

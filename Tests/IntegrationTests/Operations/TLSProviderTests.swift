@@ -13,7 +13,7 @@ extension Integration {
             try await TunnelPair.with(setup) { pair in
                 let tls = try await pair.serverAdmin.status()["process"]["tls"]
                 #expect(tls["provider"].text == "openssl" && tls["version"].text == library)
-                #expect(try await pair.serverAdmin.ctl("status").output.contains("\ntls openssl (\(library))\n"))
+                #expect(try await pair.serverAdmin.ctl("status").output.contains("\n  tls openssl (\(library))\n"))
                 try pair.writeServer(TunnelSetup(server: "tls: {provider: boringssl}"))
                 try pair.writeClient(Self.openssl)
                 #expect(try await pair.serverAdmin.ctl("reload").output == "server.tls.provider: changed, needs a restart\n")

@@ -1,0 +1,21 @@
+// What `filter` searches in each list. A server filters its clients before it builds their rows; see `ClientListing`.
+
+extension PeerStatus: Filterable {
+    package var filterFields: [String?] { [name, addr, state.rawValue, version, reason] }
+}
+
+extension ExposureRow: Filterable {
+    package var filterFields: [String?] { [client, name, port.map(String.init), `protocol`, reason] + servers }
+}
+
+extension StreamRow: Filterable {
+    package var filterFields: [String?] { [client, kind.rawValue, target, transport, source, state.rawValue] }
+}
+
+extension RouteRow: Filterable {
+    package var filterFields: [String?] { [destination, kind.rawValue, via, state.rawValue, reason] }
+}
+
+extension EventRow: Filterable {
+    package var filterFields: [String?] { [level, message] + fields.map { "\($0)=\($1)" } }
+}

@@ -1,0 +1,160 @@
+// The long lists: where each comes from, and its columns.
+
+import { element, muted, state } from "./dom.js";
+import { age, bytes, clock, count, roundTrip, withProtocol } from "./format.js";
+
+/**
+ * @template Row
+ * @typedef {object} List
+ * @property {string} title
+ * @property {string} resource
+ * @property {string} hint what the search looks at
+ * @property {(status: import("./api.js").Status) => string} scope whose rows these are
+ * @property {(status: import("./api.js").Status) => import("./dom.js").Column<Row>[]} columns
+ */
+
+/** @type {Record<string, string>} */
+const tones = {
+  alive: "ok", active: "ok", up: "ok", ok: "ok", open: "ok", healthy: "ok", ready: "ok", notice: "first",
+  suspect: "warn", restarting: "warn", unlinked: "warn", waiting: "warn", opening: "warn", offline: "warn", warning: "warn",
+  dead: "bad", down: "bad", refused: "bad", unhealthy: "bad", "not ready": "bad", error: "bad", critical: "bad",
+};
+
+/** @param {string} word a state of the admin API */
+export function badge(word) {
+  return state(word, tones[word] || "idle");
+}
+
+/** @type {import("./dom.js").Column<{healthy: boolean}>} */
+export const healthColumn = { title: "Health", isPlain: true, cell: (row) => badge(row.healthy ? "healthy" : "unhealthy") };
+
+/** @type {import("./dom.js").Column<{reason?: ?string}>} */
+export const reasonColumn = { title: "Reason", style: "text", isPlain: true, isOptional: true, cell: (row) => row.reason || "" };
+
+/**
+ * @param {string} view
+ * @param {string} filter
+ * @param {string} text
+ */
+function link(view, filter, text) {
+  return element("a", { href: `#${view}?${new URLSearchParams({ filter })}` }, text);
+}
+
+/**
+ * @param {import("./api.js").Status} status
+ * @param {string} name
+ */
+function worker(status, name) {
+  return status.kind === "server" ? link("workers", name, name) : name;
+}
+
+/** @type {List<import("./api.js").Client>} */
+const workers = {
+  title: "Workers",
+  resource: "clients",
+  hint: "name, address, server, version or “waiting”",
+  scope: ({ name }) => `All workers of the cluster. Round trip, streams, traffic and version are known for sessions on ${name}.`,
+  columns({ name }) {
+    /** @type {(cell: (row: import("./api.js").Client) => Node | string) => typeof cell} */
+    const ifHere = (cell) => (row) => (row.servers.includes(name) ? cell(row) : "");
+    return [
+      { title: "Worker", style: "name", isPlain: true, cell: (row) => row.name },
+      { title: "State", isPlain: true, cell: (row) => badge(row.linked ? (row.backup ? "backup" : "up") : "waiting") },
+      { title: "Links to", cell: (row) => row.servers.join(", ") },
+      { title: "Address", cell: (row) => row.addr },
+      { title: "Node", style: "text", isOptional: true, cell: ({ node }) => (node ? describeNode(node) : "") },
+      { title: "Round trip", style: "number", cell: (row) => roundTrip(row.rtt_seconds) },
+      { title: "Streams", style: "number", cell: ifHere((row) => link("streams", row.name, count(row.streams))) },
+      { title: "In", style: "number", cell: ifHere((row) => bytes(row.bytes_in)) },
+      { title: "Out", style: "number", cell: ifHere((row) => bytes(row.bytes_out)) },
+      { title: "Age", style: "number", cell: (row) => age(row.since) },
+      { title: "Version", style: "text", cell: (row) => row.version || "" },
+    ];
+  },
+};
+
+/** @param {{addresses: string[], pod_cidrs: string[]}} node */
+function describeNode({ addresses, pod_cidrs: pods }) {
+  return [addresses[0] || "no address", " ", muted(pods.length > 0 ? `pods ${pods.join(", ")}` : "")];
+}
+
+/** @type {List<import("./api.js").Exposure>} */
+const exposures = {
+  title: "Exposures",
+  resource: "exposures",
+  hint: "worker, name, port or reason",
+  scope: ({ kind }) => (kind === "server" ? "The exposures of all workers of the cluster." : "The exposures of this client."),
+  columns: (status) => [
+    { title: "Exposure", style: "name", isPlain: true, cell: (row) => row.name },
+    healthColumn,
+    { title: "Worker", cell: (row) => worker(status, row.client) },
+    { title: "Port", cell: mappedPort },
+    { title: "Servers", cell: (row) => row.servers.join(", ") },
+    reasonColumn,
+  ],
+};
+
+/** @param {import("./api.js").Exposure} row */
+function mappedPort(row) {
+  if (!row.port) return "";
+  const host = row.bind && row.bind.includes(":") ? `[${row.bind}]` : row.bind;
+  return withProtocol(host ? `${host}:${row.port}` : String(row.port), row);
+}
+
+/** @type {List<import("./api.js").Route>} */
+const routes = {
+  title: "Routes",
+  resource: "routes",
+  hint: "destination, worker, state or reason",
+  scope: ({ kind, name }) => (kind === "server" ? `The routes of ${name}.` : "What this client intercepts and offers."),
+  columns: () => [
+    { title: "Destination", style: "name", isPlain: true, cell: (row) => row.destination },
+    { title: "State", isPlain: true, cell: (row) => badge(row.state) },
+    { title: "Kind", cell: (row) => row.kind },
+    { title: "Via", cell: (row) => row.via || "" },
+    reasonColumn,
+  ],
+};
+
+/** @type {List<import("./api.js").Stream>} */
+const streams = {
+  title: "Streams",
+  resource: "streams",
+  hint: "worker, target, source or state",
+  scope: ({ name }) => `The open streams on ${name}.`,
+  columns: (status) => [
+    { title: "Target", style: "name", isPlain: true, cell: (row) => withProtocol(row.target, row) },
+    { title: "State", isPlain: true, cell: (row) => badge(row.state) },
+    { title: "Kind", cell: (row) => row.kind },
+    { title: "Worker", cell: (row) => worker(status, row.client) },
+    { title: "ID", style: "number", cell: (row) => String(row.id) },
+    { title: "Source", style: "text", cell: (row) => row.source || "" },
+    { title: "In", style: "number", cell: (row) => bytes(row.bytes_in) },
+    { title: "Out", style: "number", cell: (row) => bytes(row.bytes_out) },
+    { title: "Age", style: "number", cell: (row) => age(row.since) },
+  ],
+};
+
+/** @type {List<import("./api.js").LogEvent>} */
+export const events = {
+  title: "Events",
+  resource: "events",
+  hint: "level, message or field",
+  scope: ({ name }) => `The latest log entries of each level on ${name}, since it started.`,
+  columns: () => [
+    { title: "Time", isPlain: true, cell: (row) => element("time", { class: "muted", title: row.time }, clock(row.time)) },
+    { title: "Level", isPlain: true, cell: (row) => badge(row.level) },
+    { title: "Event", style: "text event", isPlain: true, cell: (row) => row.message },
+    { title: "Details", style: "text details", isPlain: true, cell: (row) => details(row.fields) },
+  ],
+};
+
+/** @param {Record<string, string>} fields */
+function details(fields) {
+  return Object.entries(fields)
+    .filter(([key, value]) => !["event", "instance"].includes(key) && !(key === "suppressed" && value === "0"))
+    .flatMap(([key, value]) => [element("span", { class: "field" }, muted(`${key}\u00a0`), value), " "]);
+}
+
+/** @type {Map<string, List<any>>} by their name in the page's address */
+export const lists = new Map(Object.entries({ workers, exposures, routes, streams, events }));

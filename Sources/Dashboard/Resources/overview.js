@@ -1,0 +1,169 @@
+// The first view: the cluster, this process, and what has happened lately.
+
+import { element, muted, state, table } from "./dom.js";
+import { age, bytes, count, roundTrip, withProtocol } from "./format.js";
+import { badge, events, healthColumn, reasonColumn } from "./lists.js";
+
+/**
+ * @typedef {import("./api.js").Status} Status
+ * @typedef {import("./api.js").ServerStatus} ServerStatus
+ * @typedef {import("./dom.js").Content} Content
+ */
+
+/** Leaves out routine connects and disconnects, of which a fleet has thousands. */
+export const notableEvents = { filter: "notice,warning,error,critical,resumed", offset: 0, limit: 6 };
+
+/**
+ * @param {Status} status
+ * @param {import("./charts.js").History} history
+ * @param {import("./api.js").LogEvent[]} recent
+ */
+export function overview(status, history, recent) {
+  const own = section([`This ${status.kind}`, muted("last minute")], charts(status, history));
+  const log = section(
+    ["Recent events", element("a", { href: "#events" }, "All events")], table(events.columns(status), recent, "No events."));
+  if (status.kind === "client") return [section(["Links"], links(status)), own, section(["Forwards"], forwards(status)), log];
+  const cluster = status.role === "single" ? [] : [section(["Cluster"], clusterTiles(status), servers(status))];
+  return [...cluster, own, section(["Services"], services(status)), log];
+}
+
+/**
+ * What needs the operator's attention, in every view.
+ * @param {Status} status
+ * @returns {string[]}
+ */
+export function warnings(status) {
+  const found = [status.ready ? "" : `Not ready: ${status.reason}`];
+  if (status.kind === "client") found.push(status.backup ? `This client is a backup: ${status.backup}` : "");
+  else found.push(status.waiting ? `Waiting: ${status.waiting}` : "", status.engine_warning || "");
+  return found.filter(Boolean);
+}
+
+/**
+ * @param {Content[]} heading
+ * @param {Node[]} content
+ */
+function section(heading, ...content) {
+  return element("section", {}, element("h2", {}, ...heading), ...content);
+}
+
+/**
+ * @param {string} title
+ * @param {string} value
+ * @param {Content[]} detail
+ * @param {{tone?: string, chart?: Node}} options
+ */
+function tile(title, value, detail, { tone = "", chart } = {}) {
+  return element(
+    "div", { class: "panel tile", "data-tile": title.toLowerCase() },
+    element("h3", {}, title), element("p", { class: `value ${tone}` }, value), muted(...detail), chart || "");
+}
+
+/** @param {ServerStatus} status */
+function serverRows({ name, ready, version, peers }) {
+  const own = { name, addr: "", state: ready ? "alive" : "not ready", rtt_seconds: null, version, reason: null };
+  return [own, ...peers].sort((left, right) => left.name.localeCompare(right.name));
+}
+
+/** @param {ServerStatus} status */
+function clusterTiles(status) {
+  const { leader, term, engine } = status;
+  const peers = status.peers.filter((peer) => peer.state !== "left");
+  const absent = peers.filter((peer) => peer.state !== "alive");
+  const absence = absent.map((peer) => `${peer.name} is ${peer.state}`).join(", ");
+  const total = peers.length + 1;
+  return element(
+    "div", { class: "tiles" },
+    tile("Leader", leader || "none", [`term ${term}, ${engine || "no"} engine`], { tone: leader ? "" : "bad" }),
+    quorumTile(status),
+    tile("Servers", `${total - absent.length} of ${total}`, [absence || "all alive"], { tone: absence && "warn" }),
+    tile("Workers", count(status.cluster_clients), [`${count(status.clients)} with a session here`]));
+}
+
+/** @param {ServerStatus} status */
+function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, peers, name }) {
+  if (engine === "etcd") {
+    return tile("Quorum", endpoint && !waiting ? "in etcd" : "waiting", [endpoint || "etcd is not connected"], {
+      tone: endpoint && !waiting ? "" : "bad",
+    });
+  }
+  if (voters.length === 0) return tile("Quorum", "none", ["the cluster is not bootstrapped"], { tone: "bad" });
+  const alive = voters.filter((voter) => voter === name || peers.some((peer) => peer.name === voter && peer.state === "alive"));
+  const needed = Math.floor(voters.length / 2) + 1;
+  const tone = alive.length < needed ? "bad" : alive.length === needed && alive.length < voters.length ? "warn" : "";
+  const value = tone === "bad" ? "lost" : tone === "warn" ? "at risk" : "held";
+  return tile("Quorum", value, [`${alive.length} of ${voters.length} voters, ${needed} needed`], { tone });
+}
+
+/** @param {ServerStatus} status */
+function servers(status) {
+  /** @param {string} name */
+  const title = (name) => (name === status.name ? [name, muted(" (this server)")] : name);
+  /** @param {string} name */
+  const role = (name) => {
+    if (name === status.leader) return element("strong", {}, "leader");
+    return status.engine === "etcd" ? "member" : status.voters.includes(name) ? "voter" : "no vote";
+  };
+  return table([
+    { title: "Server", style: "name", isPlain: true, cell: ({ name }) => title(name) },
+    { title: "State", isPlain: true, cell: (row) => badge(row.state) },
+    { title: "Role", isPlain: true, cell: (row) => role(row.name) },
+    { title: "Address", isPlain: true, isOptional: true, cell: (row) => row.addr },
+    { title: "Round trip", style: "number", cell: (row) => (row.state === "alive" ? roundTrip(row.rtt_seconds) : "") },
+    { title: "Version", cell: (row) => (row.version || "").replace("gotunnel/", "") },
+    reasonColumn,
+  ], serverRows(status), "");
+}
+
+/**
+ * @param {Status} status
+ * @param {import("./charts.js").History} history
+ */
+function charts({ sessions, streams, process }, history) {
+  const { in: received, out: sent } = history.latest;
+  const directions = [state(`in ${bytes(received)}/s`, "first"), " ", state(`out ${bytes(sent)}/s`, "second")];
+  const buffers = `buffers ${bytes(process.memory_bytes)} of ${bytes(process.memory_budget_bytes)}`;
+  return element(
+    "div", { class: "tiles" },
+    tile("Traffic", `${bytes(received + sent)}/s`, directions, { chart: history.chart("in", "out") }),
+    tile("Streams", count(streams), ["open now"], { chart: history.chart("streams") }),
+    tile("Sessions", count(sessions.linked), [`${count(sessions.waiting)} without a link, ${count(sessions.resumes)} resumed`], {
+      chart: history.chart("sessions"),
+    }),
+    tile("Memory", bytes(process.resident_bytes), [buffers], { chart: history.chart("resident") }));
+}
+
+/** @param {ServerStatus} status */
+function services(status) {
+  /** @param {import("./api.js").Service} service */
+  const targets = (service) => service.targets.flatMap(({ addr, healthy, reason }) => [
+    element("span", { class: "field" }, state(addr, healthy ? "ok" : "bad"), healthy ? "" : muted(` ${reason || "down"}`)), " ",
+  ]);
+  return table([
+    { title: "Service", style: "name", isPlain: true, cell: (row) => withProtocol(row.name, row) },
+    healthColumn,
+    { title: "Targets", style: "text details", isPlain: true, cell: targets },
+  ], status.services, "This server offers no services.");
+}
+
+/** @param {import("./api.js").ClientStatus} status */
+function links(status) {
+  return table([
+    { title: "Server", style: "name", isPlain: true, cell: (row) => row.server || muted("unknown") },
+    { title: "State", isPlain: true, cell: (row) => badge(row.state) },
+    { title: "Address", cell: (row) => row.addr },
+    { title: "Round trip", style: "number", cell: (row) => roundTrip(row.rtt_seconds) },
+    { title: "For", style: "number", cell: (row) => age(row.since) },
+    reasonColumn,
+  ], status.links, "No links.");
+}
+
+/** @param {import("./api.js").ClientStatus} status */
+function forwards(status) {
+  return table([
+    { title: "Service", style: "name", isPlain: true, cell: (row) => row.service },
+    healthColumn,
+    { title: "Listens on", cell: (row) => withProtocol(row.listen, row) },
+    reasonColumn,
+  ], status.forwards, "This client has no forwards.");
+}
