@@ -8,6 +8,8 @@ package struct RouteRow: Codable, Sendable, Equatable {
         /// From `server.egress.direct`.
         case direct
         case intercept
+        /// A podCIDR or kubelet of the pod network, as this machine's Node reaches it.
+        case podNetwork = "pod_network"
     }
 
     package enum State: String, Codable, Sendable {
@@ -16,7 +18,7 @@ package struct RouteRow: Codable, Sendable, Equatable {
 
     package var destination: String
     package var kind: Kind
-    /// `direct`, `client NAME` or `service NAME`; `null` if there is no route.
+    /// `direct`, `client NAME` or `service NAME`; for pods `node NAME`, `local` or `cni`; `null` if there is no route.
     @OrNull package var via: String?
     package var state: State
     /// Why the state is not `ok`; left out otherwise.

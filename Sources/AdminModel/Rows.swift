@@ -114,6 +114,8 @@ package struct StreamRow: Codable, Sendable, Equatable {
         case forward
         /// From the servers' side to something of the client's network.
         case exposure
+        /// Between two Nodes of the pod network.
+        case pod
     }
 
     package enum State: String, Codable, Sendable {

@@ -10,6 +10,12 @@ package struct RefusalLog: Sendable {
 
     package init(logger: Logger) { self.logger = logger }
 
+    /// A closed port is routine between pods, and the application's business.
+    package func note(_ refusal: Refusal, of open: Open, client: String) {
+        if open.isPod, refusal.code == .connectionRefused { return }
+        self.note(refusal, destination: open.destination, source: open.source, client: client)
+    }
+
     package func note(_ refusal: Refusal, destination: Destination, source: String, client: String) {
         // The peer can invent any number of names, so those must not get rate limiter entries of their own.
         let isUntrustedName = refusal.code == .unknownDestination || refusal.code == .forbidden

@@ -32,11 +32,12 @@ extension StreamRow {
             switch stream.destination {
             case .service(let name): name
             case .exposure(_, let name): name
-            case .address(let host, let port): "\(host):\(port)"
+            case .address(let host, let port): stream.isPod && host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
             case .link: stream.destination.text
             }
         self.init(
-            id: stream.id, client: client, kind: opener == .client ? .forward : .exposure, target: name, source: stream.source,
+            id: stream.id, client: client, kind: stream.isPod ? .pod : opener == .client ? .forward : .exposure, target: name,
+            source: stream.source,
             state: stream.isOpen ? .open : .opening, openedBy: opener,
             since: Timestamp(milliseconds: now.milliseconds - stream.age.wholeMilliseconds),
             bytesIn: Int(clamping: stream.bytesToLocal), bytesOut: Int(clamping: stream.bytesFromLocal))

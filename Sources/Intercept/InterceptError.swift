@@ -6,12 +6,13 @@ package struct InterceptError: Error, Equatable, CustomStringConvertible {
 
     init(_ description: String) { self.description = description }
 
-    init(_ action: String, errno code: CInt) {
+    package init(_ action: String, errno code: CInt) {
         let fix =
             switch code {
             case EPERM, EACCES, EAFNOSUPPORT:
-                "; interception needs CAP_NET_ADMIN: install the drop-in intercept.conf, or write intercept_apiserver: false"
-            case EADDRINUSE: "; stop the other client that intercepts, or write another intercept_port"
+                "; interception needs CAP_NET_ADMIN: install the drop-in intercept.conf (for pod_network: pod-network.conf), "
+                    + "or turn interception off"
+            case EADDRINUSE: "; stop the other daemon that intercepts, or write another intercept_port"
             default: ""
             }
         self.description = "cannot \(action): \(String(cString: strerror(code)))\(fix)"

@@ -1,47 +1,53 @@
 import Glibc
 import Settings
 
-/// The part of interception that lives in the kernel and outlasts the process: the nftables table and policy routing. Every
+/// The part of interception that lives in the kernel and outlasts the process: the nftables tables and policy routing. Every
 /// method blocks.
 package struct KernelRules: Sendable {
     private let nftables: Nftables
     private let routing: PolicyRouting
-    private let settings: ClientKubernetesSettings
-    private let hasIPv6: Bool
-    /// What was installed last, and how nftables listed it then.
-    private var installed: (rules: InterceptRules, listing: String)?
+    private let tables: [String]
+    /// By table: what was installed last, and the output of its check then.
+    private var installed: [String: (ruleset: Ruleset, listing: String)] = [:]
 
     /// Throws if the library, the capability or a kernel module is missing. Changes nothing.
-    package init(_ settings: ClientKubernetesSettings, hasIPv6: Bool) throws(InterceptError) {
+    package init(_ settings: InterceptSettings, hasIPv6: Bool) throws(InterceptError) {
         try PolicyRouting.checkPermission()
         self.nftables = try Nftables()
-        self.settings = settings
-        self.hasIPv6 = hasIPv6
         self.routing = PolicyRouting(
             mark: settings.mark, table: UInt32(settings.routeTable), families: hasIPv6 ? [AF_INET, AF_INET6] : [AF_INET])
-        try self.nftables.run(self.rules(for: []).script, isDryRun: true)
+        var empty: [Ruleset] = []
+        if settings.includesApiserver { empty.append(InterceptRules(targets: [], settings: settings, hasIPv6: hasIPv6).ruleset) }
+        if settings.includesPods {
+            empty.append(PodRules(ranges: [], kubelets: [], settings: settings, hasIPv6: hasIPv6).ruleset)
+        }
+        self.tables = empty.map(\.table)
+        for ruleset in empty { try self.nftables.run(ruleset.script, isDryRun: true) }
     }
 
-    /// Makes the kernel intercept exactly these addresses. Returns whether another program had removed or changed the rules.
-    package mutating func enforce(_ targets: [HostPort]) throws(InterceptError) -> Bool {
-        let rules = self.rules(for: targets)
-        let list = "list table \(InterceptRules.table)"
+    package init(_ settings: ClientKubernetesSettings, hasIPv6: Bool) throws(InterceptError) {
+        try self.init(settings.intercept, hasIPv6: hasIPv6)
+    }
+
+    /// Makes the kernel have exactly this table. Returns whether another program had removed or changed the rules.
+    package mutating func enforce(_ ruleset: Ruleset) throws(InterceptError) -> Bool {
         let lackedRouting = try self.routing.install()
-        let isIntact = self.installed.map { (try? self.nftables.run(list)) == $0.listing }
-        if isIntact != true || self.installed?.rules != rules {
-            try self.nftables.run(rules.script)
-            self.installed = (rules, try self.nftables.run(list))
+        let (before, listing) = (self.installed[ruleset.table], try? self.nftables.run(ruleset.check))
+        if before?.ruleset != ruleset || before?.listing != listing {
+            try self.nftables.run(ruleset.script)
+            // If a packet is counted before this listing, so is the next one.
+            self.installed[ruleset.table] = (ruleset, try self.nftables.run(ruleset.check))
         }
-        return isIntact.map { !$0 || lackedRouting } ?? false
+        // A counter that has moved is not another program's doing.
+        return before.map { lackedRouting || $0.listing.filter(\.isLetter) != listing?.filter(\.isLetter) } ?? false
     }
 
     package func remove() throws(InterceptError) {
-        try self.nftables.run(InterceptRules.removal)
+        try self.removeTables()
         try self.routing.remove()
     }
 
-    private func rules(for targets: [HostPort]) -> InterceptRules {
-        InterceptRules(
-            targets: targets, mark: self.settings.mark, listenerPort: self.settings.interceptPort, hasIPv6: self.hasIPv6)
+    func removeTables() throws(InterceptError) {
+        for table in self.tables { try self.nftables.run(Ruleset.removal(of: table)) }
     }
 }

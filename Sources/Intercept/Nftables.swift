@@ -41,7 +41,7 @@ struct Nftables: @unchecked Sendable {
         self.setDryRun(context, isDryRun)
         guard self.bufferOutput(context) == 0, self.bufferErrors(context) == 0, self.runScript(context, script) == 0 else {
             let message = self.errors(context).map { String(cString: $0) }?.split(separator: "\n").first ?? "unknown error"
-            throw InterceptError("nftables: \(message); the kernel needs nf_tables, nft_ct, nft_nat and nft_tproxy")
+            throw InterceptError("nftables: \(message); the kernel needs nf_tables, nft_ct, nft_nat, nft_socket and nft_tproxy")
         }
         return self.output(context).map { String(cString: $0) } ?? ""
     }

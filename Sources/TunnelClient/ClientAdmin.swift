@@ -80,7 +80,9 @@ struct ClientAdmin: AdminSource {
         }
     }
 
-    func routes() async throws -> [RouteRow] { try await self.client.onLoop { $0.interception?.rows ?? [] } }
+    func routes() async throws -> [RouteRow] {
+        try await self.client.onLoop { $0.interception?.rows ?? [] } + (self.client.pods?.rows ?? [])
+    }
 
     func drain(wait: Bool) async throws -> ActionResult {
         throw AdminError.notSupported("a client is drained by stopping it")
@@ -114,6 +116,7 @@ extension GotunnelClient: DaemonService {
 
     package func observe(_ metrics: TunnelMetrics) {
         let (budget, links) = (self.budget, self.links)
+        self.pods?.observe(metrics.registry)
         metrics.registry.onScrape {
             for state in LinkStatus.State.allCases { metrics.links(state).set(links[state]) }
             metrics.memory.set(budget.held)

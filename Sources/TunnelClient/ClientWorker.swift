@@ -14,6 +14,7 @@ final class ClientWorker: ServerLinksDelegate {
     let opener: StreamOpener
     var destinations: LocalDestinations
     var interception: Interception?
+    private(set) var podListeners: PodListeners?
     /// Called when every server has refused this client and none ever accepted it.
     var onRefusal: ((String) -> Void)?
     private let exposures: ExposureRegistry
@@ -43,6 +44,17 @@ final class ClientWorker: ServerLinksDelegate {
         self.destinations = LocalDestinations(settings: settings)
         self.links.delegate = self
         self.opener.onHold = { [weak links = self.links] in links?.hurry() }
+    }
+
+    func joinPodNetwork(_ pods: PodInterception, inherited: InheritedSockets?) {
+        self.links.pods = pods
+        let (links, refusals, name) = (self.links, self.refusals, self.name)
+        self.podListeners = PodListeners(pods, environment: self.environment, inherited: inherited) { end, open, route in
+            // Any other server would have to relay to the one on the pod's own Node.
+            links.opener.open(open, for: end, preferring: links.path(toServer: route.node)) {
+                refusals.note($0, of: open, client: name)
+            }
+        }
     }
 
     /// Includes accepted connections that have no stream yet.
@@ -77,11 +89,14 @@ final class ClientWorker: ServerLinksDelegate {
     func drain(deadline: Duration) {
         self.forwards.close()
         self.intercepted.close()
+        self.podListeners?.close()
         self.links.drain(deadline: deadline)
     }
 
     /// Stops accepting. New connections queue in the kernel for the next process.
-    func freezeListeners() -> [HandoffListener] { self.forwards.freeze() + self.intercepted.freeze() }
+    func freezeListeners() -> [HandoffListener] {
+        self.forwards.freeze() + self.intercepted.freeze() + (self.podListeners?.freeze() ?? [])
+    }
 
     /// Stops all I/O and returns the state to hand over.
     func freeze() -> FrozenWorker {
@@ -95,6 +110,7 @@ final class ClientWorker: ServerLinksDelegate {
     func stop() {
         self.forwards.close()
         self.intercepted.close()
+        self.podListeners?.close()
         self.opener.close()
         self.links.stop()
     }
@@ -135,6 +151,10 @@ final class ClientWorker: ServerLinksDelegate {
                 self.links.connections.first { $0.session === session }?.peer?.name
             }
         }
+        if open.isPod {
+            let (target, source) = try self.destinations.podTarget(of: open)
+            return DialTarget(target, from: source)
+        }
         let target = try self.destinations.target(host: host, port: port, isOwn: Self.isOwn)
         return DialTarget(host: target.host.description, port: target.port)
     }
@@ -149,7 +169,7 @@ final class ClientWorker: ServerLinksDelegate {
     }
 
     private func refuse(_ id: StreamID, _ refusal: Refusal, _ open: Open, _ session: SessionDriver) {
-        self.refusals.note(refusal, destination: open.destination, source: open.source, client: self.name)
+        self.refusals.note(refusal, of: open, client: self.name)
         session.refuse(id, refusal)
     }
 

@@ -19,6 +19,8 @@ package final class GotunnelClient: Service {
     let startedAt = Timestamp.now()
     package let certificates: CertificateWatch
     let exposures: ExposureRegistry
+    /// Nil without `pod_network`.
+    let pods: PodInterception?
     let links: LinkCounts
     let budget: MemoryBudget
     let totals: TransportTotals
@@ -59,6 +61,7 @@ package final class GotunnelClient: Service {
         let exposures = ExposureRegistry(logger: logger)
         exposures.apply(settings.exposures)
         let counts = LinkCounts()
+        let pods = settings.kubernetes?.hasPodNetwork == true ? PodInterception(node: settings.name, logger: logger) : nil
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
         let worker = try await loop.submit {
             let dialer = proof.dialer(settings, party: party, eventLoop: loop)
@@ -68,6 +71,7 @@ package final class GotunnelClient: Service {
             let worker = ClientWorker(
                 settings: settings, dialer: dialer, servers: state.servers, exposures: exposures, environment: environment,
                 counts: counts, inherited: inheritedState?.sockets, logger: logger)
+            if let pods { worker.joinPodNetwork(pods, inherited: inheritedState?.sockets) }
             return NIOLoopBound(worker, eventLoop: loop)
         }.get()
         if let handoff = inheritedState?.handoff {
@@ -75,7 +79,7 @@ package final class GotunnelClient: Service {
         }
         return GotunnelClient(
             loaded: loaded, configEnvironment: configEnvironment, logger: logger, group: group, worker: worker, party: party,
-            proof: proof, exposures: exposures, links: counts, budget: budget,
+            proof: proof, exposures: exposures, pods: pods, links: counts, budget: budget,
             totals: metrics.totals, state: state, inherited: inheritedState)
     }
 
@@ -83,7 +87,8 @@ package final class GotunnelClient: Service {
         loaded: LoadedSettings<ClientSettings>, configEnvironment: ConfigEnvironment, logger: Logger,
         group: MultiThreadedEventLoopGroup,
         worker: NIOLoopBound<ClientWorker>, party: LocalParty, proof: ClientCredentials.Proof, exposures: ExposureRegistry,
-        links: LinkCounts, budget: MemoryBudget, totals: TransportTotals, state: ClientState, inherited: InheritedState?
+        pods: PodInterception?, links: LinkCounts, budget: MemoryBudget, totals: TransportTotals, state: ClientState,
+        inherited: InheritedState?
     ) {
         self.certificates = CertificateWatch(proof.expiries, logger: logger)
         self.proof = Mutex(proof)
@@ -96,6 +101,7 @@ package final class GotunnelClient: Service {
         self.worker = worker
         self.party = party
         self.exposures = exposures
+        self.pods = pods
         self.links = links
         self.budget = budget
         self.totals = totals
@@ -117,9 +123,9 @@ package final class GotunnelClient: Service {
 
     /// Serves until a graceful shutdown begins, or until every server has refused this client.
     package func run() async throws {
-        let interception = try await self.startInterception()
+        let enforcer = try await self.startInterception()
         try await self.begin()
-        let rules = Task { await interception?.run(on: self.eventLoop) }
+        let rules = Task { await self.intercept(by: enforcer) }
         let checks = Task { await self.checkExposures() }
         let refusal = await self.untilEnd()
         self.draining.store(true, ordering: .relaxed)

@@ -45,7 +45,7 @@ final class ServerLoop {
         }
         let dispatcher = StreamDispatcher(
             rules: rules, services: shared.services, directory: directory, sessions: tables, peers: peers,
-            refusals: shared.refusals,
+            pods: shared.routing.pods, refusals: shared.refusals,
             environment: environment, isAfterHandoff: shared.inherited?.handoff != nil)
         self.routes = ClientRoutes(directory: directory, environment: environment, peers: peers)
         self.ports = LoopPorts(

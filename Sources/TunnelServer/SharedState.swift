@@ -17,6 +17,8 @@ final class SharedState: Sendable {
     let directory: ClusterDirectory
     let servers: ServerList
     let routing: RoutingTable
+    /// Nil without `pod_network`.
+    let podInterception: PodInterception?
     let proof: PeerProof
     let budget: MemoryBudget
     let inherited: InheritedState?
@@ -42,6 +44,7 @@ final class SharedState: Sendable {
         self.directory = ClusterDirectory(name: settings.name) { cluster.post($0) }
         self.servers = ServerList(settings.announcedServers([]), directory: self.directory, watcher: routing.watcher)
         self.routing = routing
+        self.podInterception = routing.pods.map { _ in PodInterception(node: settings.name, logger: logger) }
         self.proof = proof
         self.budget = MemoryBudget(limit: settings.limits.memoryBudget)
         self.inherited = inherited

@@ -39,6 +39,8 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     package static let dead = FrameType(rawValue: 0x9A)
     package static let elsewhere = FrameType(rawValue: 0x9B)
     package static let backup = FrameType(rawValue: 0x9C)
+    package static let podsQuery = FrameType(rawValue: 0x9D)
+    package static let pods = FrameType(rawValue: 0x9E)
 
     // The link (unsequenced, stream 0)
     package static let ack = FrameType(rawValue: 0x41)
@@ -63,7 +65,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
     /// The largest payload a frame of this type may have.
     package var payloadLimit: Int {
         switch self {
-        case .data, .request, .response: Limits.framePayload
+        case .data, .request, .response, .podsQuery, .pods: Limits.framePayload
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .gossip, .cluster: Limits.framePayload
         case .open, .accepted, .opened, .refused, .credit, .fin, .reset, .goAway, .resumeWindow, .move, .backup:
             Limits.streamControl
@@ -79,7 +81,7 @@ package struct FrameType: RawRepresentable, Hashable, Sendable {
         switch self {
         case .open, .accepted, .opened, .refused, .data, .credit, .fin, .reset, .datagram: true
         case .register, .registered, .services, .goAway, .resumeWindow, .peers, .move, .backup, .gossip, .cluster: true
-        case .routes, .node, .dead, .elsewhere, .request, .response: true
+        case .routes, .node, .dead, .elsewhere, .podsQuery, .pods, .request, .response: true
         case .ack, .ping, .pong, .close, .quickAck, .heartbeat, .hello, .proof, .welcome: true
         default: false
         }

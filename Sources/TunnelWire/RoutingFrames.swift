@@ -92,12 +92,12 @@ package struct HealthyElsewhere: WirePayload, Equatable {
 }
 
 extension ByteBuffer {
-    fileprivate mutating func writeWireHosts(_ hosts: [String]) {
+    mutating func writeWireHosts(_ hosts: [String]) {
         self.writeInteger(UInt16(hosts.count))
         for host in hosts { self.writeWireName(host) }
     }
 
-    fileprivate mutating func readWireHosts(_ what: StaticString) throws(WireError) -> [String] {
+    mutating func readWireHosts(_ what: StaticString) throws(WireError) -> [String] {
         var hosts: [String] = []
         for _ in 0..<(try self.readWireCount(what)) { hosts.append(try self.readWireHost(what)) }
         return hosts

@@ -73,6 +73,8 @@ package enum ControlMessage: Equatable, Sendable {
     case node(NodeInfo)
     case dead(DeadServers)
     case elsewhere(HealthyElsewhere)
+    case podsQuery(PodsVersion)
+    case pods(PodsUpdate)
     /// Only between servers; from a client it is a violation.
     case gossip(Gossip)
 
@@ -92,6 +94,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .node: self = .node(try NodeInfo(reading: &payload))
         case .dead: self = .dead(try DeadServers(reading: &payload))
         case .elsewhere: self = .elsewhere(try HealthyElsewhere(reading: &payload))
+        case .podsQuery: self = .podsQuery(try PodsVersion(reading: &payload))
+        case .pods: self = .pods(try PodsUpdate(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
         case .cluster: throw WireError(.unexpected, "a control link frame inside a session")
         default: return nil
@@ -113,6 +117,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .node(let message): message.frame()
         case .dead(let message): message.frame()
         case .elsewhere(let message): message.frame()
+        case .podsQuery(let message): message.frame()
+        case .pods(let message): message.frame()
         case .gossip(let message): message.frame()
         }
     }

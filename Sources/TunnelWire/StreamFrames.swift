@@ -6,10 +6,13 @@ package enum Destination: Hashable, Sendable {
     case service(String)
     /// An exposure of a client; these travel only towards clients.
     case exposure(client: String, name: String)
-    /// A host and port that a client's routes cover; these travel only towards clients.
+    /// A host and port that a client's routes cover, or one of the pod network. Only the latter may come from a client.
     case address(host: String, port: UInt16)
     /// The link port of a peer, for a client's link that is forwarded to it.
     case link
+
+    /// Stands for all pods when a path is chosen: they are too many to be tracked one by one.
+    package static let anyPod = Destination.address(host: "", port: 0)
 
     package var isAddress: Bool { if case .address = self { true } else { false } }
 
@@ -57,6 +60,8 @@ package struct Open: WirePayload, Equatable {
     package var client: String?
     /// `udp` asks for a flow of datagrams. Only for an end with ``HelloCapability/datagrams``; others would dial TCP.
     package var transport = TransportProtocol.tcp
+    /// Of the pod network. `source` is then the address that the target is to see.
+    package var isPod = false
 
     package init(
         destination: Destination, isRelayed: Bool = false, source: String, client: String? = nil,
@@ -85,15 +90,20 @@ package struct Open: WirePayload, Equatable {
     /// The encoding in a handoff, where other fields follow.
     package func writeWithoutClient(into buffer: inout ByteBuffer) {
         self.destination.write(into: &buffer)
-        buffer.writeInteger(UInt8(self.isRelayed ? 1 : 0))
+        buffer.writeInteger(UInt8(self.isRelayed ? 1 : 0) | (self.isPod ? Self.podBit : 0))
         buffer.writeWireText(self.source)
     }
 
     package init(readingWithoutClient buffer: inout ByteBuffer) throws(WireError) {
         self.destination = try Destination(reading: &buffer)
-        self.isRelayed = try buffer.readWire(UInt8.self, "relayed flag") != 0
+        let flags = try buffer.readWire(UInt8.self, "relayed flag")
+        self.isPod = self.destination.isAddress && flags & Self.podBit != 0
+        self.isRelayed = (self.isPod ? flags & ~Self.podBit : flags) != 0
         self.source = try buffer.readWireText("source")
     }
+
+    /// Beside the relayed flag and not an option, so that a handoff keeps it.
+    private static let podBit: UInt8 = 2
 
     private var namesClient: Bool { self.isRelayed && self.destination.isAddress }
 }

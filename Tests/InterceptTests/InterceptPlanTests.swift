@@ -44,9 +44,11 @@ import Testing
 
     @Test func theScriptTakesPortsOfAddressesAndLeavesIPv6OutWhereThereIsNone() {
         let targets = self.plan(["10.0.0.11:6443", "[fd00::11]:6443"]).targets
-        let both = InterceptRules(targets: targets, mark: 0x20, listenerPort: 9, hasIPv6: true).script
+        var settings = InterceptSettings()
+        (settings.mark, settings.port) = (0x20, 9)
+        let both = InterceptRules(targets: targets, settings: settings, hasIPv6: true).ruleset.script
         #expect(both.contains("elements = { 10.0.0.11 . 6443 }") && both.contains("elements = { fd00::11 . 6443 }"))
-        #expect(both.hasPrefix(InterceptRules.removal) && both.contains("0x20 == 0x20 tproxy ip6 to [100::1]:9"))
-        #expect(!InterceptRules(targets: targets, mark: 0x20, listenerPort: 9, hasIPv6: false).script.contains("ip6"))
+        #expect(both.hasPrefix(Ruleset.removal(of: "inet gotunnel")) && both.contains("0x20 == 0x20 tproxy ip6 to [100::1]:9"))
+        #expect(!InterceptRules(targets: targets, settings: settings, hasIPv6: false).ruleset.script.contains("ip6"))
     }
 }

@@ -16,6 +16,14 @@ import TunnelWire
             (.elsewhere(HealthyElsewhere(["s"])), 0x9B, "0001 01 73"),
             (.backup(Backup(reason: "b")), 0x9C, "01 01 62"),
             (.backup(Backup(reason: nil)), 0x9C, "00"),
+            (.podsQuery(PodsVersion(epoch: 1, change: 2)), 0x9D, "0000000000000001 0000000000000002"),
+            (
+                .pods(
+                    PodsUpdate(
+                        from: PodsVersion(), to: PodsVersion(epoch: 1, change: 2), isComplete: true,
+                        routes: [PodRoute(destination: "a", node: "b", site: "c", isTunnelled: true)], withdrawn: ["d"])), 0x9E,
+                "0000000000000000 0000000000000000 0000000000000001 0000000000000002 01 0001 0161 0162 0163 01 0001 0164"
+            ),
         ]
         for (message, type, payload) in messages {
             #expect(Array(message.frame().readableBytesView) == rawFrame(type, hex(payload)))
@@ -35,6 +43,15 @@ import TunnelWire
         #expect(try Open.decode(payload.readableBytesView) == open)
         #expect(try Open(readingWithoutClient: &payload).destination == open.destination)
         #expect(Array(payload.readableBytesView) == hex("02 7731"))
+    }
+
+    @Test(arguments: [false, true])
+    func thePodFlagIsPartOfWhatAHandoffKeeps(isRelayed: Bool) throws {
+        var open = Open(destination: .address(host: "a", port: 80), isRelayed: isRelayed, source: "s")
+        open.isPod = true
+        var payload = open.payload()
+        #expect(Array(payload.readableBytesView) == hex("03 0161 0050 \(isRelayed ? "03" : "02") 0173"))
+        #expect(try Open(readingWithoutClient: &payload) == open)
     }
 
     private static func delta(of owners: [String]) -> RegistryDelta {

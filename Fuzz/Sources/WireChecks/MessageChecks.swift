@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 22) {
+        switch Self.choose(input, of: 24) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -38,6 +38,11 @@ package enum MessageChecks {
         case 19: Self.roundTrip(LinkRequest.self, input)
         case 20: Self.roundTrip(Backup.self, input, texts: { [$0.reason ?? ""] }) ?? Self.controlMessage(.backup, input)
         case 21: Self.roundTrip(HeartbeatTiming.self, input)
+        case 22: Self.roundTrip(PodsVersion.self, input) ?? Self.controlMessage(.podsQuery, input)
+        case 23:
+            Self.roundTrip(
+                PodsUpdate.self, input, texts: { $0.routes.map(\.site) }, hosts: { $0.routes.map(\.node) + $0.withdrawn })
+                ?? Self.controlMessage(.pods, input)
         case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }

@@ -34,13 +34,18 @@ package struct Node: Sendable, Equatable {
     /// Written by the node's own kubelet, and therefore untrusted. InternalIP addresses come first.
     package var addresses: [Host]
     package var kubeletPort: Int
+    /// Nodes with the same site share a network; empty without the label.
+    package var site: String
 
+    /// The NodeRestriction admission plugin keeps a kubelet from setting labels with this prefix.
+    package static let siteLabel = "node-restriction.kubernetes.io/gotunnel-site"
+    package static let defaultKubeletPort = 10_250
     /// The list comes from the kubelet, so it must be bounded.
     static let maximumAddresses = 64
 
     package init(
         name: String, created: String = "", isControlPlane: Bool = false, podCIDRs: [CIDR] = [], addresses: [Host] = [],
-        kubeletPort: Int = 10_250
+        kubeletPort: Int = Self.defaultKubeletPort, site: String = ""
     ) {
         self.name = name
         self.created = created
@@ -48,6 +53,7 @@ package struct Node: Sendable, Equatable {
         self.podCIDRs = podCIDRs
         self.addresses = addresses
         self.kubeletPort = kubeletPort
+        self.site = site
     }
 
     /// Where the node is dialled when it is asked for by name.
@@ -92,7 +98,7 @@ extension Node: APIObject {
             name: document.metadata.name, created: document.metadata.creationTimestamp ?? "",
             isControlPlane: roles.contains { document.metadata.labels?[$0] != nil },
             podCIDRs: (document.spec?.podCIDRs ?? []).compactMap { CIDR($0) }, addresses: addresses,
-            kubeletPort: port > 0 ? port : 10_250)
+            kubeletPort: port > 0 ? port : Self.defaultKubeletPort, site: document.metadata.labels?[Self.siteLabel] ?? "")
     }
 }
 

@@ -6,8 +6,11 @@ extension ServerDecoder {
         if !section.has("kubeconfig") {
             report.problem(section.line, section.keyPath("kubeconfig"), "it is missing", "write kubeconfig: \(example)")
         }
+        let settings = ServerKubernetesSettings(
+            kubeconfig: path ?? "", intercept: InterceptSettings(section),
+            clusterCIDRs: section.list("cluster_cidrs", .cidr)?.map(\.value) ?? [])
         section.finish()
-        return ServerKubernetesSettings(kubeconfig: path ?? "")
+        return settings
     }
 
     func egress(_ section: Section) -> (settings: EgressSettings, address: Found<HostPort>?) {
@@ -50,19 +53,25 @@ extension ServerDecoder {
 extension ClientDecoder {
     func kubernetes(_ section: Section) -> ClientKubernetesSettings {
         var node = ClientKubernetesSettings()
-        node.interceptsApiserver = section.value("intercept_apiserver", .boolean) ?? node.interceptsApiserver
+        node.intercept = InterceptSettings(section)
+        node.intercept.includesApiserver = section.value("intercept_apiserver", .boolean) ?? true
         node.kubelet = section.value("kubelet", .address("127.0.0.1:10250")) ?? node.kubelet
-        node.interceptPort = section.value("intercept_port", .number(1...65_535, example: "17443")) ?? node.interceptPort
-        node.mark = section.value("mark", .packetMark) ?? node.mark
-        // 253 to 255 are the kernel's own tables.
-        node.routeTable = section.value("route_table", .number(256...2_147_483_647, example: "17000")) ?? node.routeTable
         node.podCIDRs = section.list("pod_cidrs", .cidr)?.map(\.value) ?? []
-        if section.value("pod_network", .boolean) == true {
-            report.problem(
-                section.line(of: "pod_network"), section.keyPath("pod_network"), "not implemented", "write pod_network: false")
-        }
         section.finish()
         return node
+    }
+}
+
+extension InterceptSettings {
+    /// Decodes the keys that servers and clients share.
+    fileprivate init(_ section: Section) {
+        self.init()
+        self.includesPods = section.value("pod_network", .boolean) ?? false
+        // The pod network also takes the next port.
+        self.port = section.value("intercept_port", .number(1...65_534, example: "17443")) ?? self.port
+        self.mark = section.value("mark", .packetMark) ?? self.mark
+        // 253 to 255 are the kernel's own tables.
+        self.routeTable = section.value("route_table", .number(256...2_147_483_647, example: "17000")) ?? self.routeTable
     }
 }
 

@@ -2,6 +2,30 @@
 package struct ServerKubernetesSettings: Sendable, Equatable {
     /// The path of a kubeconfig file.
     package var kubeconfig: String
+    package var intercept = InterceptSettings()
+    /// The ranges that podCIDRs must lie in to be routed; empty allows any.
+    package var clusterCIDRs: [CIDR] = []
+
+    package var hasPodNetwork: Bool { self.intercept.includesPods }
+}
+
+/// What a daemon intercepts, and the kernel resources that it uses for that.
+package struct InterceptSettings: Sendable, Equatable {
+    package var includesApiserver = false
+    package var includesPods = false
+    /// The port of the transparent listener for the apiserver. Fixed, so that the rules stay valid from one process to the next.
+    package var port = 17_443
+    /// The packet mark of intercepted traffic. The default avoids the bits of kube-proxy (0xC000), Calico (0xFFFF0000), Cilium
+    /// (0x0F00) and the portmap plugin (0x2000).
+    package var mark: UInt32 = 0x1000
+    /// The routing table that delivers marked packets locally.
+    package var routeTable = 17_000
+
+    package init(includesApiserver: Bool = false) { self.includesApiserver = includesApiserver }
+
+    /// The port of the transparent listeners for the pod network.
+    package var podPort: Int { self.port + 1 }
+    package var isEnabled: Bool { self.includesApiserver || self.includesPods }
 }
 
 /// `server.egress`: the listeners for kube-apiserver's egress selector.
@@ -26,20 +50,17 @@ package struct EgressSettings: Sendable, Equatable {
 
 /// `client.kubernetes`: this machine is a node of the servers' cluster.
 package struct ClientKubernetesSettings: Sendable, Equatable {
-    package var interceptsApiserver = true
+    package var intercept = InterceptSettings(includesApiserver: true)
     /// Where streams to this node's kubelet are connected.
     package var kubelet = HostPort(unchecked: .address(.loopback), port: 10_250)
-    /// The port of the transparent listener. Fixed, so that the rules stay valid from one process to the next.
-    package var interceptPort = 17_443
-    /// The packet mark of intercepted traffic. The default avoids the bits of kube-proxy (0xC000), Calico (0xFFFF0000), Cilium
-    /// (0x0F00) and the portmap plugin (0x2000).
-    package var mark: UInt32 = 0x1000
-    /// The routing table that delivers marked packets locally.
-    package var routeTable = 17_000
     /// Where this node's pods have their addresses, if the CNI does not use the Node's podCIDR.
     package var podCIDRs: [CIDR] = []
 
     package init() {}
+
+    package var interceptsApiserver: Bool { self.intercept.includesApiserver }
+    package var hasPodNetwork: Bool { self.intercept.includesPods }
+    package var mark: UInt32 { self.intercept.mark }
 }
 
 extension ServiceSettings {

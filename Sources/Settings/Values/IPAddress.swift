@@ -25,7 +25,7 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    private init(bytes: [UInt8]) {
+    fileprivate init(bytes: [UInt8]) {
         self.bytes = bytes
     }
 
@@ -100,6 +100,13 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
     package init(around address: IPAddress, length: Int) {
         self.length = min(length, address.bytes.count * 8)
         network = address.masked(to: self.length)
+    }
+
+    /// The address after the network's, which CNI plugins give to the gateway; the only one if there is no other.
+    package var firstHost: IPAddress {
+        var bytes = network.bytes
+        if length < bytes.count * 8 { bytes[bytes.count - 1] |= 1 }
+        return IPAddress(bytes: bytes)
     }
 
     /// Whether all of another range lies within.

@@ -62,6 +62,7 @@ final class ServerConnection {
     var backupReason: String?
     /// The server's latest report on the Kubernetes cluster and on its dead peers.
     var nodeInfo: NodeInfo?
+    var pods = PodReplica()
     var reportedDead: Set<String>?
     /// The last such report sent on this link.
     var healthyElsewhere = HealthyElsewhere([])

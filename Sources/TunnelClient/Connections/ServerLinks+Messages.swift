@@ -33,7 +33,8 @@ extension ServerLinks {
         case .dead(let dead):
             connection.reportedDead = Set(dead.names)
             self.endSessionsOfDeadServers()
-        case .register, .routes, .elsewhere, .resumeWindow, .gossip: break
+        case .pods(let update): self.apply(update, from: connection)
+        case .register, .routes, .podsQuery, .elsewhere, .resumeWindow, .gossip: break
         }
     }
 

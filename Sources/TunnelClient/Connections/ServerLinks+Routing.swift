@@ -1,6 +1,7 @@
 import Daemon
 import Logging
 import Settings
+import TunnelSession
 import TunnelTransport
 import TunnelWire
 
@@ -8,8 +9,24 @@ import TunnelWire
 extension ServerLinks {
     /// On each new link, because either end may be a new process by then, and after a reload.
     func sendClaims(to connection: ServerConnection) {
-        if connection.supportsRouting { connection.session?.send(.routes(self.settings.routeClaims)) }
+        guard connection.supportsRouting else { return }
+        connection.session?.send(.routes(self.settings.routeClaims))
+        if self.pods != nil { connection.session?.send(.podsQuery(connection.pods.version)) }
     }
+
+    func apply(_ update: PodsUpdate, from connection: ServerConnection) {
+        guard self.pods != nil, connection.pods.apply(update) else { return }
+        connection.session?.send(.podsQuery(connection.pods.version))
+        if update.isComplete { self.podRoutesChanged() }
+    }
+
+    /// Without any server, the last routes stay: pod traffic must not leak into the worker's own network.
+    func podRoutesChanged() {
+        let tables = self.connections.compactMap(\.pods.routes)
+        if !tables.isEmpty, !self.isStopped { self.pods?.update(tables: tables, links: self.directory.addresses) }
+    }
+
+    func path(toServer name: String) -> PathID? { self.table.values.first { $0.peer?.name == name }?.path }
 
     /// A server resets connections that its unhealthy target does not answer only if they could be made to a healthy one.
     func reportHealthyElsewhere(to connection: ServerConnection) {

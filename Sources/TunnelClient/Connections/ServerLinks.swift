@@ -30,6 +30,8 @@ protocol ServerLinksDelegate: AnyObject {
 /// loop.
 final class ServerLinks {
     weak var delegate: (any ServerLinksDelegate)?
+    /// Gets the servers' pod routes; nil without `pod_network`.
+    var pods: PodInterception?
     let opener: StreamOpener
     let environment: TransportEnvironment
     let logger: Logger
@@ -257,6 +259,7 @@ final class ServerLinks {
         if let path = connection.path { self.opener.ended(path) }
         if let server = connection.peer?.name { self.delegate?.sessionEnded(server: server) }
         if connection.nodeInfo != nil { self.nodeInfoChanged() }
+        if connection.pods.routes != nil { self.podRoutesChanged() }
     }
 
     private func planTimer() {

@@ -1,29 +1,44 @@
 import Daemon
+import Intercept
 import Logging
 import NIOCore
 import Settings
 
 extension GotunnelClient {
     /// Checks the prerequisites and binds the listeners. The rules are installed once a server announces the addresses.
-    func startInterception() async throws -> Interception? {
+    func startInterception() async throws -> RuleEnforcer? {
         let settings = self.settings.withLock { $0 }
         let marker = InterceptMarker(directory: settings.stateDirectory)
-        guard let node = settings.kubernetes, node.interceptsApiserver else {
+        guard let intercept = settings.kubernetes?.intercept, intercept.isEnabled else {
             marker.replace(with: nil, logger: self.log)
             return nil
         }
         do {
-            let interception = try Interception(node, marker: marker, logger: self.log)
-            try await self.onLoop { $0.intercepted.listen(port: node.interceptPort, hasIPv6: interception.hasIPv6) }.get()
-            try await self.onLoop { $0.interception = interception }
+            let enforcer = try RuleEnforcer(intercept, marker: marker, logger: self.log)
+            if intercept.includesApiserver {
+                try await self.onLoop { $0.intercepted.listen(port: intercept.port, hasIPv6: enforcer.hasIPv6) }.get()
+                try await self.onLoop { $0.interception = Interception(enforcer, logger: self.log) }
+            }
+            try await self.onLoop { $0.podListeners?.listen(port: intercept.podPort, hasIPv6: enforcer.hasIPv6) }?.get()
             // Only after binding: if another client holds the listener, the rules are that client's.
-            marker.replace(with: node, logger: self.log)
-            return interception
+            marker.replace(with: intercept, logger: self.log)
+            return enforcer
         } catch {
             // After a handoff, this is not worth dropping the inherited connections.
             guard self.handoff != nil else { throw StartupError("client.kubernetes: \(error)", .configuration) }
             self.log.error("cannot intercept the apiserver's addresses", metadata: ["reason": "\(error)"])
             return nil
+        }
+    }
+
+    /// Runs until cancelled, then removes the rules.
+    func intercept(by enforcer: RuleEnforcer?) async {
+        guard let enforcer else { return }
+        let apiserver = try? await self.onLoop { $0.interception }
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await apiserver?.run(on: self.eventLoop) }
+            tasks.addTask { await self.pods?.run(enforcer) }
+            await enforcer.run()
         }
     }
 }

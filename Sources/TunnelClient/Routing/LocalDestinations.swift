@@ -1,3 +1,4 @@
+import Intercept
 import Settings
 import TunnelWire
 
@@ -32,6 +33,18 @@ struct LocalDestinations {
             )
         }
         return target
+    }
+
+    /// For a stream of the pod network, which reaches only pods and the kubelet. A pod is dialled with the sender's address.
+    func podTarget(of open: Open) throws(Refusal) -> (target: HostPort, source: HostPort?) {
+        guard let node = self.settings.kubernetes, node.hasPodNetwork else {
+            throw Refusal(.forbidden, "client.kubernetes.pod_network is off on \(self.settings.name)")
+        }
+        if open.target?.host == .name(self.settings.name) { return (node.kubelet, nil) }
+        guard let target = open.target, let address = target.address, address.isRoutable, let source = HostPort(open.source),
+            self.podCIDRs.contains(where: { $0.contains(address) })
+        else { throw Refusal(.forbidden, "the destination is not in the podCIDR of \(self.settings.name)") }
+        return (target, source)
     }
 }
 

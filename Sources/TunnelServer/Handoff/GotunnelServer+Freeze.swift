@@ -21,7 +21,7 @@ extension GotunnelServer {
         // While the listeners still accept: no stream waits for etcd.
         await self.cluster.engine.disconnectFromEtcd()
         let frozenAt = BootTime.nanoseconds
-        var listeners = await listeners + self.freezeEgress()
+        var listeners = await listeners + self.interception.freeze() + self.freezeEgress()
         await self.cluster.pause(within: PeerSession.restartWindow)
         if let link = await self.listener.freeze() { listeners.append(link) }
         listeners += await self.loops.map { $0.ports.freeze() }.flatMap { $0 }

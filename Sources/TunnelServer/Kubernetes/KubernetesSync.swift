@@ -30,7 +30,8 @@ struct KubernetesSync: Sendable {
             try KubernetesWatcher(kubeconfig: kubernetes.kubeconfig, files: configEnvironment.files)
         }
         return RoutingTable(
-            watcher: watcher, tunnelled: try TunnelledNodesFile(directory: settings.stateDirectory).load(), logger: logger)
+            watcher: watcher, tunnelled: try TunnelledNodesFile(directory: settings.stateDirectory).load(),
+            pods: kubernetes.hasPodNetwork ? PodTable(clusterCIDRs: kubernetes.clusterCIDRs) : nil, logger: logger)
     }
 
     /// Runs until it is cancelled.

@@ -56,6 +56,8 @@ extension GotunnelServer: DaemonService {
         let (shared, cluster) = (self.shared, ClusterMetrics(registry: metrics.registry))
         shared.egressMetrics.observe(
             metrics.registry, hasEgress: shared.settings.current.egress != nil, watcher: shared.routing.watcher)
+        shared.routing.pods?.observe(metrics.registry)
+        shared.podInterception?.observe(metrics.registry)
         shared.services.observe(metrics.registry)
         shared.missing.observe(metrics.registry, routing: shared.routing, directory: shared.directory)
         let counted = Mutex(0)

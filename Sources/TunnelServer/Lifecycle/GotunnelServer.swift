@@ -19,6 +19,7 @@ package final class GotunnelServer: Service {
     let cluster: ServerCluster
     let listener: LinkListener
     let egress: EgressListeners
+    let interception: ServerInterception
     let drainController: DrainController
     let reloader: Reloader
     let enrolment: EnrolmentService
@@ -97,6 +98,7 @@ package final class GotunnelServer: Service {
             links: links,
             egress: egress, cluster: self.cluster, announcer: self.announcer)
         self.listener = LinkListener(links, settings: shared.settings)
+        self.interception = ServerInterception(shared: shared, loops: loops)
         (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)
     }
 
@@ -120,6 +122,7 @@ package final class GotunnelServer: Service {
 
     private func start() async throws {
         let (settings, inherited, logger) = (self.shared.settings.current, self.shared.inherited, self.shared.logger)
+        try await self.interception.start()
         self.loops.post { $0.startTimers() }
         try await self.cluster.start(settings)
         self.announcer.publishServer()
@@ -146,7 +149,10 @@ package final class GotunnelServer: Service {
             table: self.shared.routing, metrics: self.shared.egressMetrics,
             stateDirectory: self.shared.settings.current.stateDirectory,
             logger: self.shared.logger)
-        await sync.run(group: self.group) { self.announcer.announceClusterInfo() }
+        await sync.run(group: self.group) {
+            if let routes = self.shared.routing.updatePodRoutes() { self.shared.podInterception?.update(tables: [routes]) }
+            self.announcer.announceClusterInfo()
+        }
     }
 
     private func stop() async {
@@ -156,6 +162,7 @@ package final class GotunnelServer: Service {
         await self.loops.map { $0.stop() }
         // Lets the CLOSE frames go out before the event loops end.
         try? await Task.sleep(for: .milliseconds(50))
+        await self.interception.stop()
         self.shared.logger.notice("server has stopped")
     }
 

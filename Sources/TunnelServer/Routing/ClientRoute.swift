@@ -41,6 +41,12 @@ final class ClientRoute {
             onRefusal: onRefusal, onOpened: onOpened.map { report in { [weak self] path in report(self?.names[path]) } })
     }
 
+    /// - Parameter open: of the pod network; it names the client.
+    func open(_ open: Open, for end: any LocalEnd, onRefusal: @escaping (Refusal) -> Void) {
+        self.lastUsed = self.environment.now
+        self.opener.open(open, for: end, onRefusal: onRefusal)
+    }
+
     func close() { self.opener.close() }
 
     /// The connections that are not streams yet, for the next process.

@@ -15,6 +15,8 @@ final class RoutingTable: Sendable {
 
     /// Nil without `server.kubernetes`.
     let watcher: KubernetesWatcher?
+    /// Nil without `pod_network`.
+    let pods: PodTable?
     /// Yields when the tunnelled Nodes may have changed.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     /// Taken inside the watcher's lock, never around it.
@@ -22,7 +24,8 @@ final class RoutingTable: Sendable {
     private let logger: Logger
     private let refusalLog = OncePer(interval: .seconds(60))
 
-    init(watcher: KubernetesWatcher? = nil, tunnelled: Set<String> = [], logger: Logger) {
+    init(watcher: KubernetesWatcher? = nil, tunnelled: Set<String> = [], pods: PodTable? = nil, logger: Logger) {
+        self.pods = pods
         self.watcher = watcher
         self.state = Mutex(State(tunnelled: tunnelled))
         self.logger = logger
@@ -67,6 +70,15 @@ final class RoutingTable: Sendable {
                 return state.tunnelled
             }
         } ?? []
+    }
+
+    /// Derives the pod routes from the Nodes. Returns them if they have changed.
+    func updatePodRoutes() -> [String: PodRoute]? {
+        guard let pods = self.pods,
+            let nodes = self.watcher?.withView({ $0.nodes.isLoaded ? Array($0.nodes.objects.values) : nil })
+        else { return nil }
+        let routes = PodRoutes(nodes: nodes, tunnelled: self.state.withLock { $0.tunnelled }, clusterCIDRs: pods.clusterCIDRs)
+        return pods.replace(with: routes) ? routes.routes : nil
     }
 
     func podCIDRs(of node: String) -> [CIDR] { self.watcher?.withView { $0.node(named: node)?.podCIDRs ?? [] } ?? [] }

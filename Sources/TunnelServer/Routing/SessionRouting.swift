@@ -24,6 +24,8 @@ final class SessionRouting {
     private var isListening = false
     private var lastDead: DeadServers?
     private var lastInfo: NodeInfo?
+    /// The version in the client's PODS_QUERY, until it is answered.
+    private var podsQuery: PodsVersion?
 
     init(
         client: String, isBoundToName: Bool, driver: SessionDriver, rules: Live<ServerRules>, table: RoutingTable,
@@ -90,5 +92,20 @@ final class SessionRouting {
             podCIDRs: self.allowed.isNode ? self.table.podCIDRs(of: self.client).map(\.description) : [])
         if info != self.lastInfo { self.driver.send(.node(info)) }
         self.lastInfo = info
+        self.answerPodsQuery()
+    }
+
+    func received(_ query: PodsVersion) {
+        self.podsQuery = query
+        self.answerPodsQuery()
+    }
+
+    /// Only after NODE, because the client refuses pod streams until it knows its podCIDRs.
+    private func answerPodsQuery() {
+        guard self.allowed.isNode, self.lastInfo != nil,
+            let update = self.podsQuery.flatMap({ self.table.pods?.update(from: $0) })
+        else { return }
+        self.podsQuery = nil
+        self.driver.send(.pods(update))
     }
 }

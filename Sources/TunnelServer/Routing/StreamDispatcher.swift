@@ -40,11 +40,12 @@ final class StreamDispatcher {
     private let refusals: RefusalLog
     private let environment: TransportEnvironment
     private let learningUntil: Instant
+    private let pods: PodDispatcher.Dependencies
 
     /// - Parameter isAfterHandoff: the process has taken over open sessions and has yet to learn what the other servers offer.
     init(
         rules: Live<ServerRules>, services: ServiceRegistry, directory: ClusterDirectory, sessions: PerLoop<SessionTable>,
-        peers: PeerPool, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
+        peers: PeerPool, pods: PodTable?, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
     ) {
         self.rules = rules
         self.services = services
@@ -53,14 +54,21 @@ final class StreamDispatcher {
         self.peers = peers
         self.refusals = refusals
         self.environment = environment
+        self.pods = PodDispatcher.Dependencies(
+            table: pods, rules: rules, directory: directory, sessions: sessions, peers: peers, refusals: refusals)
         self.learningUntil = environment.now + (isAfterHandoff ? .seconds(2) : .zero)
     }
 
     func serve(_ id: StreamID, of driver: SessionDriver, _ open: Open, forClient client: String) {
+        if open.isPod { return PodDispatcher(id, of: driver, open, from: .client(client), asker: client, self.pods).dispatch() }
         self.dispatch(Request(id, driver, open, .client(client), client, self))
     }
 
     func serve(_ id: StreamID, of driver: SessionDriver, _ open: Open, forPeer server: ServerName) {
+        // One that names a client has been routed already.
+        if open.isPod, open.client == nil {
+            return PodDispatcher(id, of: driver, open, from: .peer, asker: server, self.pods).dispatch()
+        }
         self.dispatch(Request(id, driver, open, .peer, server, self))
     }
 
@@ -90,10 +98,7 @@ final class StreamDispatcher {
 
     private func refuse(_ request: Request, _ refusal: Refusal) {
         // The server that asked looks elsewhere then; that is routine.
-        if refusal.code != .notHere {
-            self.refusals.note(
-                refusal, destination: request.open.destination, source: request.open.source, client: request.asker)
-        }
+        if refusal.code != .notHere { self.refusals.note(refusal, of: request.open, client: request.asker) }
         request.driver.refuse(request.id, refusal)
     }
 

@@ -264,6 +264,9 @@ final class ClientSession: SessionDelegate {
     // MARK: SessionDelegate
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
+        guard !open.isPod || self.routing.allowed.isNode else {
+            return session.refuse(id, Refusal(.forbidden, "only the client of a Kubernetes node may open pod streams"))
+        }
         self.dependencies.serve(id, session, open, self.name)
     }
 
@@ -271,6 +274,7 @@ final class ClientSession: SessionDelegate {
         if case .register(let register) = message { self.received(register) }
         if case .goAway = message { self.onDrain(self) }
         if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.clusterInfo) }
+        if case .podsQuery(let version) = message { self.routing.received(version) }
         if case .elsewhere(let services) = message { self.routing.healthyElsewhere = Set(services.names) }
     }
 

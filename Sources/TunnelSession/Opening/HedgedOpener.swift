@@ -74,12 +74,19 @@ package struct HedgedOpener: Sendable {
     // MARK: The local side
 
     /// Starts opening a stream for a local connection.
-    package mutating func open(_ destination: Destination, transport: TransportProtocol = .tcp, now: Instant) -> OpeningID {
+    /// - Parameter favourite: tried first if it is ready.
+    package mutating func open(
+        _ destination: Destination, transport: TransportProtocol = .tcp, preferring favourite: PathID? = nil, now: Instant
+    ) -> OpeningID {
         self.lastID += 1
         let id = OpeningID(rawValue: self.lastID)
         self.openings[id] = Opening(destination: destination, since: now, isFlow: transport == .udp)
         self.budget.opened(destination)
-        self.proceed(id, now)
+        if let favourite, self.choice[favourite]?.isReady == true {
+            self.begin(id, favourite, .first, now)
+        } else {
+            self.proceed(id, now)
+        }
         return id
     }
 
@@ -134,6 +141,8 @@ package struct HedgedOpener: Sendable {
         self.openings[id]?.attempts.remove(at: index)
         self.openings[id]?.note(refusal)
         if isAnswer { self.choice.update(path) { $0.accepted(after: nil) } }
+        // Every path leads to the same pod.
+        if refusal.code == .connectionRefused, self.openings[id]?.destination == .anyPod { return self.fail(id, refusal) }
         self.proceed(id, now)
     }
 

@@ -82,7 +82,8 @@ struct Path: Sendable {
     var isReady: Bool { self.isUsable && !self.isSuspect }
 
     func fitness(for destination: Destination) -> Fitness {
-        guard let offers = self.offers else { return self.isSuspect ? .suspect : .fit }
+        // Only services are announced.
+        guard let offers = self.offers, !destination.isAddress else { return self.isSuspect ? .suspect : .fit }
         guard let offer = offers[destination] else { return .unoffered }
         if self.isSuspect { return .suspect }
         return offer.isHealthy ? .fit : .unhealthy

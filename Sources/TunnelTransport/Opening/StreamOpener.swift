@@ -55,13 +55,15 @@ package final class StreamOpener {
     /// Opens a stream for a connection or a flow. On failure the connection is reset and `onRefusal` is called.
     /// - Parameter onOpened: called with the path that carries the stream.
     package func open(
-        _ open: Open, for end: any LocalEnd, onRefusal: @escaping (Refusal) -> Void, onOpened: ((PathID) -> Void)? = nil
+        _ open: Open, for end: any LocalEnd, preferring favourite: PathID? = nil, onRefusal: @escaping (Refusal) -> Void,
+        onOpened: ((PathID) -> Void)? = nil
     ) {
         if let refusal = self.refusalForNew(end.transport) {
             end.abandon()
             return onRefusal(refusal)
         }
-        let id = self.opener.open(open.destination, transport: end.transport, now: self.environment.now)
+        let id = self.opener.open(
+            open.isPod ? .anyPod : open.destination, transport: end.transport, preferring: favourite, now: self.environment.now)
         self.pending[id] = Pending(end: end, open: open, onOpened: onOpened, onRefusal: onRefusal)
         end.onEarlyEnd = { [weak self] in self?.abandoned(id) }
         if let socket = end as? StreamSocket {

@@ -63,6 +63,7 @@ package struct StreamSnapshot: Sendable {
     package var destination: Destination
     package var transport: TransportProtocol
     package var source: String
+    package var isPod: Bool
     package var isOpenedHere: Bool
     package var isOpen: Bool
     package var age: Duration

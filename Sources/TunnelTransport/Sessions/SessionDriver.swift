@@ -265,7 +265,7 @@ package final class SessionDriver {
             guard let stream = self.locals[id] else { return nil }
             return StreamSnapshot(
                 id: id, destination: stream.destination, transport: stream.open.transport, source: stream.source,
-                isOpenedHere: stream.isOpenedHere, isOpen: stream.isOpen, age: now - stream.since,
+                isPod: stream.open.isPod, isOpenedHere: stream.isOpenedHere, isOpen: stream.isOpen, age: now - stream.since,
                 bytesFromLocal: stream.socket?.bytesRead ?? stream.flow?.bytesRead ?? 0,
                 bytesToLocal: stream.socket?.bytesWritten ?? stream.flow?.bytesWritten ?? 0)
         }

@@ -35,3 +35,12 @@ extension ServerBootstrap {
         StreamOptions.keepalive.reduce(self) { $0.serverChannelOption($1.option, value: $1.value) }
     }
 }
+
+extension ClientBootstrap {
+    /// Connects from an address that may be another machine's. Needs CAP_NET_ADMIN.
+    func bindTransparently(to source: SocketAddress) -> ClientBootstrap {
+        // IP_TRANSPARENT, which also applies to IPv6; and IP_BIND_ADDRESS_NO_PORT, so that targets can share a port.
+        self.channelOption(.ipOption(NIOBSDSocket.Option(rawValue: 19)), value: 1)
+            .channelOption(.ipOption(NIOBSDSocket.Option(rawValue: 24)), value: 1).bind(to: source)
+    }
+}

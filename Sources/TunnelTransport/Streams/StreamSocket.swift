@@ -152,9 +152,10 @@ package final class StreamSocket: ChannelInboundHandler, LocalEnd {
     /// Resets a connection that will not get a stream.
     package func abandon() { self.abort() }
 
-    var isConnected: Bool { self.context != nil }
+    /// For an intercepted connection, the address that the caller dialled.
+    package var localAddress: SocketAddress? { self.context?.channel.localAddress }
 
-    var localAddress: SocketAddress? { self.context?.channel.localAddress }
+    var isConnected: Bool { self.context != nil }
 
     /// Whether the pending bytes are few enough to be written quickly.
     var hasSmallBacklog: Bool { self.unreported <= BufferPool.small }

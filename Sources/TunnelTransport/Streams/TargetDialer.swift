@@ -42,7 +42,7 @@ final class TargetDialer {
             completion(.failure(Self.refusal(error, target)))
             return nil
         }
-        let channel = self.bootstrap { options in
+        var bootstrap = self.bootstrap { options in
             if target.host == "localhost" || (try? SocketAddress(ipAddress: target.host, port: 0))?.isLoopback == true {
                 // Set before connecting, so that the advertised window matches.
                 try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
@@ -52,8 +52,9 @@ final class TargetDialer {
                 try options.setOption(entry.option, value: entry.value)
             }
         }
-        .connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
-        .reach(host: target.host, port: target.port, on: self.eventLoop)
+        if let source = target.source { bootstrap = bootstrap.bindTransparently(to: source) }
+        let channel = bootstrap.connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
+            .reach(host: target.host, port: target.port, on: self.eventLoop)
         Self.complete(channel, target, completion)
         return nil
     }

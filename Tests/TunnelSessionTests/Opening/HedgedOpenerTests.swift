@@ -16,6 +16,18 @@ import TunnelWire
         #expect(bench.opener.nextTimer == nil, "nobody has to wake up for an opening that is over")
     }
 
+    @Test mutating func aPodIsTriedByTheFavouritePathFirstAndItsRefusalIsFinal() {
+        _ = bench.begin(1) + bench.begin(2) + bench.begin(3)
+        _ = bench.opener.open(.anyPod, preferring: PathID(3), now: bench.now)
+        #expect(bench.actions() == ["open 1 by 3 (first)"])
+        #expect(bench.pass(.milliseconds(50)) == ["open 1 by 1 (acceptHedge)"])
+        #expect(bench.refused(1, by: 1) == ["cancel 1 by 3", "fail 1 connection_refused"])
+        _ = bench.lost(3)
+        _ = bench.opener.open(.anyPod, preferring: PathID(3), now: bench.now)
+        #expect(bench.actions() == ["open 2 by 1 (first)"])
+        #expect(bench.refused(2, by: 1, .forbidden) == ["open 2 by 2 (failover)"])
+    }
+
     // MARK: Path selection
 
     @Test mutating func theNearestPathIsTakenAndKept() {

@@ -1,16 +1,15 @@
-import Daemon
 import Intercept
 import NIOCore
 import TunnelTransport
 
-/// The transparent listeners to which the kernel diverts connections to the apiserver. Bound to the client's event loop.
-final class InterceptListeners {
+/// The transparent listeners to which the kernel diverts TCP connections. Bound to its event loop.
+package final class InterceptListeners {
     private let environment: TransportEnvironment
     private let inherited: InheritedSockets?
     private let accept: (StreamSocket, _ source: String) -> Void
     private var listeners: [SocketRole: StreamListener] = [:]
 
-    init(
+    package init(
         environment: TransportEnvironment, inherited: InheritedSockets?,
         accept: @escaping (StreamSocket, _ source: String) -> Void
     ) {
@@ -19,12 +18,11 @@ final class InterceptListeners {
         self.accept = accept
     }
 
-    func listen(port: Int, hasIPv6: Bool) -> EventLoopFuture<Void> {
+    package func listen(port: Int, hasIPv6: Bool) -> EventLoopFuture<Void> {
         let loop = self.environment.eventLoop
-        let hosts = InterceptRules.listenerHosts
-        let attempts = (hasIPv6 ? [hosts.ipv4, hosts.ipv6] : [hosts.ipv4]).map { host -> EventLoopFuture<Void> in
+        let attempts = AddressFamily.all(hasIPv6: hasIPv6).map { family -> EventLoopFuture<Void> in
             do {
-                let address = try SocketAddress(ipAddress: host, port: port)
+                let address = try SocketAddress(ipAddress: family.listenerHost, port: port)
                 let role = SocketRole.intercept(address.shortText)
                 let socket = try self.inherited?.take(role)?.descriptor ?? TransparentSocket.bind(address)
                 return StreamListener.bind(address, inherited: socket, environment: self.environment, onAccept: self.accept)
@@ -36,13 +34,13 @@ final class InterceptListeners {
         return EventLoopFuture.andAllSucceed(attempts, on: loop)
     }
 
-    func close() {
+    package func close() {
         for listener in self.listeners.values { _ = listener.close() }
         self.listeners = [:]
     }
 
     /// Stops accepting. New connections queue in the kernel for the next process.
-    func freeze() -> [HandoffListener] {
+    package func freeze() -> [HandoffListener] {
         defer { self.close() }
         return self.listeners.compactMap { role, listener in listener.duplicate().map { HandoffListener(role, $0) } }
     }

@@ -1,0 +1,86 @@
+import AdminModel
+import Intercept
+import Logging
+import Observability
+import Settings
+import Synchronization
+import TunnelWire
+
+/// Keeps the `PodPlan` of this machine's Node, and the kernel's rules, in line with the pod routes. On servers and clients.
+package final class PodInterception: Sendable {
+    private typealias Input = (tables: [[String: PodRoute]], links: [HostPort])
+
+    private let node: String
+    private let logger: Logger
+    private let current = Mutex<(plan: PodPlan, count: Int)?>(nil)
+    private let inputs = AsyncStream.makeStream(of: Input.self, bufferingPolicy: .bufferingNewest(1))
+    private let enforcer = Mutex<RuleEnforcer?>(nil)
+    private let connections = Mutex<[TransportProtocol: MetricsRegistry.Counter]>([:])
+
+    package init(node: String, logger: Logger) {
+        self.node = node
+        self.logger = logger
+    }
+
+    /// Nil until the routes are known.
+    var plan: PodPlan? { self.current.withLock { $0?.plan } }
+
+    /// See `PodPlan.init`. Cheap: the plan of a large cluster is not made on the caller's event loop.
+    package func update(tables: [[String: PodRoute]], links: [HostPort] = []) { self.inputs.continuation.yield((tables, links)) }
+
+    /// Runs until cancelled.
+    package func run(_ enforcer: RuleEnforcer) async {
+        self.enforcer.withLock { $0 = enforcer }
+        for await (tables, links) in self.inputs.stream {
+            let plan = PodPlan(node: self.node, tables: tables, links: links)
+            let (ranges, kubelets) = (plan.ranges, plan.kubelets)
+            self.current.withLock { $0 = (plan, ranges.count + kubelets.count) }
+            let rules = PodRules(ranges: ranges, kubelets: kubelets, settings: enforcer.settings, hasIPv6: enforcer.hasIPv6)
+            if enforcer.set(rules.ruleset) {
+                self.logger.info(
+                    "intercepting the pod network", metadata: ["pod_cidrs": "\(ranges.count)", "kubelets": "\(kubelets.count)"])
+            }
+            // The work grows with the cluster, so a large one handles its changes in batches.
+            try? await Task.sleep(for: .microseconds(100 * plan.map.ranges.count))
+        }
+    }
+
+    package var rows: [RouteRow] {
+        func unavailable(_ reason: String) -> [RouteRow] {
+            [RouteRow(destination: "pods", kind: .podNetwork, state: .offline, reason: reason)]
+        }
+        guard let enforcer = self.enforcer.withLock({ $0 }) else {
+            return unavailable("interception has not started; see the log")
+        }
+        guard let plan = self.plan else {
+            return unavailable("no pod routes yet: they come from a server that has pod_network: true and has read the cluster")
+        }
+        guard plan.hasPodCIDR else { return unavailable("the cluster has no Node \(self.node) with a usable podCIDR") }
+        let problem = enforcer.problem(with: PodRules.table)
+        let verdicts =
+            plan.map.ranges.map { ($1, plan.verdict(on: $0, $1)) } + plan.map.kubelets.map { ($1, plan.verdict(on: $0, $1)) }
+        return verdicts.sorted { ($0.0.node, $0.0.destination) < ($1.0.node, $1.0.destination) }.map { route, verdict in
+            let (via, state, reason): (String?, RouteRow.State, String?) =
+                switch verdict {
+                case .intercepted: ("node \(route.node)", problem == nil ? .ok : .offline, problem)
+                case .local: ("local", .ok, nil)
+                case .leftToCNI: ("cni", .ok, nil)
+                case .skipped(let reason): (nil, .refused, reason)
+                }
+            return RouteRow(destination: route.destination, kind: .podNetwork, via: via, state: state, reason: reason)
+        }
+    }
+
+    package func observe(_ registry: MetricsRegistry) {
+        for transport in [TransportProtocol.tcp, .udp] {
+            let counter = registry.counter(
+                "gotunnel_pod_connections_total", help: "Connections and flows of the pod network intercepted on this machine.",
+                labels: [("protocol", transport.rawValue)])
+            self.connections.withLock { $0[transport] = counter }
+        }
+        let routes = registry.gauge("gotunnel_pod_routes", help: "The podCIDRs and kubelets that this machine intercepts.")
+        registry.onScrape { routes.set(self.current.withLock { $0?.count } ?? 0) }
+    }
+
+    func count(_ transport: TransportProtocol) { self.connections.withLock { $0[transport] }?.increment(by: 1) }
+}

@@ -1,0 +1,79 @@
+import Intercept
+import Logging
+import NIOPosix
+import Observability
+import Settings
+import Synchronization
+
+/// Keeps a daemon's interception rules in the kernel, and restores those that another program flushed.
+package final class RuleEnforcer: Sendable {
+    package let settings: InterceptSettings
+    package let hasIPv6 = TransparentSocket.hasIPv6
+    private let rules: KernelRules
+    private let marker: InterceptMarker
+    private let logger: Logger
+    /// By table. Until a table's contents are known, the previous process's stay in place.
+    private let wanted = Mutex<[String: Ruleset]>([:])
+    private let problems = Mutex<[String: String]>([:])
+    private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let log = OncePer(interval: .seconds(60))
+
+    package static let checkInterval = Duration.milliseconds(1_500)
+
+    /// Throws if this machine lacks a prerequisite. Changes nothing.
+    package init(_ settings: InterceptSettings, marker: InterceptMarker, logger: Logger) throws(InterceptError) {
+        self.settings = settings
+        self.marker = marker
+        self.rules = try KernelRules(settings, hasIPv6: self.hasIPv6)
+        self.logger = logger
+    }
+
+    /// Returns whether the table has changed.
+    @discardableResult
+    package func set(_ ruleset: Ruleset) -> Bool {
+        let hasChanged = self.wanted.withLock { $0.updateValue(ruleset, forKey: ruleset.table) != ruleset }
+        if hasChanged { self.checksDue.continuation.yield() }
+        return hasChanged
+    }
+
+    /// Why a table is not installed; nil if it is.
+    package func problem(with table: String) -> String? { self.problems.withLock { $0[table] } }
+
+    /// Runs until cancelled, then removes the rules. A handoff never gets that far, so the rules survive it.
+    package func run() async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask {
+                var rules = self.rules
+                for await _ in self.checksDue.stream {
+                    for ruleset in self.wanted.withLock({ $0 }).values { await self.enforce(ruleset, by: &rules) }
+                }
+            }
+            while (try? await Task.sleep(for: Self.checkInterval)) != nil { self.checksDue.continuation.yield() }
+        }
+        do {
+            try self.rules.remove()
+            self.marker.clear()
+        } catch {
+            self.logger.error("cannot remove the interception rules", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func enforce(_ ruleset: Ruleset, by rules: inout KernelRules) async {
+        do {
+            let wasRestored: Bool
+            (rules, wasRestored) = try await NIOThreadPool.singleton.runIfActive { [rules] in
+                var rules = rules
+                let wasRestored = try rules.enforce(ruleset)
+                return (rules, wasRestored)
+            }
+            self.problems.withLock { $0[ruleset.table] = nil }
+            if wasRestored, self.log.admit(kind: "restored", source: "") != nil {
+                self.logger.warning("the interception rules were removed by another program and have been restored")
+            }
+        } catch {
+            self.problems.withLock { $0[ruleset.table] = "\(error)" }
+            guard !Task.isCancelled, self.log.admit(kind: "install", source: "") != nil else { return }
+            self.logger.error("cannot install the interception rules", metadata: ["reason": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,73 @@
+import Settings
+import TunnelWire
+
+/// Decides which destinations of the pod network one Node intercepts, and which source address its connections get.
+package struct PodPlan: Sendable {
+    package enum Verdict: Sendable, Equatable {
+        case intercepted
+        /// On this Node.
+        case local
+        /// On a Node that shares a network with this one.
+        case leftToCNI
+        /// Why it is not intercepted.
+        case skipped(String)
+    }
+
+    package let map: PodMap
+    /// This Node's podCIDRs. Without one, its connections have no source address and nothing is intercepted.
+    private let own: [(key: CIDR, value: PodRoute)]
+    private let links: [HostPort]
+
+    /// - Parameters:
+    ///   - tables: the routes by destination, from each server. They are merged, because a server whose apiserver is down knows
+    ///     less than the others.
+    ///   - links: the addresses that the tunnel itself dials.
+    package init(node: String, tables: [[String: PodRoute]], links: [HostPort] = []) {
+        // Where servers disagree, never divert this Node's own pods.
+        let rank = { (route: PodRoute) in route.node == node ? 2 : route.isTunnelled ? 1 : 0 }
+        let merged = tables.dropFirst().reduce(tables.first ?? [:]) { $0.merging($1) { rank($1) > rank($0) ? $1 : $0 } }
+        self.map = PodMap(merged.values)
+        self.own = self.map.ranges.filter { $0.value.node == node }.sorted { $0.value.destination < $1.value.destination }
+        self.links = links
+    }
+
+    package var hasPodCIDR: Bool { !self.own.isEmpty }
+
+    /// Sorted.
+    package var ranges: [CIDR] {
+        self.map.ranges.filter { self.verdict(on: $0.key, $0.value) == .intercepted }
+            .sorted { $0.value.destination < $1.value.destination }.map(\.key)
+    }
+
+    /// Sorted.
+    package var kubelets: [HostPort] {
+        self.map.kubelets.filter { self.verdict(on: $0.key, $0.value) == .intercepted }
+            .sorted { $0.value.destination < $1.value.destination }.map(\.key)
+    }
+
+    package func verdict(on range: CIDR, _ route: PodRoute) -> Verdict {
+        self.verdict(
+            on: route, isIPv6: range.network.isIPv6, isLink: self.links.contains { $0.address.map(range.contains) == true })
+    }
+
+    package func verdict(on kubelet: HostPort, _ route: PodRoute) -> Verdict {
+        self.verdict(on: route, isIPv6: kubelet.address?.isIPv6 == true, isLink: self.links.contains(kubelet))
+    }
+
+    private func verdict(on route: PodRoute, isIPv6: Bool, isLink: Bool) -> Verdict {
+        if let own = self.own.first?.value, own.sharesNetwork(with: route) { return own.node == route.node ? .local : .leftToCNI }
+        guard self.own.contains(where: { $0.key.network.isIPv6 == isIPv6 }) else {
+            return .skipped("this Node has no \(isIPv6 ? "IPv6" : "IPv4") podCIDR")
+        }
+        return isLink ? .skipped("the tunnel itself dials this address") : .intercepted
+    }
+
+    /// The source that the receiver is to see: one of this Node's pods as it is, and anything else as the pods' gateway, because
+    /// replies find their way back only to a podCIDR.
+    package func source(for caller: HostPort) -> HostPort? {
+        guard let address = caller.address else { return nil }
+        if self.own.contains(where: { $0.key.contains(address) }) { return caller }
+        return self.own.first { $0.key.network.isIPv6 == address.isIPv6 }
+            .flatMap { HostPort(host: .address($0.key.firstHost), port: caller.port) }
+    }
+}
