@@ -145,7 +145,8 @@ extension Integration.PortOptionsTests {
             return """
                 server {
                   \(listens.map { "listen \($0) proxy_protocol;" }.joined())
-                  ssl_certificate "\(self.group.folder["web/tls.crt"])"; ssl_certificate_key "\(self.group.folder["web/tls.key"])";
+                  ssl_certificate "\(self.group.folder["web/tls.crt"])";
+                  ssl_certificate_key "\(self.group.folder["web/tls.key"])";
                   return 200 "$proxy_protocol_addr $proxy_protocol_server_addr:$proxy_protocol_server_port";
                 }
                 """
