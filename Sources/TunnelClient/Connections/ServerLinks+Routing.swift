@@ -58,7 +58,7 @@ extension ServerLinks {
         for connection in connections where dead.contains(connection.peer?.name ?? "") {
             guard let session = connection.session else { continue }
             self.logger.notice(
-                "the other servers report this server dead, and its link is silent",
+                "the other servers report this server dead, and its link is silent or down",
                 metadata: ["server": "\(connection.peer?.name ?? "")"])
             session.end(.peerGone)
             // It may only be partitioned, and would keep its ends of the streams open.

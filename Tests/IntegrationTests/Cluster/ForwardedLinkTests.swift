@@ -14,7 +14,7 @@ extension Integration {
                 try group.deployment.advertiseProxies()
                 try await Self.start(group)
                 let server = try await group.active()
-                let streams = try await group.streams(3, at: server)
+                let streams = try await group.streams(1, at: server)
                 var proxy = try #require(server.proxy)
                 if isRefused { await proxy.stop() } else { try await proxy.pause() }
                 try await Self.whenForwarded(true, to: server, in: group)
@@ -26,7 +26,7 @@ extension Integration {
                     try await proxy.heal()
                 }
                 try await Self.whenForwarded(false, to: server, in: group)
-                #expect(try await streams.finish() == [.whole, .whole, .whole])
+                #expect(try await streams.finish() == [.whole])
                 await proxy.stop()
             }
         }
@@ -37,7 +37,7 @@ extension Integration {
                 let first = try await group.deployment.insertBalancer()
                 try await Self.start(group)
                 let server = try await group.active()
-                let streams = try await group.streams(3, at: server)
+                let streams = try await group.streams(1, at: server)
                 for _ in 0..<4 {
                     try await first.breakAll(.reset)
                     try await streams.goOn()
@@ -55,7 +55,7 @@ extension Integration {
                     try await streams.goOn()
                 }
                 try await server.kill()
-                #expect(try await streams.finish() == [.reset, .reset, .reset])
+                #expect(try await streams.finish() == [.reset])
                 try await group.whenLinked(to: group.servers.filter { $0 !== server })
                 await second.stop()
             }

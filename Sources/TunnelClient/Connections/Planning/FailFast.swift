@@ -11,7 +11,7 @@ enum FailFast {
         var reportsDead: Set<String>?
     }
 
-    /// The servers whose links are silent and which every server that does answer reports dead.
+    /// The servers that are unreachable and which every server that does answer reports dead.
     static func deadServers(among links: [Link]) -> Set<String> {
         let reports = links.filter { !$0.isSilent }.compactMap(\.reportsDead)
         guard !reports.isEmpty else { return [] }
