@@ -34,6 +34,7 @@ final class TestDelegate: SessionDelegate {
             switch open.destination {
             case .service(let name), .exposure(_, let name): name
             case .address(let host, _): host
+            case .link: "link"
             }
         guard let target = self.targets.find(name) else {
             return session.refuse(id, Refusal(.unknownDestination, "no target \(name)"))
