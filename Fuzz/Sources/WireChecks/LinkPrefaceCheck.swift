@@ -56,7 +56,7 @@ package enum LinkPrefaceCheck {
 
     private static func check(_ head: HTTPHead) -> String? {
         let texts = [head.startLine] + head.fields.flatMap { [$0.name, $0.value] }
-        guard texts.joined().utf8.allSatisfy((0x20...0x7E).contains) else { return "a head with unprintable text" }
+        guard texts.joined().utf8.allSatisfy({ (0x20...0x7E).contains($0) }) else { return "a head with unprintable text" }
         return head.forwardedFor.flatMap { $0.ipAddress == nil ? "a source without an IP address" : nil }
     }
 }

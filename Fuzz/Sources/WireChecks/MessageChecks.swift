@@ -150,7 +150,7 @@ extension Open {
         switch self.destination {
         case .service(let name): [name]
         case .exposure(let client, let name): [client, name]
-        case .address: []
+        case .address, .link: []
         }
     }
 }
