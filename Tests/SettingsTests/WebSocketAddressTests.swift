@@ -16,7 +16,7 @@ import Testing
 
     @Test(arguments: [
         ("wss://", "neither a name"), ("wss://h:0/", "its port"), ("wss://h/a b", "a space"), ("wss://u:secret@h/", "no user"),
-        ("wss://h/" + String(repeating: "a", count: 246), "longer than 253"), ("ws://h/x", "must start with wss://"),
+        ("wss://h/" + String(repeating: "x", count: 246), "longer than 253"), ("ws://h/x", "must start with wss://"),
     ])
     func anInvalidURLIsExplained(text: String, reason: String) {
         guard case .failure(let rejection) = Rule.serverAddress().parse(text, true) else {

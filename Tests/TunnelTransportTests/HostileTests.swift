@@ -24,7 +24,23 @@ extension Transport {
         }
 
         @Test(arguments: [
-            "GET / HTTP/1.1\r\nHost: server-1\r\n\r\n", "SSH-2.0-OpenSSH_9.2\r\n", "\u{16}\u{3}\u{1}\u{0}\u{4}abcd",
+            ("GET / HTTP/1.1\r\nHost: server-1\r\n\r\n", "not a WebSocket upgrade"),
+            ("PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n", "not in server.proxy_protocol_from"),
+            ("PROXY TCP4\r\n", "invalid PROXY header"),
+        ])
+        func anUnusablePreface(firstBytes: String, reason: String) async throws {
+            try await TunnelBed.with { bed in
+                let peer = try await RawPeer.connect(port: bed.serverPort, offer: nil, group: bed.clientGroup)
+                peer.send(Array(firstBytes.utf8))
+                try await peer.waitClosed()
+                #expect(try await bed.soleFailure() == .tls)
+                #expect(bed.observer.failures.entries.first?.detail.contains(reason) == true)
+                try await self.serverIsWell(bed)
+            }
+        }
+
+        @Test(arguments: [
+            "POST / HTTP/1.1\r\nHost: server-1\r\n\r\n", "SSH-2.0-OpenSSH_9.2\r\n", "\u{16}\u{3}\u{1}\u{0}\u{4}abcd",
         ])
         func anotherProtocol(firstBytes: String) async throws {
             try await TunnelBed.with { bed in
