@@ -34,8 +34,10 @@ func dependencies(_ modules: [String]) -> [Target.Dependency] {
     }
 }
 
-func library(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
-    .target(name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: strict)
+func library(_ name: String, in folder: String = "Sources", _ modules: [String], embedding files: [String] = []) -> Target {
+    .target(
+        name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)",
+        resources: files.isEmpty ? nil : files.map { .embedInCode("Resources/\($0)") }, swiftSettings: strict)
 }
 
 func program(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
@@ -87,8 +89,8 @@ let package = Package(
         library(
             "AdminServer",
             [
-                "AdminModel", "Observability", "Support", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
-                "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
+                "AdminModel", "Dashboard", "Observability", "Support", "Crypto", "DequeModule", "HTTPTypes", "Hummingbird",
+                "HummingbirdCore", "Logging", "NIOCore", "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
             ]),
         library("ClusterAPI", ["TunnelWire", "NIOCore"]),
         library("ClusterCore", ["ClusterAPI", "Support", "TunnelWire", "DequeModule", "NIOCore"]),
@@ -107,13 +109,19 @@ let package = Package(
         library(
             "Daemon",
             [
-                "AdminModel", "AdminServer", "CMemory", "Identity", "Observability", "Settings", "Support", "Systemd",
-                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore",
-                "ServiceLifecycle", "UnixSignals",
+                "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Observability", "Settings", "Support",
+                "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore",
+                "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
             "DaemonCommands",
             ["Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelWire", "ArgumentParser"]),
+        library(
+            "Dashboard", [],
+            embedding: [
+                "api.js", "charts.js", "dom.js", "format.js", "icon.svg", "index.html", "lists.js", "main.js", "overview.js",
+                "pager.js", "style.css",
+            ]),
         library(
             "Doctor",
             [
@@ -125,7 +133,7 @@ let package = Package(
             "Enrolment",
             ["ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "NIOCore"]),
         library("Identity", ["Support", "Crypto", "SwiftASN1", "X509"]),
-        library("Intercept", ["Settings", "NIOCore"]),
+        library("Intercept", ["Identity", "Settings", "TunnelWire", "Logging", "NIOCore"]),
         library("Kubernetes", ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
         library("KubernetesSetup", ["AdminClient", "AdminModel", "Identity", "Provisioning", "Settings", "Support", "Yams"]),
         library("Observability", ["AdminModel", "Support", "CoreMetrics", "Logging"]),
@@ -150,8 +158,9 @@ let package = Package(
             "TunnelServer",
             [
                 "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "ClusterEtcd", "Daemon", "Enrolment",
-                "Identity", "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession",
-                "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle",
+                "Identity", "Intercept", "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders",
+                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
+                "ServiceLifecycle",
             ]),
         library("TunnelSession", ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
@@ -166,8 +175,9 @@ let package = Package(
         program(
             "gotunnelctl",
             [
-                "AdminClient", "AdminModel", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity", "KubernetesSetup",
-                "Provisioning", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "ArgumentParser",
+                "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity",
+                "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire",
+                "ArgumentParser", "Logging",
             ]),
 
         // The test harness.
@@ -216,7 +226,7 @@ let package = Package(
                 "AdminClient", "AdminModel", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit", "TunnelTransport",
                 "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
-        tests("InterceptTests", ["Intercept", "Settings"]),
+        tests("InterceptTests", ["Intercept", "Settings", "TunnelWire"]),
         tests("KubernetesSetupTests", ["KubernetesSetup", "Provisioning"]),
         tests("KubernetesTests", ["Kubernetes", "Settings"]),
         tests("ProvisioningTests", ["AdminModel", "Provisioning", "Settings", "Support", "TestKit"]),
@@ -242,8 +252,8 @@ let package = Package(
         tests(
             "TunnelServerTests",
             [
-                "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Identity", "Kubernetes", "Settings", "Support",
-                "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings",
+                "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(
