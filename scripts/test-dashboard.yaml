@@ -1,12 +1,12 @@
 # What scripts/test-dashboard shows in the browser. It interrupts the run when it has seen enough.
 title: The leader is killed while the web page is open
 
-topology: {servers: 3, clients: 2, fleet: 60, server: ["drain_timeout: 1s"]}
-traffic: {new: 2, get: 4, lists: 0.2, list_bytes: 128KiB, uploads: 0.2, upload_bytes: 64KiB, watches: 2, execs: 1, mapped: 1}
+topology: {servers: 3, clients: 2, server: ["drain_timeout: 1s"]}
+traffic: {new: 0.2, get: 1, lists: 0.2, list_bytes: 32KiB, uploads: 0.1, upload_bytes: 32KiB, watches: 1, execs: 1, mapped: 1}
 
 duration: 10m
 faults:
-  - {do: kill, who: leader, at: 30s, for: 9m}
+  - {do: kill, who: leader, at: 20s, for: 9m}
 
 expectations:
   failed_new: 2 per fault

@@ -50,7 +50,7 @@ export class History {
     const chart = shape("svg", { class: "chart", viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" });
     keys.forEach((key, index) => {
       const tone = index === 0 ? "first" : "second";
-      const points = this.samples.map((sample) => `${(100 * (sample.time - start)) / span},${96 - (88 * sample[key]) / highest}`);
+      const points = this.samples.map((sample) => `${(100 * (sample.time - start)) / span},${96 - (80 * sample[key]) / highest}`);
       if (points.length < 2) return;
       chart.append(
         shape("polygon", { class: tone, points: `0,100 ${points.join(" ")} 100,100` }),

@@ -152,7 +152,8 @@ export const events = {
 /** @param {Record<string, string>} fields */
 function details(fields) {
   return Object.entries(fields)
-    .filter(([key, value]) => !["event", "instance"].includes(key) && !(key === "suppressed" && value === "0"))
+    .filter(([key]) => !["event", "instance", "generation"].includes(key))
+    .filter(([key, value]) => !["suppressed=0", "reason=none"].includes(`${key}=${value}`))
     .flatMap(([key, value]) => [element("span", { class: "field" }, muted(`${key}\u00a0`), value), " "]);
 }
 

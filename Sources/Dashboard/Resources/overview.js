@@ -11,7 +11,7 @@ import { badge, events, healthColumn, reasonColumn } from "./lists.js";
  */
 
 /** Leaves out routine connects and disconnects, of which a fleet has thousands. */
-export const notableEvents = { filter: "notice,warning,error,critical,resumed", offset: 0, limit: 6 };
+export const notableEvents = { filter: "notice,warning,error,critical,resumed", offset: 0, limit: 5 };
 
 /**
  * @param {Status} status
@@ -81,7 +81,7 @@ function clusterTiles(status) {
 }
 
 /** @param {ServerStatus} status */
-function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, peers, name }) {
+function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, peers, name, leader }) {
   if (engine === "etcd") {
     return tile("Quorum", endpoint && !waiting ? "in etcd" : "waiting", [endpoint || "etcd is not connected"], {
       tone: endpoint && !waiting ? "" : "bad",
@@ -90,9 +90,11 @@ function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, peers, n
   if (voters.length === 0) return tile("Quorum", "none", ["the cluster is not bootstrapped"], { tone: "bad" });
   const alive = voters.filter((voter) => voter === name || peers.some((peer) => peer.name === voter && peer.state === "alive"));
   const needed = Math.floor(voters.length / 2) + 1;
-  const tone = alive.length < needed ? "bad" : alive.length === needed && alive.length < voters.length ? "warn" : "";
-  const value = tone === "bad" ? "lost" : tone === "warn" ? "at risk" : "held";
-  return tile("Quorum", value, [`${alive.length} of ${voters.length} voters, ${needed} needed`], { tone });
+  const detail = [`${alive.length} of ${voters.length} voters, ${needed} needed`];
+  if (alive.length < needed) return tile("Quorum", "lost", detail, { tone: "bad" });
+  if (!leader) return tile("Quorum", "electing", detail, { tone: "warn" });
+  if (alive.length === needed && needed < voters.length) return tile("Quorum", "at risk", detail, { tone: "warn" });
+  return tile("Quorum", "held", detail);
 }
 
 /** @param {ServerStatus} status */
