@@ -1,3 +1,4 @@
+import Dispatch
 import NIOCore
 import Support
 import Testing
@@ -8,7 +9,9 @@ import TunnelWire
 
 extension OpenerBed {
     /// Runs `body` with a UDP listener whose flows lead to a target behind each server, and checks that nothing is left.
-    fileprivate func withFlows(on host: String = "127.0.0.1", _ body: (_ port: Int, _ targets: [RawUDP]) async throws -> Void)
+    fileprivate func withFlows(
+        on host: String = "127.0.0.1", _ body: (_ port: Int, _ targets: [RawUDP]) async throws -> Void
+    )
         async throws
     {
         let targets = try self.beds.map { _ in try RawUDP() }
@@ -31,7 +34,8 @@ extension OpenerBed {
 extension Transport {
     @Suite struct FlowTests {
         /// The program's socket is connected, so it ignores a reply from any address but the one it asked.
-        @Test(arguments: ["0.0.0.0", "::"]) func datagramsKeepTheirBoundariesAndRepliesTheirAddress(wildcard: String) async throws {
+        @Test(arguments: ["0.0.0.0", "::"]) func datagramsKeepTheirBoundariesAndRepliesTheirAddress(wildcard: String) async throws
+        {
             try await OpenerBed.with(servers: 1) { site in
                 try await site.withFlows(on: wildcard) { port, targets in
                     let program = try RawUDP(peer: SocketAddress(ipAddress: "127.0.0.2", port: port))
@@ -65,6 +69,27 @@ extension Transport {
                     #expect(try await targets[1].receive().bytes == [3])
                     #expect(targets[0].poll() == nil)
                 }
+            }
+        }
+
+        /// Each task posts the next from another thread before it returns, so the loop never runs out of them.
+        @Test func aFloodOfTasksDoesNotKeepALoopFromItsLinks() async throws {
+            try await OpenerBed.with(servers: 1, starts: false) { site in
+                let (mailbox, stops, stopped) = (LoopMailbox.of(site.loop), Log<Void>(), Log<Void>())
+                @Sendable func next() {
+                    guard stops.count == 0 else { return stopped.add(()) }
+                    let posted = DispatchSemaphore(value: 0)
+                    DispatchQueue.global().async {
+                        mailbox.post(next)
+                        posted.signal()
+                    }
+                    posted.wait()
+                }
+                mailbox.post(next)
+                let started = await Task { try await site.paths[0].start() }.result
+                stops.add(())
+                try await eventually("the flood has ended") { stopped.count == 1 }
+                try started.get()
             }
         }
 

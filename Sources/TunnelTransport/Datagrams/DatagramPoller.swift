@@ -23,7 +23,8 @@ final class DatagramPoller {
         self.watcher = try Watcher.shared()
         self.epoll = try checked(epoll_create1(CInt(EPOLL_CLOEXEC)), "epoll_create1")
         let poll = NIOLoopBound({ [weak self] () -> Void in self?.poll() }, eventLoop: eventLoop)
-        try self.watcher.add(self.epoll) { poll.eventLoop.execute { poll.value() } }
+        let mailbox = LoopMailbox.of(eventLoop)
+        try self.watcher.add(self.epoll) { mailbox.post { poll.value() } }
     }
 
     deinit {

@@ -10,7 +10,7 @@ package enum FlowPair {
         onFar: @escaping @Sendable (Flow) -> Void
     ) -> Flow {
         let (nearEnd, farEnd) = (End.makeEmptyBox(eventLoop: near.eventLoop), End.makeEmptyBox(eventLoop: far.eventLoop))
-        far.eventLoop.execute { onFar(self.flow(at: farEnd, to: nearEnd, far.value, isRelay)) }
+        LoopMailbox.of(far.eventLoop).post { onFar(self.flow(at: farEnd, to: nearEnd, far.value, isRelay)) }
         return self.flow(at: nearEnd, to: farEnd, near, isRelay)
     }
 
@@ -18,9 +18,10 @@ package enum FlowPair {
 
     private static func flow(at end: End, to other: End, _ environment: TransportEnvironment, _ isRelay: Bool) -> Flow {
         let (allowance, metrics) = (DatagramAllowance(environment.budget), environment.metrics.datagrams)
+        let mailbox = LoopMailbox.of(other.eventLoop)
         let flow = Flow(environment: environment, isRelay: isRelay) { datagram in
             guard let copy = allowance.hold(datagram) else { return metrics.dropped(.queueFull) }
-            other.eventLoop.execute {
+            mailbox.post {
                 allowance.release(copy)
                 if let flow = other.value { flow.send(copy) } else { metrics.dropped(.noFlow) }
             }
@@ -28,7 +29,7 @@ package enum FlowPair {
         end.value = flow
         flow.whenClosed {
             end.value = nil
-            other.eventLoop.execute { other.value?.close() }
+            mailbox.post { other.value?.close() }
         }
         return flow
     }
