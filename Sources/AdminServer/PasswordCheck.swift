@@ -10,7 +10,7 @@ struct PasswordCheck: RouterMiddleware {
     /// Load balancers and kubelets probe without credentials.
     private static let openPaths: Set<String> = ["/healthz", "/readyz"]
 
-    let password: AdminServer.Password
+    let password: @Sendable () throws -> String
 
     func handle(
         _ request: Request, context: Context, next: (Request, Context) async throws -> Response

@@ -140,7 +140,7 @@ private final class ThawGroup {
     }
 }
 
-extension StreamSocket {
+extension StreamSocket: LocalEnd {
     package func move(
         to environment: NIOLoopBound<TransportEnvironment>, completion: @escaping @Sendable ((any LocalEnd)?) -> Void
     ) {

@@ -17,7 +17,7 @@ protocol StreamSocketOwner: AnyObject {
 ///
 /// It reads only on demand, forwards what arrives, and reports how many delivered bytes the kernel has accepted. Bound to the
 /// session's event loop.
-package final class StreamSocket: ChannelInboundHandler, LocalEnd {
+package final class StreamSocket: ChannelInboundHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 

@@ -1,0 +1,145 @@
+import NIOCore
+
+/// What a stream carries: the bytes of a TCP connection, or the datagrams of a UDP flow.
+package enum TransportProtocol: String, Sendable {
+    case tcp
+    case udp
+}
+
+/// The target of a stream.
+package enum Destination: Hashable, Sendable {
+    /// A service that the server offers; only clients open these.
+    case service(String)
+    /// An exposure of a client; these travel only towards clients.
+    case exposure(client: String, name: String)
+    /// A host and port that a client's routes cover, or one of the pod network. Only the latter may come from a client.
+    case address(host: String, port: UInt16)
+    /// The link port of a peer, for a client's link that is forwarded to it.
+    case link
+
+    /// Stands for all pods when a path is chosen: they are too many to be tracked one by one.
+    package static let anyPod = Destination.address(host: "", port: 0)
+
+    package var isAddress: Bool { if case .address = self { true } else { false } }
+
+    package func write(into buffer: inout ByteBuffer) {
+        switch self {
+        case .service(let name):
+            buffer.writeInteger(UInt8(1))
+            buffer.writeWireName(name)
+        case .exposure(let client, let name):
+            buffer.writeInteger(UInt8(2))
+            buffer.writeWireName(client)
+            buffer.writeWireName(name)
+        case .address(let host, let port):
+            buffer.writeInteger(UInt8(3))
+            buffer.writeWireName(host)
+            buffer.writeInteger(port)
+        case .link: buffer.writeInteger(UInt8(4))
+        }
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        switch try buffer.readWire(UInt8.self, "destination kind") {
+        case 1: self = .service(try buffer.readWireName("service"))
+        case 2: self = .exposure(client: try buffer.readWireName("client"), name: try buffer.readWireName("exposure"))
+        case 3: self = .address(host: try buffer.readWireHost("host"), port: try buffer.readWire(UInt16.self, "port"))
+        case 4: self = .link
+        case let kind: throw WireError(.malformed, "unknown kind of destination \(kind)")
+        }
+    }
+}
+
+/// OPEN: asks the other end for a stream. Answered by ACCEPTED at once, then by OPENED or REFUSED.
+package struct Open: WirePayload, Equatable {
+    package static let frameType = FrameType.open
+
+    package var destination: Destination
+    /// True if another server relayed this. It is then served here or refused, never relayed again.
+    package var isRelayed: Bool
+    /// The address of the program that connected, for logs and the PROXY header.
+    package var source: String
+    /// The address that it connected to, for the PROXY header.
+    package var dialled: String?
+    /// For a relayed stream to an address: the client that the first server routed it to, since two clients may claim the same
+    /// address.
+    package var client: String?
+    /// `udp` asks for a flow of datagrams. Only for an end with ``HelloCapability/datagrams``; others would dial TCP.
+    package var transport = TransportProtocol.tcp
+    /// Of the pod network. `source` is then the address that the target is to see.
+    package var isPod = false
+
+    package init(
+        destination: Destination, isRelayed: Bool = false, source: String, client: String? = nil,
+        transport: TransportProtocol = .tcp
+    ) {
+        self.transport = transport
+        self.destination = destination
+        self.isRelayed = isRelayed
+        self.source = source
+        self.client = client
+    }
+
+    package func write(into buffer: inout ByteBuffer) {
+        self.writeWithoutClient(into: &buffer)
+        let options = self.encodedOptions
+        if self.namesClient, self.client != nil || options.readableBytes > 0 { buffer.writeWireName(self.client ?? "") }
+        buffer.writeImmutableBuffer(options)
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        try self.init(readingWithoutClient: &buffer)
+        if self.namesClient { self.client = try? buffer.readWireName("client") }
+        try self.readOptions(from: &buffer)
+    }
+
+    /// The encoding in a handoff, where other fields follow.
+    package func writeWithoutClient(into buffer: inout ByteBuffer) {
+        self.destination.write(into: &buffer)
+        buffer.writeInteger(UInt8(self.isRelayed ? 1 : 0) | (self.isPod ? Self.podBit : 0))
+        buffer.writeWireText(self.source)
+    }
+
+    package init(readingWithoutClient buffer: inout ByteBuffer) throws(WireError) {
+        self.destination = try Destination(reading: &buffer)
+        let flags = try buffer.readWire(UInt8.self, "relayed flag")
+        self.isPod = self.destination.isAddress && flags & Self.podBit != 0
+        self.isRelayed = (self.isPod ? flags & ~Self.podBit : flags) != 0
+        self.source = try buffer.readWireText("source")
+    }
+
+    /// Beside the relayed flag and not an option, so that a handoff keeps it.
+    private static let podBit: UInt8 = 2
+
+    private var namesClient: Bool { self.isRelayed && self.destination.isAddress }
+}
+
+/// The options at the end of an OPEN. Each is a u8 tag, a u8 length and a value.
+extension Open {
+    private enum Tag: UInt8 {
+        case datagrams = 1
+        case dialled = 4
+    }
+
+    var encodedOptions: ByteBuffer {
+        var options = ByteBuffer()
+        func write(_ tag: Tag, _ value: ByteBuffer = ByteBuffer()) {
+            options.writeMultipleIntegers(tag.rawValue, UInt8(value.readableBytes))
+            options.writeImmutableBuffer(value)
+        }
+        if self.transport == .udp { write(.datagrams) }
+        if let dialled { write(.dialled, ByteBuffer(string: WireText.clean(dialled))) }
+        return options
+    }
+
+    /// Skips unknown options, and ignores trailing bytes that do not form one.
+    mutating func readOptions(from buffer: inout ByteBuffer) throws(WireError) {
+        while let tag = buffer.readInteger(as: UInt8.self), let value = buffer.readLengthPrefixedSlice(as: UInt8.self) {
+            switch Tag(rawValue: tag) {
+            case .datagrams where value.readableBytes == 0: self.transport = .udp
+            case .dialled: self.dialled = WireText.clean(value.readableBytesView)
+            default: break
+            }
+        }
+    }
+}
