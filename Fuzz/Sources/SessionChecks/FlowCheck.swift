@@ -104,7 +104,8 @@ private struct FlowPair {
             if case .open(let id, _) = event { self.ends[end].flows.append(id) }
             guard case .datagram(let id, let datagram) = event, !self.isForged else { continue }
             guard let index = self.ends[1 - end].sent[id]?.firstIndex(of: datagram) else {
-                return self.failure = "a datagram of flow \(id) arrived changed, twice or out of order"
+                self.failure = "a datagram of flow \(id) arrived changed, twice or out of order"
+                return
             }
             self.ends[1 - end].sent[id]?.removeFirst(index + 1)
         }

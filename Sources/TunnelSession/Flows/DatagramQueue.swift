@@ -6,7 +6,7 @@ import TunnelWire
 /// The DATAGRAM frames of all flows that wait for the link, in self-clocked fair queueing (Golestani, 1994).
 ///
 /// A frame is tagged with the virtual time at which its flow would have sent it if all flows shared the link equally. The lowest
-/// tag is sent first, which favours small and sparse flows. The highest is dropped first, which is the end of the longest backlog.
+/// tag is sent first, which favours small and sparse flows. The highest, the end of the longest backlog, is dropped first.
 struct DatagramQueue: Sendable {
     struct Entry: Comparable, Sendable {
         fileprivate let tag: UInt64

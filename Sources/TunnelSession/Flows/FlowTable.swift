@@ -10,7 +10,7 @@ package enum FlowEnd: String, Sendable, CaseIterable {
     case unsupported
 }
 
-/// Decides which of a session's flows may begin, and which end. UDP has no close, so they end when they are idle, or to make room.
+/// Decides which of a session's flows may begin and which end. UDP has no close, so they end when idle or to make room.
 struct FlowTable: Sendable {
     private struct Entry: Sendable {
         let host: Substring
@@ -86,7 +86,9 @@ struct FlowTable: Sendable {
     /// of new flows thus displaces its own.
     func victims() -> [StreamID] {
         let isOwn = self.entries.values.count(where: \.isOwn) * 2 > self.count
-        let newestFirst = self.entries.filter { $1.isOwn == isOwn }.sorted { ($0.value.lastUsed, $0.key) > ($1.value.lastUsed, $1.key) }
+        let newestFirst = self.entries.filter { $1.isOwn == isOwn }.sorted {
+            ($0.value.lastUsed, $0.key) > ($1.value.lastUsed, $1.key)
+        }
         var held: [Substring: Int] = [:]
         let ranked = newestFirst.enumerated().map { age, flow in
             held[flow.value.host, default: 0] += 1

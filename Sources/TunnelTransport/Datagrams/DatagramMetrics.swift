@@ -22,7 +22,9 @@ final class DatagramMetrics: Sendable {
         for (reason, count) in counts.dropped { self.dropped(reason, count) }
     }
 
-    private static func byReason<Reason: CaseIterable & Hashable & RawRepresentable<String>>(_ name: String) -> [Reason: Counter] {
-        Dictionary(uniqueKeysWithValues: Reason.allCases.map { ($0, Counter(label: name, dimensions: [("reason", $0.rawValue)])) })
+    private static func byReason<Reason: CaseIterable & Hashable & RawRepresentable<String>>(_ name: String) -> [Reason: Counter]
+    {
+        Dictionary(
+            uniqueKeysWithValues: Reason.allCases.map { ($0, Counter(label: name, dimensions: [("reason", $0.rawValue)])) })
     }
 }

@@ -26,7 +26,7 @@ extension SessionDriver: FlowCarrier {
         self.planPump()
     }
 
-    /// Lets a stream from `request` carry the datagrams of `end` before it is open, which saves a round trip. Does nothing for TCP.
+    /// Lets a stream from `request` carry the datagrams of `end` before it is open. Does nothing for TCP.
     package func sendEarly(_ id: StreamID, from end: any LocalEnd) { (end as? Flow)?.sendEarly(to: self, as: id) }
 
     /// Passes the datagrams of the peer's flow to `flow`, including those that came before the flow was answered.
