@@ -2,6 +2,7 @@ import AdminModel
 import Dashboard
 import HTTPTypes
 import Hummingbird
+import HummingbirdCore
 import NIOCore
 import Support
 
@@ -61,7 +62,8 @@ extension Router<BasicRequestContext> {
 
 extension ListQuery {
     init(_ request: Request) throws(AdminError) {
-        let parameters = request.uri.queryParameters
+        // Most HTTP libraries encode a space as a plus sign, which Hummingbird does not decode.
+        let parameters = URI("/?" + (request.uri.query ?? "").replacing("+", with: "%20")).queryParameters
         try self.init { parameters[$0[...]].map(String.init) }
     }
 }

@@ -25,8 +25,11 @@ import Testing
     ) async throws {
         try await withDirectory { directory in
             let listeners: [AdminListener] = [try .unix(path: directory + "/s.sock"), try .tcp("127.0.0.1:0")]
+            let events = RecentEvents()
+            events.recording(quiet).warning("peer is dead")
             let server = AdminServer(
-                source: FakeSource(), registry: MetricsRegistry(), listeners: listeners, password: password, logger: quiet)
+                source: FakeSource(), registry: MetricsRegistry(), events: events, listeners: listeners, password: password,
+                logger: quiet)
             try await serving(server) { try await body(AdminClient(socket: listeners[0].place), listeners[1].place) }
         }
     }
@@ -57,6 +60,7 @@ import Testing
             #expect(counted.body == Array("[]\n".utf8) && counted.total == 1)
             #expect(try await client.list("streams", ListQuery(filter: "0.1:500")).total == 1)
             #expect(try await client.list("streams", ListQuery(filter: "a&limit=x %")).total == 0)
+            #expect(try await ask(tcp, "GET /v1/events?filter=is+dead").head.contains("x-total-count: 1"))
             #expect(try await ask(tcp, "GET /v1/clients?limit=many").status == 400)
         }
     }
