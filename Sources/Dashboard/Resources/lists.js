@@ -60,7 +60,7 @@ const workers = {
     return [
       { title: "Worker", style: "name", isPlain: true, cell: (row) => row.name },
       { title: "State", isPlain: true, cell: (row) => badge(row.linked ? (row.backup ? "backup" : "up") : "waiting") },
-      { title: "Links to", cell: (row) => row.servers.join(", ") },
+      { title: "Links to", style: "text", cell: (row) => row.servers.join(", ") },
       { title: "Address", cell: (row) => row.addr },
       { title: "Node", style: "text", isOptional: true, cell: ({ node }) => (node ? describeNode(node) : "") },
       { title: "Round trip", style: "number", cell: (row) => roundTrip(row.rtt_seconds) },
@@ -68,7 +68,7 @@ const workers = {
       { title: "In", style: "number", cell: ifHere((row) => bytes(row.bytes_in)) },
       { title: "Out", style: "number", cell: ifHere((row) => bytes(row.bytes_out)) },
       { title: "Age", style: "number", cell: (row) => age(row.since) },
-      { title: "Version", style: "text", cell: (row) => row.version || "" },
+      { title: "Version", style: "text", cell: (row) => (row.version || "").replace("gotunnel/", "") },
     ];
   },
 };
@@ -89,7 +89,7 @@ const exposures = {
     healthColumn,
     { title: "Worker", cell: (row) => worker(status, row.client) },
     { title: "Port", cell: mappedPort },
-    { title: "Servers", cell: (row) => row.servers.join(", ") },
+    { title: "Servers", style: "text", cell: (row) => row.servers.join(", ") },
     reasonColumn,
   ],
 };

@@ -11,7 +11,7 @@ import { badge, events, healthColumn, reasonColumn } from "./lists.js";
  */
 
 /** Leaves out routine connects and disconnects, of which a fleet has thousands. */
-export const notableEvents = { filter: "notice,warning,error,critical,resumed", offset: 0, limit: 5 };
+export const notableEvents = { filter: "notice,warning,error,critical,resumed", offset: 0, limit: 6 };
 
 /**
  * @param {Status} status
