@@ -32,6 +32,15 @@ package struct InterceptMarker: Sendable {
         if let wanted { try? StateFile.write(Array(wanted.utf8), to: self.path, mode: 0o600) }
     }
 
+    package var exists: Bool { access(self.path, F_OK) == 0 }
+
+    /// Removes the rules of a daemon that has ended without doing so. Returns whether there were any.
+    package func removeRules() throws(InterceptError) -> Bool {
+        guard let old = (try? StateFile.read(self.path, as: .open)).flatMap({ Self.parse($0.text) }) else { return false }
+        try Self.remove(old, keeping: nil)
+        return true
+    }
+
     package func clear() { unlink(self.path) }
 
     private static func parse(_ text: String) -> InterceptSettings? {
