@@ -61,6 +61,9 @@ package struct Examination: Sendable {
         findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         findings += DaemonDiagnosis.services(daemon)
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
+        if let kubernetes = settings.kubernetes, kubernetes.hasPodNetwork {
+            findings += await self.pods(kubernetes.intercept, daemon)
+        }
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
     }
 
@@ -101,6 +104,13 @@ package struct Examination: Sendable {
     private func worker(_ settings: ClientKubernetesSettings?, _ daemon: DaemonFacts) async -> [Finding] {
         guard let settings else { return [] }
         let probe = WorkerProbe(settings: settings, daemon: daemon, isRoot: self.environment.userID == 0, timeout: self.timeout)
-        return WorkerDiagnosis.findings(await probe.facts(), mark: settings.mark)
+        let findings = WorkerDiagnosis.findings(await probe.facts(), mark: settings.mark)
+        return settings.hasPodNetwork ? await findings + self.pods(settings.intercept, daemon) : findings
+    }
+
+    private func pods(_ settings: InterceptSettings, _ daemon: DaemonFacts) async -> [Finding] {
+        let probe = PodNetworkProbe(
+            settings: settings, daemon: daemon, isRoot: self.environment.userID == 0, timeout: self.timeout)
+        return PodNetworkDiagnosis.findings(await probe.facts(), mark: settings.mark)
     }
 }

@@ -4,7 +4,7 @@ import Support
 package struct Finding: Sendable, Equatable, Encodable {
     package enum Check: String, Sendable, Encodable, CaseIterable {
         case configuration, daemon, dns, port, identity, clock, mtu, congestion, limits, quorum, expiry, services
-        case interception, egress, kubernetes, kubelet
+        case interception, egress, kubernetes, kubelet, pods
     }
 
     /// In order of severity.

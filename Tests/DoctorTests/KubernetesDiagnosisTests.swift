@@ -79,6 +79,27 @@ import TunnelWire
         #expect(results == Array(0..<500) && running.withLock { $0.most } <= 4)
     }
 
+    @Test func podNetwork() {
+        func findings(
+            _ routes: RouteRow..., unroutable: Set<String> = [], handshake: TLSOutcome = .connected(names: [])
+        ) -> [Finding] {
+            PodNetworkDiagnosis.findings(
+                .routes(routes, unroutable: unroutable, kubelets: ["192.168.1.10:10250": handshake]), mark: 0x1000)
+        }
+        let own = RouteRow(destination: "10.244.0.0/24", kind: .podNetwork, via: "local")
+        let pods = RouteRow(destination: "10.244.1.0/24", kind: .podNetwork, via: "node w1")
+        let kubelet = RouteRow(destination: "192.168.1.10:10250", kind: .podNetwork, via: "node w1")
+        let offline = RouteRow(destination: "10.244.2.0/24", kind: .podNetwork, state: .offline, reason: "cannot install")
+        let none = RouteRow(destination: "pods", kind: .podNetwork, state: .offline, reason: "no server has pod_network")
+        #expect(findings(own, pods, kubelet).map { $0.says(.ok, "1 Node ") } == [true])
+        #expect(findings(own, pods, offline).blames(.pods, .warning, "cannot install"))
+        #expect(findings(own, pods, unroutable: [pods.destination]).blames(.pods, .warning, "default route"))
+        #expect(findings(kubelet, handshake: .unreachable("timed out")).blames(.pods, .fault, "meta mark & 0x1000"))
+        #expect(findings(kubelet, handshake: .handshakeFailed("reset")).blames(.pods, .fault, "on that Node"))
+        #expect(findings(none).blames(.pods, .warning, "no server has pod_network"))
+        #expect(PodNetworkDiagnosis.findings(.unsupported("nft_tproxy is missing"), mark: 1).blames(.pods, .fault, "nft_tproxy"))
+    }
+
     @Test func interception() throws {
         func findings(_ routes: (RouteRow, TLSOutcome)...) throws -> [Finding] {
             let facts = WorkerFacts(
