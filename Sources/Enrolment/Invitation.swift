@@ -46,6 +46,8 @@ package struct Invitation: Sendable {
     package var cluster: String
     /// The servers have `server.kubernetes`.
     package var isKubernetes: Bool
+    /// The inviting server has `pod_network`, which the joining machine then gets too.
+    package var hasPodNetwork: Bool
     /// In the order in which to try them.
     package var addresses: [PeerAddress]
 
@@ -53,11 +55,15 @@ package struct Invitation: Sendable {
     private static let prefix = "gtj1_"
     private static let checksumLength = 4
 
-    package init(terms: InvitationTerms, key: AuthenticationKey, cluster: String, isKubernetes: Bool, addresses: [PeerAddress]) {
+    package init(
+        terms: InvitationTerms, key: AuthenticationKey, cluster: String, isKubernetes: Bool, hasPodNetwork: Bool,
+        addresses: [PeerAddress]
+    ) {
         self.terms = terms
         self.key = key
         self.cluster = String(cluster.prefix(8))
         self.isKubernetes = isKubernetes
+        self.hasPodNetwork = hasPodNetwork
         self.addresses = Array(addresses.prefix(Self.addressLimit))
     }
 
@@ -67,7 +73,7 @@ package struct Invitation: Sendable {
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
         buffer.writeWireText(self.cluster)
-        buffer.writeInteger(UInt8(self.isKubernetes ? 1 : 0))
+        buffer.writeInteger(UInt8((self.isKubernetes ? 1 : 0) | (self.hasPodNetwork ? 2 : 0)))
         buffer.writeInteger(UInt8(self.addresses.count))
         for address in self.addresses { address.write(into: &buffer) }
         buffer.writeBytes(Digest.sha256(buffer.readableBytesView).prefix(Self.checksumLength))
@@ -91,9 +97,10 @@ package struct Invitation: Sendable {
     }
 
     private static func read(_ buffer: inout ByteBuffer) throws -> Invitation {
-        Invitation(
-            terms: try InvitationTerms(reading: &buffer), key: try buffer.readKey(), cluster: try buffer.readWireText("cluster"),
-            isKubernetes: try buffer.readWire(UInt8.self, "flags") & 1 != 0,
+        let (terms, key) = (try InvitationTerms(reading: &buffer), try buffer.readKey())
+        let (cluster, flags) = (try buffer.readWireText("cluster"), try buffer.readWire(UInt8.self, "flags"))
+        return Invitation(
+            terms: terms, key: key, cluster: cluster, isKubernetes: flags & 1 != 0, hasPodNetwork: flags & 2 != 0,
             addresses: try (0..<buffer.readWire(UInt8.self, "address count")).map { _ in try PeerAddress(reading: &buffer) })
     }
 }

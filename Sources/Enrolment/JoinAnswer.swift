@@ -13,6 +13,8 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
         package var settingsToCopy: [String]
         /// Present if the cluster runs on etcd.
         package var etcd: EtcdProfile?
+        /// The answering server's `server.kubernetes.cluster_cidrs`.
+        package var clusterCIDRs: [String]?
 
         package init(clusterSecret: String, peers: [String], kubeconfig: String?, settingsToCopy: [String]) {
             self.clusterSecret = clusterSecret

@@ -6,6 +6,9 @@ extension Machine {
     /// Backups, and files in transit. It is outside the manifests directory, where the kubelet runs every file.
     var kubernetesWorkDirectory: String { self.path("/etc/kubernetes/gotunnel") }
 
+    /// Whether kubeadm has made it one.
+    package var isKubernetesNode: Bool { FileManager.default.fileExists(atPath: self.path("/etc/kubernetes/kubelet.conf")) }
+
     /// Nil if there is no such file.
     func text(at absolute: String) throws -> String? { try StateFile.read(self.path(absolute), as: .open)?.text }
 

@@ -21,7 +21,6 @@ package enum WorkerSteps {
         """
 
     private static let modulesPath = "/etc/modules-load.d/gotunnel-intercept.conf"
-    private static let modules = ["nf_tables", "nft_chain_nat", "nft_ct", "nft_nat", "nft_tproxy"]
     /// Any address that is not loopback gets intercepted. This one (RFC 5737) leads nowhere while the client is stopped.
     private static let placeholderAddress = "192.0.2.1"
 
@@ -29,12 +28,8 @@ package enum WorkerSteps {
     package static func join(_ machine: Machine, apiserverHost: String?) -> ExtraSteps {
         var before: [Step] = []
         if machine.usesSystemd {
-            let list = (["# Written by gotunnelctl join, for interception."] + self.modules).joined(separator: "\n") + "\n"
-            before = [
-                .file(machine.path(self.dropInPath), contents: self.dropIn, mode: 0o644, ifDifferent: .keep),
-                .file(machine.path(self.modulesPath), contents: list, mode: 0o644, ifDifferent: .keep),
-                .task("load the kernel modules for interception", self.loadModules),
-            ]
+            before = [.file(machine.path(self.dropInPath), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
+            before += KernelModules.interception.steps(listingAt: machine.path(self.modulesPath))
         }
         // The name comes from the network and goes into a system file.
         let unresolved = apiserverHost.flatMap { HostName.isValid($0) && !self.resolves($0) ? $0 : nil }
@@ -47,26 +42,18 @@ package enum WorkerSteps {
         return ExtraSteps(before: before, after: [wait])
     }
 
-    /// Empty on a machine without Kubernetes. The client removes its own firewall rules when it stops.
+    /// Empty on a machine without Kubernetes.
     package static func leave(_ machine: Machine) throws -> ExtraSteps {
         var steps = ExtraSteps()
         if try machine.text(at: self.modulesPath) != nil { steps.after.append(.remove(machine.path(self.modulesPath))) }
         if try machine.text(at: self.dropInPath) == self.dropIn { steps.after.append(.remove(machine.path(self.dropInPath))) }
-        if !steps.after.isEmpty, try machine.text(at: "/etc/kubernetes/kubelet.conf") != nil {
+        if !steps.after.isEmpty, machine.isKubernetesNode {
             let details =
                 "This machine is still a Kubernetes node, and will lose its apiserver. Drain it and run kubeadm reset first."
             steps.first.append(.confirm(question: "Leave anyway?", details: details))
         }
         steps.before.append(.markedLine(nil, in: machine.path("/etc/hosts")))
         return steps
-    }
-
-    /// Not an error if it fails: the modules may be built in, and the client names any that is really missing.
-    private static func loadModules() async -> Outcome {
-        let missing = self.modules.filter { access("/sys/module/\($0)", F_OK) != 0 }
-        guard !missing.isEmpty else { return .unchanged }
-        let result = try? await Subprocess.run(["modprobe", "--all"] + missing)
-        return result?.succeeded == true ? .done : .skipped("modprobe failed; they may be built into the kernel")
     }
 
     private static func resolves(_ host: String) -> Bool {

@@ -8,13 +8,13 @@ import TunnelWire
     private let invitation = Invitation(
         terms: InvitationTerms(role: .controller, names: .any, expires: Timestamp(milliseconds: 1_800_000_000_000)),
         key: AuthenticationKey(tokenID: "0a1b2c3d", revealed: Array(224...255)), cluster: "4c3cbbcfab1f7d693661a3ea812c99e6",
-        isKubernetes: true,
+        isKubernetes: true, hasPodNetwork: true,
         addresses: [PeerAddress(host: "203.0.113.11", port: 17_000), PeerAddress(host: "2001:db8::1", port: 443)])
 
     @Test func roundTrips() throws {
         let parsed = try Invitation(parsing: self.invitation.text)
         #expect(parsed.terms == self.invitation.terms && parsed.key == self.invitation.key && parsed.isKubernetes)
-        #expect(parsed.cluster == "4c3cbbcf")
+        #expect(parsed.cluster == "4c3cbbcf" && parsed.hasPodNetwork)
         #expect(parsed.addresses.map(\.text) == ["203.0.113.11:17000", "[2001:db8::1]:443"])
     }
 

@@ -122,6 +122,7 @@ import Testing
         #expect(try shipped("cluster/kubernetes/egress-selector.yaml") == EgressSelector.contents)
         #expect(try shipped("cluster/kubernetes/rbac.yaml") == ServerAccount.objects)
         #expect(try settings(shipped("systemd/intercept.conf")) == settings(WorkerSteps.dropIn))
+        #expect(try settings(shipped("systemd/pod-network.conf")) == settings(PodNetworkSteps.dropIn))
     }
 }
 

@@ -58,6 +58,28 @@ import Testing
         #expect(error?.description.contains("run kubeadm init first") == true)
     }
 
+    @Test func thePodNetworksFilesAreWrittenBeforeTheStartAndRemovedAfterIt() async throws {
+        let steps = PodNetworkSteps(.server, on: Machine(root: self.machine.root, hostName: "c2", usesSystemd: true))
+        let dropIn = "/etc/systemd/system/gotunnel-server.service.d/pod-network.conf"
+        let files = try steps.setUp(isOn: true).before.filter { if case .file = $0 { true } else { false } }
+        for removal in [{ try steps.setUp(isOn: false) }, steps.leave] {
+            try await self.run(files)
+            #expect(try self.machine.text(at: dropIn) == PodNetworkSteps.dropIn && removal().before.isEmpty)
+            try await self.run(removal().after)
+            #expect(try self.machine.text(at: dropIn) == nil && directoryEntries(self.machine.path("/etc/modules-load.d")).isEmpty)
+        }
+        try await self.put("own drop-in", at: dropIn)
+        try await self.run(files + steps.leave().after)
+        #expect(try self.machine.text(at: dropIn) == "own drop-in")
+    }
+
+    @Test func podSubnetsOfBothFamiliesAreRead() throws {
+        let version = "apiVersion: kubeadm.k8s.io/v1beta4\n"
+        let dualStack = try ClusterConfiguration(version + "networking: {podSubnet: '10.244.0.0/16,fd00:10::/56'}")
+        #expect(dualStack.podSubnets.map(\.description) == ["10.244.0.0/16", "fd00:10::/56"])
+        #expect(try ClusterConfiguration(version).podSubnets.isEmpty)
+    }
+
     @Test(arguments: ["localhost", "127.0.0.1", "evil\n10.0.0.1 example.com"])
     func aNameThatResolvesOrIsInvalidGetsNoHostsLine(name: String) {
         #expect(WorkerSteps.join(self.machine, apiserverHost: name).before.isEmpty)

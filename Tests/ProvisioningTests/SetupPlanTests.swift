@@ -56,6 +56,27 @@ import Testing
         expectRefusal(.configuration, "server.kubernetes") { try initPlan(existing, kubernetes: true) }
     }
 
+    @Test func aControllerGetsThePodNetworkWithValidRangesOnly() throws {
+        let existing = try initialised(kubernetes: true)
+        let plan = try SetupPlan.initialise(
+            existing, name: "c1", addresses: ControllerAddresses(.init(advertise: ["a"])), kubernetes: false, newSecret: "",
+            podNetwork: .init(clusterCIDRs: ["10.244.0.0/16", "]\nlog_level: debug"]))
+        let kubernetes = try #require(existing.after(plan).settings.server?.kubernetes)
+        #expect(kubernetes.hasPodNetwork && kubernetes.clusterCIDRs.map(\.description) == ["10.244.0.0/16"])
+        #expect(try existing.hasPodNetwork == false && existing.after(plan).hasPodNetwork == true)
+    }
+
+    @Test func anEditedConfigurationDecidesOnThePodNetwork() throws {
+        var record = SetupRecord(name: "w1", origin: origin, addresses: ["203.0.113.11:17000"], kubernetes: true)
+        record.podNetwork = .init()
+        let fresh = Installation(.client, on: managed)
+        var worker = try fresh.after(SetupPlan.worker(fresh, record: record, token: "token"))
+        #expect(try fresh.hasPodNetwork == nil && worker.settings.client?.kubernetes?.hasPodNetwork == true)
+        worker.configuration?.replace("pod_network: true", with: "pod_network: false")
+        #expect(worker.hasPodNetwork == false)
+        expectRefusal(.configuration, "client.kubernetes.pod_network") { try SetupPlan.worker(worker, record: record, token: "token") }
+    }
+
     @Test func aHandWrittenConfigurationIsRefusedButAnInterruptedRunContinues() throws {
         var existing = try initialised()
         let record = existing.record

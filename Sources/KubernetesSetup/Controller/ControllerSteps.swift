@@ -64,7 +64,7 @@ package enum ControllerSteps {
         changes += ControlPlane.describe(
             "Once every controller is set up, \(ClusterConfiguration.title) changes, so that kubeadm keeps this.",
             from: configuration, to: try configuration.addingEgress(includingSelector: includesSelector))
-        if pinsCoreDNS { changes.append("CoreDNS is restricted to the controllers: other nodes cannot reach it on a worker.") }
+        if pinsCoreDNS { changes.append("CoreDNS is restricted to the controllers, so that it depends on no worker's link.") }
 
         let before: [Step] = [
             .task("create the read-only ServiceAccount kube-system/gotunnel", plane.credential.applyAccount),

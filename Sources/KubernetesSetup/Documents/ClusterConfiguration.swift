@@ -1,4 +1,5 @@
 import Provisioning
+import Settings
 import Yams
 
 /// The document in the ConfigMap `kubeadm-config`, from which kubeadm regenerates the manifests at each join and upgrade.
@@ -24,6 +25,12 @@ struct ClusterConfiguration: ApiserverDocument {
 
     var text: String { self.document.text }
     var mounts: [Node] { self.document.root[section: "apiServer"][list: "extraVolumes"] }
+
+    /// One for each address family.
+    var podSubnets: [CIDR] {
+        let list = self.document.root[section: "networking"]["podSubnet"]?.string ?? ""
+        return list.split { $0 == "," || $0 == " " }.compactMap { CIDR(String($0)) }
+    }
 
     func flag(_ name: String) -> String? {
         let apiserver = self.document.root[section: "apiServer"]

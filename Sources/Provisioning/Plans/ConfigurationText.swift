@@ -8,7 +8,7 @@ enum ConfigurationText {
 
               # Route the apiserver's connections to kubelets, webhooks and aggregated APIs.
               kubernetes:
-                kubeconfig: \(credential("kubeconfig"))
+                kubeconfig: \(credential("kubeconfig"))\(record.podNetwork.map(podNetwork) ?? "")
               egress:
                 socket: \(quoted(machine.path("/run/gotunnel-egress/egress.sock")))
 
@@ -41,6 +41,12 @@ enum ConfigurationText {
             """
     }
 
+    private static func podNetwork(_ network: SetupRecord.PodNetwork) -> String {
+        var lines = ["# Carry the traffic between pods in different networks.", "pod_network: true"]
+        if !network.clusterCIDRs.isEmpty { lines.append("cluster_cidrs: \(list(network.clusterCIDRs))") }
+        return lines.map { "\n    \($0)" }.joined()
+    }
+
     private static func etcd(_ profile: EtcdProfile) -> String {
         let files = EtcdProfile.File.allCases.filter { profile.files[$0] != nil }
         let keys =
@@ -57,7 +63,7 @@ enum ConfigurationText {
         let kubernetes = """
 
               # This machine is a Node: carry its apiserver traffic, and let the apiserver reach its kubelet and pods.
-              kubernetes: {}
+              kubernetes: \(record.podNetwork == nil ? "{}" : "{pod_network: true}")
 
             """
         return """

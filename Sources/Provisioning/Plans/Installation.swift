@@ -62,6 +62,12 @@ package struct Installation: Sendable {
         editedSettings?.client?.servers ?? record?.addresses.compactMap { HostPort.server($0) } ?? []
     }
 
+    /// Whether the configuration has `pod_network`; nil before the first setup.
+    package var hasPodNetwork: Bool? {
+        guard let edited = editedSettings else { return record.map { $0.podNetwork != nil } }
+        return (role == .server ? edited.server?.kubernetes?.hasPodNetwork : edited.client?.kubernetes?.hasPodNetwork) == true
+    }
+
     var handWritten: SetupError {
         let remedy =
             role == .server

@@ -17,13 +17,14 @@ package struct SetupPlan: Sendable {
     /// - Parameter newSecret: the cluster secret, unless the machine has one.
     package static func initialise(
         _ existing: Installation, name: String, addresses: ControllerAddresses, kubernetes: Bool, newSecret: String,
-        etcd: EtcdProfile? = nil
+        etcd: EtcdProfile? = nil, podNetwork: SetupRecord.PodNetwork? = nil
     ) throws(SetupError) -> SetupPlan {
         guard existing.record?.origin == nil, existing.pendingJoin == nil else {
             throw SetupError(.configuration, "this machine has joined a cluster; to start a new one, run gotunnelctl leave first")
         }
         // Dropping the egress socket would cut the apiserver off from its kubelets.
-        let record = SetupRecord(name: name, addresses: [], kubernetes: kubernetes || existing.record?.kubernetes == true)
+        var record = SetupRecord(name: name, addresses: [], kubernetes: kubernetes || existing.record?.kubernetes == true)
+        record.podNetwork = podNetwork
         let plan = try controller(
             existing, record: record, addresses: addresses, secret: existing.secret ?? newSecret, etcd: etcd)
         // An interrupted run leaves this very configuration without a record.
@@ -44,6 +45,7 @@ package struct SetupPlan: Sendable {
             try existing.requireEdited("server.cluster.advertise", is: edited.cluster?.advertise == addresses.peer)
             let hasKubernetes = edited.kubernetes != nil && edited.egress != nil
             try existing.requireEdited("server.kubernetes and server.egress", is: hasKubernetes || !record.kubernetes)
+            try existing.requireEdited(podNetwork: edited.kubernetes?.hasPodNetwork, matches: record)
             try existing.requireEdited(
                 "server.cluster.etcd", is: etcd == nil || edited.cluster?.etcd?.endpoints == etcd?.endpoints)
         }
@@ -60,7 +62,10 @@ package struct SetupPlan: Sendable {
     /// - Parameter proxy: nil keeps that of an earlier run.
     package static func worker(
         _ existing: Installation, record: SetupRecord, token: String, proxy: ProxySettings? = nil
-    ) -> SetupPlan {
+    ) throws(SetupError) -> SetupPlan {
+        if let edited = existing.editedSettings?.client {
+            try existing.requireEdited(podNetwork: edited.kubernetes?.hasPodNetwork, matches: record)
+        }
         var record = record
         record.proxy = proxy.map(\.text) ?? existing.record?.proxy
         let password = proxy.map(\.password) ?? existing.proxyPassword
@@ -130,6 +135,10 @@ package struct SetupPlan: Sendable {
 }
 
 extension Installation {
+    fileprivate func requireEdited(podNetwork isOn: Bool?, matches record: SetupRecord) throws(SetupError) {
+        try requireEdited("\(role.rawValue).kubernetes.pod_network", is: (isOn == true) == (record.podNetwork != nil))
+    }
+
     func requireEdited(_ keys: String, is matching: Bool) throws(SetupError) {
         guard !matching else { return }
         throw SetupError(

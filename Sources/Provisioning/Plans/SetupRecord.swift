@@ -16,6 +16,14 @@ package struct SetupRecord: Codable, Sendable, Equatable {
         }
     }
 
+    package struct PodNetwork: Codable, Sendable, Equatable {
+        /// The ranges that a controller accepts podCIDRs from; empty for any.
+        package var clusterCIDRs: [String]
+
+        /// Some come from the network and all go into the configuration, so what is not a CIDR is dropped.
+        package init(clusterCIDRs: [String] = []) { self.clusterCIDRs = clusterCIDRs.compactMap { CIDR($0)?.description } }
+    }
+
     package var name: String
     /// Nil after `init`.
     package var origin: Origin?
@@ -23,6 +31,8 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var addresses: [String]
     package var controller: ControllerAddresses.Options?
     package var kubernetes: Bool
+    /// Nil if it is off.
+    package var podNetwork: PodNetwork?
     /// The host name in the apiserver's URL.
     package var apiserverHost: String?
     /// Without the contents of its files; nil for the embedded engine.

@@ -75,4 +75,8 @@ package struct ExtraSteps: Sendable {
         self.before = before
         self.after = after
     }
+
+    package static func + (left: ExtraSteps, right: ExtraSteps) -> ExtraSteps {
+        ExtraSteps(first: left.first + right.first, before: left.before + right.before, after: left.after + right.after)
+    }
 }

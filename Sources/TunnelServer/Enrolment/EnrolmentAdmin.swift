@@ -47,7 +47,7 @@ struct EnrolmentAdmin: AdminEnrolment {
         let invitation = Invitation(
             terms: terms, key: key, cluster: self.shared.proof.party.cluster,
             isKubernetes: self.shared.settings.current.kubernetes != nil,
-            addresses: addresses)
+            hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork == true, addresses: addresses)
         return InviteResult(string: invitation.text, invitation: InvitationRow(record))
     }
 

@@ -86,6 +86,7 @@ final class EnrolmentService: EnrolmentHost {
         var controller = JoinAnswer.Controller(
             clusterSecret: try secret.read(in: self.configEnvironment).reveal(), peers: self.shared.peerAddresses.map(\.text),
             kubeconfig: kubeconfig.map { String(decoding: $0.bytes, as: UTF8.self) }, settingsToCopy: toCopy.filter(\.1).map(\.0))
+        controller.clusterCIDRs = settings.kubernetes?.clusterCIDRs.map(\.description)
         if self.shared.directory.leadership?.engine == .etcd, let etcd = settings.cluster?.etcd {
             controller.etcd = try EtcdProfile(etcd, in: self.configEnvironment)
         }

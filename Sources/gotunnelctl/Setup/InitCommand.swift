@@ -14,6 +14,7 @@ struct Init: AsyncParsableCommand {
             command for further controllers. It is safe to repeat, and keeps files that you have edited.
 
               gotunnelctl init --advertise 203.0.113.11
+              gotunnelctl init --kubernetes --pod-network --advertise 203.0.113.11
             """)
 
     /// With the first one, the usual three controllers.
@@ -23,6 +24,8 @@ struct Init: AsyncParsableCommand {
 
     @Flag(help: "Connect this machine's kube-apiserver to the tunnel. Shows the change and asks first.")
     var kubernetes = false
+
+    @OptionGroup var pods: PodNetworkOption
 
     @Option(help: ArgumentHelp("This controller's name; by default the host name.", valueName: "name"))
     var name: String?
@@ -34,11 +37,16 @@ struct Init: AsyncParsableCommand {
         let existing = try await options.inspect(.server)
         let etcd = try engine.etcd(over: existing)
         if etcd != nil { Console.remark(EngineOptions.etcdWarning) }
+        guard pods.podNetwork != true || kubernetes || existing.record?.kubernetes == true else {
+            throw SetupError(.usage, "--pod-network needs --kubernetes")
+        }
+        let podNetwork = try await pods.choice(for: existing)
         let plan = try SetupPlan.initialise(
             existing, name: existing.name(requested: name), addresses: addresses.addresses(for: existing),
-            kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd)
+            kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd, podNetwork: podNetwork)
         let startCommand = try existing.startCommand()
-        let extra = plan.record.kubernetes ? try await ControllerSteps.setUp(existing.machine) : ExtraSteps()
+        let podSteps = try PodNetworkSteps(.server, on: existing.machine).setUp(isOn: podNetwork != nil)
+        let extra = plan.record.kubernetes ? try await ControllerSteps.setUp(existing.machine) + podSteps : ExtraSteps()
         let report = SetupReport(options)
         let state = try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)
         var controllers = "To add a controller:\n\n  \(existing.command("invite --controller"))"

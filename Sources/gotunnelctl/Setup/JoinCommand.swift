@@ -2,7 +2,6 @@ import ArgumentParser
 import Enrolment
 import Glibc
 import Identity
-import KubernetesSetup
 import Provisioning
 import Settings
 import Support
@@ -19,6 +18,10 @@ struct Join: AsyncParsableCommand {
 
               gotunnelctl join gtj1_...
               ssh c1 gotunnelctl invite w1 | gotunnelctl join
+
+            A machine that has joined needs no invitation to switch the pod network on or off:
+
+              gotunnelctl join --pod-network
             """)
 
     @Argument(
@@ -28,11 +31,13 @@ struct Join: AsyncParsableCommand {
     @Option(help: ArgumentHelp("This machine's name, if it is not the host name.", valueName: "name"))
     var name: String?
 
+    @OptionGroup var pods: PodNetworkOption
     @OptionGroup(title: "Worker options") var proxy: ProxyOption
     @OptionGroup(title: "Controller options") var addresses: AddressOptions
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
+        if string == nil, pods.podNetwork != nil, try await switchPodNetwork() { return }
         let invitation = try readInvitation()
         let isController = invitation.terms.role == .controller
         guard isController || addresses.isEmpty else {
@@ -45,11 +50,26 @@ struct Join: AsyncParsableCommand {
         let request = try JoinRequest(
             existing, name: name, invited: invitation.terms.names,
             origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText())
-        let joining = Joining(
-            invitation: invitation, existing: existing, request: request,
-            addresses: isController ? try addresses.addresses(for: existing) : nil, startCommand: try existing.startCommand(),
-            proxy: try proxy.settings(for: existing), report: SetupReport(options))
-        try await joining.run(isDryRun: options.report.dryRun)
+        try await Joining(invitation: invitation, request: request, setup: setup(of: existing)).run(isDryRun: options.report.dryRun)
+    }
+
+    /// Returns false if this machine has not joined yet.
+    private func switchPodNetwork() async throws -> Bool {
+        for existing in [try await options.inspect(.client), try await options.inspect(.server)] {
+            guard let record = existing.record, let secret = existing.secret else { continue }
+            guard record.origin != nil else {
+                throw SetupError(.usage, "this machine started its cluster; pass the option to gotunnelctl init instead")
+            }
+            try await setup(of: existing).repeat(record, secret: secret)
+            return true
+        }
+        return false
+    }
+
+    private func setup(of existing: Installation) throws -> JoinSetup {
+        JoinSetup(
+            existing: existing, addresses: existing.role == .server ? try addresses.addresses(for: existing) : nil, pods: pods,
+            startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing), report: SetupReport(options))
     }
 
     private func readInvitation() throws -> Invitation {
@@ -74,28 +94,24 @@ struct Join: AsyncParsableCommand {
 /// A join whose input has been checked.
 private struct Joining {
     let invitation: Invitation
-    let existing: Installation
     let request: JoinRequest
-    /// Nil for a worker.
-    let addresses: ControllerAddresses?
-    let startCommand: String?
-    /// Nil unless `--proxy` was given.
-    let proxy: ProxySettings?
-    let report: SetupReport
+    let setup: JoinSetup
+
+    private var existing: Installation { setup.existing }
+    private var report: SetupReport { setup.report }
 
     func run(isDryRun: Bool) async throws {
-        if let (record, secret) = request.completed {
-            return try await setUp(existing, record, secret: secret, extra: kubernetesSteps(record, kubeconfig: nil))
-        }
+        if let (record, secret) = request.completed { return try await setup.repeat(record, secret: secret) }
         // Checks and questions come before the invitation is used up, so they have to assume an answer.
-        let assumed = record(addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes)
-        var extra = try await kubernetesSteps(assumed, kubeconfig: "")
+        var assumed = record(addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes)
+        assumed.podNetwork = try await setup.pods.choice(for: existing, inherited: invitation.hasPodNetwork)
+        var extra = try await setup.kubernetesSteps(assumed, kubeconfig: "")
         try await report.run(extra.first, on: existing.machine)
         guard !isDryRun else {
             report.report(summary, .planned)
             extra.first = []
-            return try await setUp(
-                existing, assumed, secret: addresses == nil ? request.token : existing.secret ?? "", extra: extra)
+            return try await setup.run(
+                existing, assumed, secret: existing.role == .client ? request.token : existing.secret ?? "", extra: extra)
         }
         let client = try enrolmentClient()
         let answer = try await ask(client)
@@ -103,10 +119,14 @@ private struct Joining {
         let inherited = existing.proxy == .environment ? client.usedProxy.map { ProxySettings.url($0) } : nil
         var record = record(addresses: answer.controller?.peers ?? answer.addresses, kubernetes: answer.isKubernetes)
         record.apiserverHost = answer.apiserver.flatMap(HostPort.init)?.host.description
-        extra = try await kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
+        record.podNetwork = record.kubernetes ? assumed.podNetwork : nil
+        if let ranges = answer.controller?.clusterCIDRs, !ranges.isEmpty, record.podNetwork != nil {
+            record.podNetwork = .init(clusterCIDRs: ranges)
+        }
+        extra = try await setup.kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
         if assumed.kubernetes { extra.first = [] }
         report.summary.advice = answer.advice
-        try await setUp(
+        try await setup.run(
             request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, etcd: answer.controller?.etcd,
             inheritedProxy: inherited, extra: extra)
     }
@@ -119,7 +139,7 @@ private struct Joining {
     }
 
     private func enrolmentClient() throws -> EnrolmentClient {
-        let settings = addresses == nil ? proxy ?? existing.proxy : .direct
+        let settings = existing.role == .client ? setup.proxy ?? existing.proxy : .direct
         let environment = ConfigSource.configEnvironment
         if settings == .environment { do { _ = try ProxyPolicy(environment) } catch { Console.remark("\(error)") } }
         return EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: environment))
@@ -132,7 +152,7 @@ private struct Joining {
         defer { report.eraseAnnouncement() }
         do {
             let answer = try await client.join(invitation, name: request.name, credential: Token(request.token))
-            guard (answer.controller == nil) == (addresses == nil) else {
+            guard (answer.controller == nil) == (existing.role == .client) else {
                 throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
             }
             report.report(summary, .done)
@@ -141,27 +161,6 @@ private struct Joining {
             try executor.rollBack()
             throw error
         }
-    }
-
-    private func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps {
-        guard record.kubernetes else { return ExtraSteps() }
-        guard addresses != nil else { return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost) }
-        return try await ControllerSteps.join(existing.machine, kubeconfig: kubeconfig)
-    }
-
-    private func setUp(
-        _ existing: Installation, _ record: SetupRecord, secret: String, etcd: EtcdProfile? = nil,
-        inheritedProxy: ProxySettings? = nil, extra: ExtraSteps
-    ) async throws {
-        let plan =
-            try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret, etcd: etcd) }
-            ?? SetupPlan.worker(existing, record: record, token: secret, proxy: proxy ?? inheritedProxy)
-        var paragraphs = [try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)]
-        if case .url(let url, _) = inheritedProxy, existing.configuration == nil {
-            paragraphs.append("The proxy \(url) from the environment is now client.proxy in \(existing.configurationPath).")
-        }
-        if addresses == nil, record.kubernetes { paragraphs.append("To make it a node, run kubeadm join as usual.") }
-        try report.finish(paragraphs)
     }
 }
 

@@ -46,7 +46,8 @@ struct Leave: AsyncParsableCommand {
             plan = LeavePlan(worker: existing) { try await Self.revoke(existing) }
             extra = try WorkerSteps.leave(existing.machine)
         }
-        try await report.run(plan.steps(with: extra), on: existing.machine)
+        let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).leave()
+        try await report.run(plan.steps(with: extra + podSteps), on: existing.machine)
         (report.summary.role, report.summary.name, report.summary.advice) = (
             existing.role.machine, existing.record?.name, plan.advice
         )
