@@ -25,7 +25,8 @@ def doctor(lab: Lab) -> None:
     for host in lab.nodes:
         findings = _findings(host, code=0)
         # A check that was skipped would exit with 0 too.
-        for check in ("interception",) if host in WORKERS else ("egress", "kubelet"):
+        checks = ["interception"] if host in WORKERS else ["egress", "kubelet"]
+        for check in checks + (["pods"] if lab.pod_network else []):
             statuses = {finding["status"] for finding in findings if finding["check"] == check}
             expect(statuses == {"ok"}, f"the check {check} on {host} is not ok: {findings}")
 

@@ -38,7 +38,11 @@ def _cut(host: str) -> Iterator[None]:
         kubelab("restore", host).output()
 
 
-def _renewals(leases: Lines, worker: str) -> list[float]:
+def follow_leases(via: str) -> AbstractContextManager[Lines]:
+    return follow("get", "leases", "-n", "kube-node-lease", "--watch-only", "-o", "name", via=via)
+
+
+def renewals(leases: Lines, worker: str) -> list[float]:
     """When they arrived. The time in a lease is that of the kubelet's attempt, however long the attempt hung."""
     return [arrival for arrival, line in leases.received if line == f"lease.coordination.k8s.io/{worker}"]
 
@@ -64,15 +68,14 @@ def _sleep_until(moment: float) -> None:
 
 def _inject(lab: Lab, fault: Fault, victim: str) -> str:
     survivors = [host for host in lab.controllers if host != victim]
-    watch = ("get", "leases", "-n", "kube-node-lease", "--watch-only", "-o", "name")
-    with follow(*watch, via=survivors[0]) as leases:
+    with follow_leases(survivors[0]) as leases:
         # Each apiserver then holds a connection to each kubelet, which it will try to use again.
         _read_logs(survivors)
         carried = _carried(victim)
         timed = max(WORKERS, key=carried.count)
-        wait_for("both workers renew their leases", lambda: all(_renewals(leases, name) for name in WORKERS))
+        wait_for("both workers renew their leases", lambda: all(renewals(leases, name) for name in WORKERS))
         # The worst moment is just before a renewal: that one then waits for all of the failover.
-        _sleep_until(_renewals(leases, timed)[-1] + RENEWAL_INTERVAL - 1)
+        _sleep_until(renewals(leases, timed)[-1] + RENEWAL_INTERVAL - 1)
         with fault(victim):
             began = time.monotonic()
             _sleep_until(began + LOGS_FROM)
@@ -81,10 +84,10 @@ def _inject(lab: Lab, fault: Fault, victim: str) -> str:
                 slowest = max(slowest, _read_logs(survivors))
             wait_for(
                 "both workers renew their leases during the fault",
-                lambda: all(_renewals(leases, name)[-1] > began + 1 for name in WORKERS),
+                lambda: all(renewals(leases, name)[-1] > began + 1 for name in WORKERS),
                 timeout=GRACE_PERIOD,
             )
-        gaps = {name: max(b - a for a, b in itertools.pairwise(_renewals(leases, name))) for name in WORKERS}
+        gaps = {name: max(b - a for a, b in itertools.pairwise(renewals(leases, name))) for name in WORKERS}
     expect(max(gaps.values()) < GRACE_PERIOD, f"gaps between renewals with {victim} down: {gaps}")
     shown = ", ".join(f"{name} {gaps[name]:.1f} s ({carried.count(name)} connections hit)" for name in WORKERS)
     return f"{victim}: longest gap between lease renewals {shown}; slowest kubectl logs {slowest:.1f} s"

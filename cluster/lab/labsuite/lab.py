@@ -158,6 +158,7 @@ class Lab:
     proxy_mode: str = "iptables"
     existing_cluster: bool = False
     """Whether the further controllers run `kubeadm join` before `gotunnelctl join`, or else after it."""
+    pod_network: bool = False
 
     @property
     def nodes(self) -> tuple[str, ...]:

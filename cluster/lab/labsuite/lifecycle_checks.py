@@ -5,7 +5,7 @@ from functools import partial
 
 from . import manual, probes, tunnel
 from .kubelet_checks import read_log
-from .lab import WORKERS, Lab, expect, host_path, kubectl, kubelab, run, shell, wait_for
+from .lab import WORKERS, Lab, expect, host_path, kubectl, run, shell, wait_for
 from .probes import Probe
 
 KUBECONFIG = "/etc/gotunnel/secrets/kubeconfig"
@@ -14,11 +14,6 @@ KUBECONFIG = "/etc/gotunnel/secrets/kubeconfig"
 def _expect_apiserver_at(worker: str, address: str) -> None:
     answer = run(worker, "curl", "-sSk", "--max-time", "60", f"https://{address}:6443/version")
     expect("gitVersion" in answer, f"{worker} got {answer!r} from {address}:6443")
-
-
-def _rules(worker: str) -> str:
-    """Empty if the table is not there."""
-    return kubelab("exec", worker, "nft", "list", "table", "inet", "gotunnel").stdout
 
 
 def _wait_for_links(lab: Lab, worker: str) -> None:
@@ -59,11 +54,11 @@ def kubeadm_upgrade(lab: Lab) -> None:
 
 def controller_change(lab: Lab) -> None:
     manifest, parked = manual.MANIFEST, "/etc/kubernetes/kube-apiserver.yaml"
-    expect("10.0.0.13" in _rules("w1"), "10.0.0.13 is not intercepted to begin with")
+    expect("10.0.0.13" in tunnel.rules("w1"), "10.0.0.13 is not intercepted to begin with")
     # An apiserver that ends takes its address out of the endpoints of default/kubernetes.
     run("c3", "mv", manifest, parked)
     try:
-        wait_for("no worker intercepts 10.0.0.13", lambda: all("10.0.0.13" not in _rules(name) for name in WORKERS))
+        wait_for("no worker intercepts 10.0.0.13", lambda: all("10.0.0.13" not in tunnel.rules(name) for name in WORKERS))
         for worker in WORKERS:
             _expect_apiserver_at(worker, "10.0.0.12")
         # Its server routes by the last state that it saw.
@@ -71,7 +66,7 @@ def controller_change(lab: Lab) -> None:
         expect("client w1" in answer, f"c3 without its apiserver: {answer}")
     finally:
         run("c3", "mv", parked, manifest)
-    wait_for("both workers intercept 10.0.0.13 again", lambda: all("10.0.0.13" in _rules(name) for name in WORKERS))
+    wait_for("both workers intercept 10.0.0.13 again", lambda: all("10.0.0.13" in tunnel.rules(name) for name in WORKERS))
     wait_until_settled(lab)
     for worker in WORKERS:
         _expect_apiserver_at(worker, "10.0.0.13")
@@ -79,11 +74,11 @@ def controller_change(lab: Lab) -> None:
 
 def interception_rules(lab: Lab) -> None:
     run("w2", "nft", "delete", "table", "inet", "gotunnel")
-    wait_for("the rules are back", lambda: "10.0.0.11" in _rules("w2"))
+    wait_for("the rules are back", lambda: "10.0.0.11" in tunnel.rules("w2"))
     _expect_apiserver_at("w2", "10.0.0.11")
     crashed = tunnel.pid("w2")
     tunnel.crash("w2")
-    expect("10.0.0.11" in _rules("w2"), "the rules went away with a crash")
+    expect("10.0.0.11" in tunnel.rules("w2"), "the rules went away with a crash")
     wait_for("the client runs again", lambda: tunnel.pid("w2") != crashed)
     wait_until_settled(lab)
     _expect_apiserver_at("w2", "10.0.0.11")
@@ -99,8 +94,7 @@ def offline_worker(lab: Lab) -> None:
     target = f"{probes.pod_address(Probe('w2'))}:8080"
     run("w2", "systemctl", "stop", "gotunnel-client")
     try:
-        expect(not _rules("w2"), "the rules are still there after a stop")
-        expect("17000" not in run("w2", "ip", "rule"), "the routing rule is still there after a stop")
+        tunnel.expect_no_rules("w2")
         wait_for("c1 knows that w2 is offline", partial(_is_offline, target))
         # A server that forgot w2 over a restart would dial the pod's address in the controllers' network.
         crashed = tunnel.pid("c1")

@@ -57,7 +57,8 @@ def set_up_controllers(lab: Lab, observer: Observer | None = None) -> None:
     # Otherwise every restart waits 30 s for the watches, until the kubelet kills the apiserver.
     additions.write_text("apiServer: {extraArgs: [{name: shutdown-watch-termination-grace-period, value: 1s}]}\n")
     kubelab("init" if lab.existing_cluster else "init-first", str(additions), timeout=KUBEADM_TIMEOUT).output()
-    invitation = _invitation(_succeed("c1", init_command(), observer))
+    # The other machines get the pod network through their invitations.
+    invitation = _invitation(_succeed("c1", init_command() + (" --pod-network" if lab.pod_network else ""), observer))
     for host in lab.controllers[1:]:
         # kubeadm would give the flag to a controller that does not have the file.
         expect(("egress" in cluster_configuration()) != lab.existing_cluster, f"kubeadm-config is wrong before {host} joins")
@@ -74,6 +75,11 @@ def add_worker(worker: str, observer: Observer | None = None) -> None:
     quick_start("w1", "kubeadm join")
     shell(worker, kubelab("join-command").output(), timeout=KUBEADM_TIMEOUT)
     wait_for(f"{worker} is Ready", lambda: ready_condition(worker)["status"] == "True")
+
+
+def switch_pod_network(lab: Lab, flag: str) -> None:
+    for host in lab.nodes:
+        _succeed(host, f"gotunnelctl {'init' if host == 'c1' else 'join'} {flag}", None)
 
 
 def cluster_configuration() -> str:

@@ -3,11 +3,14 @@
 from collections.abc import Callable
 
 from . import (
+    comparison,
     container_checks,
     doctor_checks,
     fault_checks,
     kubelet_checks,
     lifecycle_checks,
+    pod_checks,
+    pod_fault_checks,
     removal_checks,
     routing_checks,
     service_checks,
@@ -48,13 +51,29 @@ _BASICS: tuple[Check, ...] = (
     routing_checks.false_claims,
 )
 
+_POD_NETWORK: tuple[Check, ...] = (
+    pod_checks.cluster_dns,
+    pod_checks.pod_to_pod,
+    pod_checks.host_to_pod,
+    pod_checks.node_port,
+    pod_checks.pod_to_kubelet,
+    pod_checks.refused_connection,
+    pod_fault_checks.link_resets,
+    pod_fault_checks.server_loss,
+    pod_fault_checks.udp_flood,
+)
+
 _THREE = ("c1", "c2", "c3")
 QUICK = Lab("quick", ("c1",))
 ADDRESS = Lab("address", _THREE)
 NAME = Lab("name", _THREE, endpoint="k8s-api.internal", proxy_mode="nftables", existing_cluster=True)
+PODS = Lab("pods", ("c1", "c2"), pod_network=True)
+WIREGUARD = Lab("wireguard", ("c1",), pod_network=True)
+
+FULL_RUN = (ADDRESS, NAME, PODS)
 
 CHECKS: dict[Lab, tuple[Check, ...]] = {
-    QUICK: (*_BASICS, lifecycle_checks.interception_rules, lifecycle_checks.kubeadm_upgrade),
+    QUICK: (*_BASICS, lifecycle_checks.interception_rules, lifecycle_checks.kubeadm_upgrade, pod_checks.enable_pod_network),
     ADDRESS: (
         *_BASICS,
         container_checks.client_deployment,
@@ -76,6 +95,20 @@ CHECKS: dict[Lab, tuple[Check, ...]] = {
         removal_checks.declined_setup,
         removal_checks.rollback,
     ),
+    PODS: (
+        pod_checks.pod_setup,
+        *_EVERYWHERE,
+        doctor_checks.doctor,
+        pod_checks.pod_visibility,
+        pod_checks.node_changes,
+        *_POD_NETWORK,
+        pod_checks.disable_pod_network,
+        pod_checks.enable_pod_network,
+        pod_checks.nftables_mode,
+        *_POD_NETWORK,
+        removal_checks.leave,
+    ),
+    WIREGUARD: (pod_checks.pod_setup, comparison.wireguard),
 }
 
 

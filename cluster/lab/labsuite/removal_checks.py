@@ -15,13 +15,15 @@ def _expect_no_trace(host: str) -> None:
     left = [file for file in files if "gotunnel" in file or file == SELECTOR]
     expect(not left, f"{host} still has {left}")
     expect("gotunnel" not in host_path(host, "/etc/hosts").read_text(), f"{host} still has its line in /etc/hosts")
+    tunnel.expect_no_rules(host)
 
 
 def leave(lab: Lab) -> None:
+    # A daemon that was killed has not removed its rules.
+    tunnel.kill("w2")
     for worker in WORKERS:
         manual.enter(worker, "gotunnelctl leave").output()
         _expect_no_trace(worker)
-        expect("gotunnel" not in run(worker, "nft", "list", "tables"), f"{worker} still has its rules")
     for host in reversed(lab.controllers):
         # The servers that remain need it.
         kubectl("-n", "kube-system", "get", "secret", "gotunnel-token")

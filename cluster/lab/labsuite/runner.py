@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import packages
 from .lab import DIRECTORY, SOURCES, CheckError, Lab, exclusive_use, save_logs, take_down
-from .plan import ADDRESS, CHECKS, NAME, QUICK, SETUP, Check, name_of
+from .plan import CHECKS, FULL_RUN, QUICK, SETUP, Check, name_of
 
 COMPLETED_SETUP = DIRECTORY / "completed-setup"
 """Holds the name of the lab that is up, for --keep."""
@@ -70,12 +70,12 @@ def _parse_arguments() -> tuple[dict[Lab, list[Check]], bool]:
     )
     which = parser.add_mutually_exclusive_group()
     which.add_argument("--quick", action="store_true", help="one controller and no faults")
-    which.add_argument("--lab", choices=[ADDRESS.name, NAME.name], help="only one of the two labs of the full run")
+    which.add_argument("--lab", choices=[lab.name for lab in CHECKS], help="only this lab; wireguard is a benchmark")
     parser.add_argument("--keep", action="store_true", help="leave the lab up, and use one that was left up")
     parser.add_argument("checks", nargs="*", metavar="CHECK", help="only these")
     options = parser.parse_args()
 
-    labs = [QUICK] if options.quick else [lab for lab in (ADDRESS, NAME) if options.lab in (None, lab.name)]
+    labs = [QUICK] if options.quick else [lab for lab in CHECKS if lab.name == options.lab] or list(FULL_RUN)
     wanted = set(options.checks)
     if unknown := wanted - {name_of(check) for lab in labs for check in SETUP + CHECKS[lab]}:
         parser.error(f"no such check in these labs: {', '.join(sorted(unknown))}; see --help")

@@ -30,6 +30,39 @@ def crash(host: str) -> None:
     run(host, "sh", "-c", f"kill -KILL {pid(host)}")
 
 
+def kill(host: str) -> None:
+    """SIGKILL without a restart."""
+    unit = f"gotunnel-{role(host)}"
+    run(host, "sh", "-c", f"kill -KILL $(cat /run/{unit}.supervisor.pid /run/{unit}.pid)")
+
+
+def reset_links(worker: str) -> int:
+    """Returns how many there were."""
+    return len(run(worker, "ss", "-HKt", "state", "established", "dport", "=", ":17000").splitlines())
+
+
+def resident_mib(host: str) -> int:
+    return int(query(host, "status")["process"]["resident_bytes"]) >> 20
+
+
+def metric(host: str, series: str) -> float:
+    text = run(host, "curl", "-sS", "--unix-socket", f"/run/gotunnel/{role(host)}.sock", "http://localhost/metrics")
+    values = [line.removeprefix(series) for line in text.splitlines() if line.startswith(f"{series} ")]
+    expect(len(values) == 1, f"{host} has no metric {series}")
+    return float(values[0])
+
+
+def rules(host: str) -> str:
+    """Empty if the table is not there."""
+    return kubelab("exec", host, "nft", "list", "table", "inet", "gotunnel").stdout
+
+
+def expect_no_rules(host: str) -> None:
+    listing = "nft list tables; for family in -4 -6; do ip $family rule; ip $family route show table all; done"
+    left = [line for line in run(host, "sh", "-ec", listing).splitlines() if "gotunnel" in line or "17000" in line]
+    expect(not left, f"{host} still has {left}")
+
+
 def wait_for_route(server: str, target: str, via: str) -> None:
     def routed() -> bool:
         answer = control(server, "open-test", target).output()

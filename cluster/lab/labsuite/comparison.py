@@ -1,0 +1,128 @@
+"""Measures the pod network beside wireguard-go, between the same pods. Both workers are behind NAT, so c1 relays in both."""
+
+import contextlib
+import json
+import os
+import shutil
+import statistics
+import subprocess
+from collections.abc import Iterator
+from functools import partial
+
+from . import pod_checks, podnet, tunnel
+from .lab import DIRECTORY, SOURCES, WORKERS, CheckError, Lab, expect, host_path, kubelab, run, shell, spawn, wait_for
+from .podnet import Endpoint
+
+SECONDS = 6
+WARM_UP = 2
+QUERIES = 100
+NODES = ("c1", *WORKERS)
+
+LOSSY_MBIT, LOSSY_ROUND_TRIP_MS, LOSSY_PERCENT = 200, 40, 0.5
+WIREGUARD_PORT = 51820
+
+COLUMNS = "{:<14} {:<20} {:>12} {:>9} {:>12} {:>9} {:>11} {:>7}"
+
+
+@contextlib.contextmanager
+def _lossy_uplink() -> Iterator[None]:
+    """Puts bench/link.c between w1 and its router, because not every kernel has netem. Its routes end with it."""
+    program = DIRECTORY / "link"
+    subprocess.run(["cc", "-O2", "-o", program, SOURCES / "bench/link.c"], check=True)
+    queue_bytes = LOSSY_MBIT * 1_000_000 // 8 * LOSSY_ROUND_TRIP_MS // 1000
+    ends = ("/run/netns/kl-w1:192.168.2.10", "/run/netns/kl-nat1:192.168.2.1")
+    command = map(str, (program, *ends, LOSSY_MBIT, LOSSY_ROUND_TRIP_MS / 2, queue_bytes, LOSSY_PERCENT, 1))
+    with spawn(list(command), stdout=subprocess.PIPE) as cable:
+        expect(cable.stdout and cable.stdout.readline() == "ready\n", "bench/link.c did not start")
+        run("w1", "ip", "route", "add", "203.0.113.0/24", "dev", "cable", "src", "192.168.1.10")
+        run("nat1", "ip", "route", "add", "192.168.1.10/32", "dev", "cable")
+        yield
+
+
+@contextlib.contextmanager
+def _wireguard() -> Iterator[None]:
+    keys = {node: shell(node, "umask 077; wg genkey | tee wg.key | wg pubkey").strip() for node in NODES}
+    with contextlib.ExitStack() as cleanup:
+        for number, node in enumerate(NODES, 1):
+            kubelab("start", node, "wireguard", "wireguard-go", "--foreground", "wg0").output()
+            cleanup.callback(kubelab, "stop", node, "wireguard")
+            wait_for(f"{node} has wg0", partial(shell, node, "wg set wg0 private-key wg.key; echo done"))
+            shell(node, f"ip address add 10.99.0.{number}/24 dev wg0; ip link set wg0 up; ip route add 10.244.0.0/16 dev wg0")
+        run("c1", "wg", "set", "wg0", "listen-port", str(WIREGUARD_PORT))
+        for number, worker in enumerate(WORKERS, 2):
+            ports = ("element", "ip", "router", "open_udp_ports", f"{{ {WIREGUARD_PORT} }}")
+            run(f"nat{worker[1]}", "nft", "add", *ports)
+            cleanup.callback(run, f"nat{worker[1]}", "nft", "delete", *ports)
+            shell("c1", f"wg set wg0 peer {keys[worker]} allowed-ips 10.99.0.{number}/32,{podnet.pod_cidr(worker)}")
+            hub = f"endpoint 203.0.113.11:{WIREGUARD_PORT} persistent-keepalive 5 allowed-ips 10.99.0.0/24,10.244.0.0/16"
+            shell(worker, f"wg set wg0 peer {keys['c1']} {hub}")
+        yield
+
+
+def _cpu_seconds(daemon: str) -> float:
+    """Of the tunnel's processes on all nodes, in user space and in the kernel."""
+    ticks = 0
+    for node in NODES:
+        pid = tunnel.pid(node) if daemon == "gotunnel" else host_path(node, "/run/wireguard.pid").read_text().strip()
+        ticks += sum(map(int, host_path(node, f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def _transfer(daemon: str, source: Endpoint, target: Endpoint, congestion: str) -> list[str]:
+    """Mbit/s as the receiver counts them after the warm-up, and CPU seconds per GB for the whole transfer."""
+    server = ["nsenter", f"--net={target.namespace}", "iperf3", "--server", "--one-off", "--forceflush"]
+    client = ["nsenter", f"--net={source.namespace}", "iperf3", "--client", target.address, "--congestion", congestion]
+    with spawn([*server, "--json"], stdout=subprocess.PIPE) as receiver:
+        listening = ["nsenter", f"--net={target.namespace}", "ss", "-Hlt", "sport", "=", ":5201"]
+        wait_for("iperf3 listens", lambda: subprocess.check_output(listening))
+        cpu = _cpu_seconds(daemon)
+        sender = subprocess.run([*client, "--time", str(WARM_UP + SECONDS)], capture_output=True, timeout=90, check=False)
+        expect(sender.returncode == 0, f"iperf3 through {daemon}: {sender.stderr!r}")
+        cpu = _cpu_seconds(daemon) - cpu
+        intervals = [interval["sum"] for interval in json.loads(receiver.communicate(timeout=30)[0])["intervals"]]
+    steady = intervals[WARM_UP : WARM_UP + SECONDS]
+    mbit = sum(interval["bytes"] for interval in steady) * 8e-6 / sum(interval["seconds"] for interval in steady)
+    return [f"{mbit:.1f}", f"{cpu * 1e9 / sum(interval['bytes'] for interval in intervals):.1f}"]
+
+
+def _dns_latency(source: Endpoint) -> list[str]:
+    """The median and the slowest in ms. A query without an answer is repeated after 1 s, and that counts."""
+    times = []
+    for _ in range(QUERIES):
+        for lost in range(5):
+            with contextlib.suppress(CheckError):
+                times.append(lost + podnet.time_query(source, 1))
+                break
+    expect(len(times) == QUERIES, "a query got no answer in five attempts")
+    return [f"{statistics.median(times) * 1000:.2f}", f"{max(times) * 1000:.1f}"]
+
+
+def _measure(lab: Lab, daemon: str, algorithms: tuple[str, ...]) -> list[list[str]]:
+    """`algorithms` are the pods' congestion controls, which matter only where their own TCP crosses the link."""
+    pod_checks.wait_for_pod_network(lab)
+    c1, w1, w2 = map(podnet.pod, NODES)
+    rows = []
+    for link in ("clean", f"{LOSSY_ROUND_TRIP_MS} ms, {LOSSY_PERCENT} %"):
+        with contextlib.nullcontext() if link == "clean" else _lossy_uplink():
+            # A link must not begin with what it has learned about the other path.
+            if daemon == "gotunnel":
+                tunnel.reset_links("w1")
+            pod_checks.wait_for_pod_network(lab)
+            dns = _dns_latency(w1)
+            for algorithm in algorithms:
+                name = f"{daemon}, {algorithm}" if len(algorithms) > 1 else daemon
+                rows.append([link, name, *_transfer(daemon, w1, c1, algorithm), *_transfer(daemon, w1, w2, algorithm), *dns])
+    return rows
+
+
+def wireguard(lab: Lab) -> list[str]:
+    for program in ("cc", "iperf3", "wg", "wireguard-go"):
+        expect(shutil.which(program), f"{program} is not installed; run: make setup")
+    rows = _measure(lab, "gotunnel", ("cubic",))
+    pod_checks.disable_pod_network(lab)
+    with _wireguard():
+        rows += _measure(lab, "wireguard-go", ("cubic", "bbr"))
+    pod_checks.enable_pod_network(lab)
+    rows.sort(key=lambda row: row[0] != "clean")
+    header = ["w1's link", "tunnel", "to c1 Mbit/s", "CPU s/GB", "to w2 Mbit/s", "CPU s/GB", "DNS p50 ms", "max ms"]
+    return [COLUMNS.format(*row) for row in (header, *rows)]
