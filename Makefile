@@ -29,7 +29,7 @@ test:  ## runs the fast tier: one debug build and the suites on it (docs/testing
 	@scripts/test
 
 test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the full lab, test-compat
-	@scripts/setup test packages
+	@scripts/setup test packages dashboard
 	@scripts/test all
 
 test-compat:  ## runs this version beside the released one, and upgrades from it under traffic

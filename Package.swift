@@ -135,7 +135,9 @@ let package = Package(
         library("Identity", ["Support", "Crypto", "SwiftASN1", "X509"]),
         library("Intercept", ["Identity", "Settings", "TunnelWire", "Logging", "NIOCore"]),
         library("Kubernetes", ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
-        library("KubernetesSetup", ["AdminClient", "AdminModel", "Identity", "Provisioning", "Settings", "Support", "Yams"]),
+        library(
+            "KubernetesSetup",
+            ["AdminClient", "AdminModel", "Identity", "Intercept", "Provisioning", "Settings", "Support", "Yams"]),
         library("Observability", ["AdminModel", "Support", "CoreMetrics", "Logging"]),
         library("Provisioning", ["AdminClient", "AdminModel", "Identity", "Settings", "Support"]),
         library("Settings", ["Support", "Yams"]),
