@@ -15,6 +15,7 @@ struct ServerProbe: Sendable {
     var timeout: Duration
     /// Of the target that is being examined.
     var front: LinkFront?
+    var serverName: String?
     var proxy: ProxyURL?
 
     /// More than one packet of a network with jumbo frames.
@@ -24,6 +25,8 @@ struct ServerProbe: Sendable {
         await targets.concurrentMap(width: 8) { target in
             var probe = self
             probe.front = target.address.front
+            // The addresses of a name are probed one by one, and an SNI router needs the name.
+            probe.serverName = self.link?.serverName ?? "\(target.address.host)"
             let directProbe = probe
             probe.proxy = policy.proxy(for: "\(target.address.host)")
             let facts = await probe.facts(of: target)
@@ -58,6 +61,7 @@ struct ServerProbe: Sendable {
     private func probe(_ address: HostPort, over link: RequestLink, packetSize: Int?) async -> ProbeOutcome {
         var link = link
         (link.connectTimeout, link.front, link.proxy) = (self.timeout, self.front, self.policy)
+        link.serverName = self.serverName
         // The segment size excludes the IP and TCP headers. The server learns it from the SYN, so it limits both directions.
         let headers = if case .address(let ip) = address.host, ip.isIPv6 { 60 } else { 40 }
         link.maxSegment = packetSize.map { $0 - headers }
@@ -81,7 +85,7 @@ struct ServerProbe: Sendable {
         loop.submit {
             var server: Hello?
             var dialer = try self.anonymousDialer(on: loop)
-            dialer.front = self.front
+            (dialer.front, dialer.serverName) = (self.front, self.serverName)
             dialer.dial(host: "\(address.host)", port: address.port) { hello in
                 server = hello
                 return Close(.superseded, "only a probe")
