@@ -45,7 +45,9 @@ extension Deployment {
         for client in topology.clients { try self.start(client.id) }
         for client in topology.clients {
             try await self.waitUntilReady(client.id)
-            let count = min(client.links ?? 2, client.servers.count, topology.initialServers.count)
+            // A balancer is the proxy of several servers.
+            let reachable = max(client.servers.count, self.proxies.values.count { client.servers.contains($0.address) })
+            let count = min(client.links ?? 2, reachable, topology.initialServers.count)
             try await self.waitForLinks(of: client.id, count: count)
         }
     }
