@@ -74,7 +74,7 @@ private final class Served: SessionDelegate, @unchecked Sendable {
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         session.dial(DialTarget(host: "127.0.0.1", port: self.target.port), timeout: .seconds(5), for: id) { result in
-            if case .success(let socket) = result { self.answer(session, id, socket) }
+            if case .success(let socket as StreamSocket) = result { self.answer(session, id, socket) }
         }
     }
     func session(_ session: SessionDriver, received message: ControlMessage) {}
