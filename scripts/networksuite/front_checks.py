@@ -6,7 +6,8 @@ import shlex
 import socket
 import ssl
 import subprocess
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from functools import reduce
 
 from tunnelkit.admin import AdminSocket
 from tunnelkit.mixed import TIMEOUT
@@ -87,33 +88,48 @@ def proxy_protocol_needs_a_listed_front(site: Site) -> None:
     expect_source(site, WORKER)
 
 
-def handshake_limit_follows_the_source(site: Site) -> None:
-    """One source behind the front fills its share with stalled handshakes. It waits, and another source does not."""
-    site.start_servers(example("proxy protocol server"))
-    site.start_haproxy(example("proxy protocol"), 17443)
+def client_hello(meant_for: str) -> bytes:
+    """With the hint of docs/protocol.md, in which a server is the FNV-1a hash of its name."""
+    digest = reduce(lambda value, byte: (value ^ byte) * 0x100000001B3 % 2**64, meant_for.encode(), 0xCBF29CE484222325)
     outgoing, context = ssl.MemoryBIO(), ssl.create_default_context()
-    try:
+    context.set_alpn_protocols(["gotunnel/1", f"gotunnel-hint/0/{digest:x}"])
+    with suppress(ssl.SSLWantReadError):
         context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname=FRONT_NAME).do_handshake()
-    except ssl.SSLWantReadError:
-        client_hello = outgoing.read()
+    return outgoing.read()
+
+
+def expect_limit_by_source(site: Site, server: str, first: tuple[str, int], then: tuple[str, int]) -> None:
+    """One source fills its share of `server` with stalled handshakes at `first`. At `then` it waits, and another does not."""
     with ExitStack() as stack:
-        def hello(source: str) -> socket.socket:
-            connection = stack.enter_context(socket.create_connection((FRONT, 17443), TIMEOUT, (source, 0)))
-            connection.sendall(client_hello)
+        def hello(source: str, address: tuple[str, int]) -> socket.socket:
+            connection = stack.enter_context(socket.create_connection(address, TIMEOUT, (source, 0)))
+            connection.sendall(client_hello(server))
             return connection
 
-        for connection in [hello(WEBSITE) for _ in range(64)]:
+        for connection in [hello(WEBSITE, first) for _ in range(64)]:
             expect(connection.recv(1), "no ServerHello within the source's share")
-        waiting = hello(WEBSITE)
-        expect(hello(WORKER).recv(1), "no ServerHello for another source")
+        waiting = hello(WEBSITE, then)
+        expect(hello(WORKER, then).recv(1), "no ServerHello for another source")
         waiting.setblocking(False)
         try:
             waiting.recv(1)
-            expect("not authenticated within" in site.log("c1"), "a source had more than its share of handshakes")
+            expect("not authenticated within" in site.log(server), "a source had more than its share of handshakes")
         except BlockingIOError:
             connection.close()
             waiting.settimeout(TIMEOUT)
             expect(waiting.recv(1), "the waiting connection did not get the free slot")
+
+
+def handshake_limit_follows_the_source(site: Site) -> None:
+    site.start_servers(example("proxy protocol server"))
+    site.start_haproxy(example("proxy protocol"), 17443)
+    expect_limit_by_source(site, "c1", (FRONT, 17443), (FRONT, 17443))
+
+
+def handshake_limit_follows_a_forwarded_link(site: Site) -> None:
+    site.start_servers(count=2)
+    site.wait("the servers have a leader", lambda: all(site.get(name, "/v1/status")["leader"] for name in ("c1", "c2")))
+    expect_limit_by_source(site, "c2", (SERVERS["c2"], 17000), (SERVERS["c1"], 17000))
 
 
 def websocket(site: Site) -> None:
@@ -217,4 +233,5 @@ def front_that_ends_tls(site: Site) -> None:
 
 
 CHECKS = [balancer, sni_router, proxy_protocol, proxy_protocol_needs_a_listed_front, handshake_limit_follows_the_source,
-          websocket, websocket_balancer, websocket_errors, websocket_enrolment, front_that_ends_tls]
+          handshake_limit_follows_a_forwarded_link, websocket, websocket_balancer, websocket_errors, websocket_enrolment,
+          front_that_ends_tls]
