@@ -36,6 +36,17 @@ protocol TableCommand: AsyncParsableCommand {
 }
 
 extension TableCommand {
+    /// The generated usage line would not fit a terminal.
+    static func listing(_ abstract: String) -> CommandConfiguration {
+        let command = "gotunnelctl \(resource)"
+        return CommandConfiguration(
+            abstract: abstract,
+            usage: """
+                \(command) [--socket <path>] [--json] [--filter <text>]
+                \(String(repeating: " ", count: command.count)) [--offset <number>] [--limit <number>]
+                """)
+    }
+
     func run() async throws {
         let (body, total) = try await connection.client.list(Self.resource, selection.query)
         if output.json { return Console.write(body) }
@@ -48,7 +59,7 @@ extension TableCommand {
 }
 
 struct Peers: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the other servers of the cluster.")
+    static let configuration = listing("List the other servers of the cluster.")
     static let resource = "peers"
 
     @OptionGroup var connection: Connection
@@ -59,7 +70,7 @@ struct Peers: TableCommand {
 }
 
 struct Clients: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the clients that have a session on any server.")
+    static let configuration = listing("List the clients that have a session on any server.")
     static let resource = "clients"
 
     @OptionGroup var connection: Connection
@@ -70,7 +81,7 @@ struct Clients: TableCommand {
 }
 
 struct Exposures: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the clients' exposures and their mapped ports.")
+    static let configuration = listing("List the clients' exposures and their mapped ports.")
     static let resource = "exposures"
 
     @OptionGroup var connection: Connection
@@ -81,7 +92,7 @@ struct Exposures: TableCommand {
 }
 
 struct Streams: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the open streams of this server or client.")
+    static let configuration = listing("List the open streams of this server or client.")
     static let resource = "streams"
 
     @OptionGroup var connection: Connection
@@ -92,7 +103,7 @@ struct Streams: TableCommand {
 }
 
 struct Routes: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List egress routes; on a client, intercepted addresses.")
+    static let configuration = listing("List egress routes; on a client, intercepted addresses.")
     static let resource = "routes"
 
     @OptionGroup var connection: Connection
@@ -103,7 +114,7 @@ struct Routes: TableCommand {
 }
 
 struct Events: TableCommand {
-    static let configuration = CommandConfiguration(abstract: "List recent log entries, newest first.")
+    static let configuration = listing("List recent log entries, newest first.")
     static let resource = "events"
 
     @OptionGroup var connection: Connection

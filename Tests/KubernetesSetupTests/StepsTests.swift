@@ -66,7 +66,8 @@ import Testing
             try await self.run(files)
             #expect(try self.machine.text(at: dropIn) == PodNetworkSteps.dropIn && removal().before.isEmpty)
             try await self.run(removal().after)
-            #expect(try self.machine.text(at: dropIn) == nil && directoryEntries(self.machine.path("/etc/modules-load.d")).isEmpty)
+            #expect(
+                try self.machine.text(at: dropIn) == nil && directoryEntries(self.machine.path("/etc/modules-load.d")).isEmpty)
         }
         try await self.put("own drop-in", at: dropIn)
         try await self.run(files + steps.leave().after)

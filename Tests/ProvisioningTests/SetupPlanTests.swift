@@ -74,7 +74,9 @@ import Testing
         #expect(try fresh.hasPodNetwork == nil && worker.settings.client?.kubernetes?.hasPodNetwork == true)
         worker.configuration?.replace("pod_network: true", with: "pod_network: false")
         #expect(worker.hasPodNetwork == false)
-        expectRefusal(.configuration, "client.kubernetes.pod_network") { try SetupPlan.worker(worker, record: record, token: "token") }
+        expectRefusal(.configuration, "client.kubernetes.pod_network") {
+            try SetupPlan.worker(worker, record: record, token: "token")
+        }
     }
 
     @Test func aHandWrittenConfigurationIsRefusedButAnInterruptedRunContinues() throws {

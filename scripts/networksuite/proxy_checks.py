@@ -122,7 +122,8 @@ def join_through_proxy(site: Site) -> None:
 
     start_proxy(site, HTTP)
     server = set_up("c1", "server", "init", "--advertise", HIDDEN, "--peer-address", SERVER, "--listen", SERVERS["c1"])
-    for name, options, environment in (("w1", ["--proxy", HTTP], {}), ("w2", [], {"HTTPS_PROXY": HTTP})):
+    ways: list[tuple[str, list[str], dict[str, str]]] = [("w1", ["--proxy", HTTP], {}), ("w2", [], {"HTTPS_PROXY": HTTP})]
+    for name, options, environment in ways:
         invitation = re.findall(r"gtj1_\S+", ctl(site, "invite", name, "--socket", server.path))[0]
         # The daemon, a repeated join and leave have only what the first join wrote.
         set_up(name, "client", "join", invitation, *options, **environment)

@@ -30,7 +30,9 @@ struct WorkerProbe {
         guard status.ready else { return .unknown("the client has no link") }
         do {
             let routes = try await AdminClient(socket: self.daemon.socket, timeout: self.timeout).routes()
-            let targets = routes.filter { $0.kind == .intercept }.compactMap { route in HostPort(route.destination).map { (route, $0) } }
+            let targets = routes.filter { $0.kind == .intercept }.compactMap { route in
+                HostPort(route.destination).map { (route, $0) }
+            }
             return .routes(await targets.concurrentMap { route, target in (route, await probe.handshake(with: target)) })
         } catch {
             return .unknown("\(error)")

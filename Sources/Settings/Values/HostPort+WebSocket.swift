@@ -49,7 +49,9 @@ extension Rule where Value == HostPort {
         let plain = Rule.address("203.0.113.11:17000", listKey: listKey)
         return Rule(plain.expected, example: plain.example) { text, quoted in
             guard HostPort.isWebSocketURL(text) else {
-                guard text.hasPrefix("ws://") || text.hasPrefix("https://"), let url = HostPort.server("wss" + text.drop(while: { $0 != ":" })) else {
+                guard text.hasPrefix("ws://") || text.hasPrefix("https://"),
+                    let url = HostPort.server("wss" + text.drop(while: { $0 != ":" }))
+                else {
                     return plain.parse(text, quoted)
                 }
                 let hint = "write \"\(url)\" for a WebSocket front, or HOST:PORT for the server itself"

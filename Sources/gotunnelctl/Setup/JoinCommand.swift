@@ -50,7 +50,8 @@ struct Join: AsyncParsableCommand {
         let request = try JoinRequest(
             existing, name: name, invited: invitation.terms.names,
             origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText())
-        try await Joining(invitation: invitation, request: request, setup: setup(of: existing)).run(isDryRun: options.report.dryRun)
+        try await Joining(invitation: invitation, request: request, setup: setup(of: existing)).run(
+            isDryRun: options.report.dryRun)
     }
 
     /// Returns false if this machine has not joined yet.
