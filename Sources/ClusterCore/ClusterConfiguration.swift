@@ -64,8 +64,6 @@ package struct ClusterConfiguration: Sendable {
 
     /// FNV-1a over the texts, with the top bit set to keep clear of the reserved small values.
     private static func digest(_ texts: [String]) -> UInt64 {
-        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-        for byte in texts.joined(separator: "\n").utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
-        return hash | 1 << 63
+        FNV1a.hash(texts.joined(separator: "\n").utf8) | 1 << 63
     }
 }

@@ -6,10 +6,7 @@ package struct LinkHint: Equatable, Sendable {
     package struct Server: Hashable, Sendable {
         fileprivate let value: UInt64
 
-        /// FNV-1a of the name.
-        package init(name: ServerName) {
-            self.value = name.utf8.reduce(14_695_981_039_346_656_037) { ($0 ^ UInt64($1)) &* 1_099_511_628_211 }
-        }
+        package init(name: ServerName) { self.value = FNV1a.hash(name.utf8) }
 
         fileprivate init(value: UInt64) { self.value = value }
     }

@@ -28,8 +28,7 @@ package struct ProxyHandshake: Sendable {
     package static let longestResponse = 32_768
     private static let credentialsHint = "check the user name and password"
 
-    /// What to send first.
-    package let greeting: ByteBuffer
+    package let firstMessage: ByteBuffer
     private var state: State
     private var input = ByteBuffer()
     /// The status of the HTTP response whose header fields are being skipped.
@@ -39,7 +38,7 @@ package struct ProxyHandshake: Sendable {
     package init(httpTo host: String, port: UInt16, basicCredentials: String?) {
         let authority = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
         let authorization = basicCredentials.map { "Proxy-Authorization: Basic \($0)\r\n" } ?? ""
-        self.greeting = ByteBuffer(
+        self.firstMessage = ByteBuffer(
             string: "CONNECT \(authority) HTTP/1.1\r\nHost: \(authority)\r\nUser-Agent: gotunnel\r\n\(authorization)\r\n")
         self.state = .httpResponse
     }
@@ -56,7 +55,7 @@ package struct ProxyHandshake: Sendable {
         var request = ByteBuffer(bytes: [5, 1, 0] + address)
         request.writeInteger(port)
         let login = credentials.map { ByteBuffer(bytes: [1] + counted($0.user) + counted($0.password)) }
-        self.greeting = ByteBuffer(bytes: login == nil ? [5, 1, 0] : [5, 2, 0, 2])
+        self.firstMessage = ByteBuffer(bytes: login == nil ? [5, 1, 0] : [5, 2, 0, 2])
         self.state = .socksMethod(login: login, request: request)
     }
 

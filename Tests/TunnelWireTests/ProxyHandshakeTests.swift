@@ -15,7 +15,7 @@ import TunnelWire
             "CONNECT [2001:db8::1]:443 HTTP/1.1", "Host: [2001:db8::1]:443", "User-Agent: gotunnel",
             "Proxy-Authorization: Basic YTpi", "", "",
         ]
-        #expect(String(buffer: Self.http.greeting) == lines.joined(separator: "\r\n"))
+        #expect(String(buffer: Self.http.firstMessage) == lines.joined(separator: "\r\n"))
     }
 
     @Test(arguments: [
@@ -50,7 +50,7 @@ import TunnelWire
     ])
     func socksLogsInAndLeavesANameUnresolved(host: String, address: String) throws {
         var handshake = ProxyHandshake(socksTo: host, port: 443, credentials: ("a", "bc"))
-        #expect(handshake.greeting.bytes == hex("05 02 00 02"))
+        #expect(handshake.firstMessage.bytes == hex("05 02 00 02"))
         #expect(try Self.answer(&handshake, [5, 2]) == .send(ByteBuffer(bytes: hex("01 01 61 02 6263"))))
         #expect(try Self.answer(&handshake, [1, 0]) == .send(ByteBuffer(bytes: hex("05 01 00 \(address) 01bb"))))
         #expect(try Self.answer(&handshake, hex("05 00 00 \(address) 00")) == .wait)

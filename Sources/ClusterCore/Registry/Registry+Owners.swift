@@ -99,11 +99,11 @@ extension Registry {
         var sum = UInt64(0)
         for owner in self.visibleOwners {
             guard let entries = self.entries(of: owner) else { continue }
-            let start = Self.hash(owner.utf8, from: 0xCBF2_9CE4_8422_2325)
+            let start = FNV1a.hash(owner.utf8)
             // A sum, so that the order does not matter.
             for (key, entry) in entries.entries where entry.record != nil {
                 let bytes = RegistryEntry(key: key, version: entry.version, record: entry.record).encoded()
-                sum &+= Self.hash(bytes, from: start)
+                sum &+= FNV1a.hash(bytes, from: start)
             }
         }
         return sum
@@ -113,12 +113,5 @@ extension Registry {
 
     private var visibleOwners: [ServerName] {
         ([self.own] + self.others.keys.filter { self.hidden[$0] == nil }).sorted()
-    }
-
-    /// FNV-1a (RFC 9923), 64 bits.
-    private static func hash(_ bytes: some Sequence<UInt8>, from start: UInt64) -> UInt64 {
-        var hash = start
-        for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
-        return hash
     }
 }

@@ -56,7 +56,7 @@ private final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler
         self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: self.timeout) {
             self.errorCaught(context: context, error: ProxyHandshake.Failure("no answer within \(self.timeout.text)"))
         }
-        context.writeAndFlush(self.wrapOutboundOut(self.handshake.greeting), promise: nil)
+        context.writeAndFlush(self.wrapOutboundOut(self.handshake.firstMessage), promise: nil)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
