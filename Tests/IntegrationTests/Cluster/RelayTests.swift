@@ -148,15 +148,21 @@ extension Integration.Cluster {
             await target.stop()
         }
 
-        /// The client's server has no backend, but other servers do.
+        /// The client's server has no backend. Other servers do, but the client cannot reach them.
         @Test func aServiceIsReachedThroughAPeer() async throws {
-            try await ServerGroup.with(Self.setup) { group in
+            var setup = Self.setup
+            // A client whose server lacks a backend links to another server if it can, and then nothing is relayed.
+            setup.server = "advertise: [\"127.0.0.1:\(try Ports.free())\"]"
+            try await ServerGroup.with(setup) { group in
                 try await group.agreement()
                 #expect(try await group.whoAnswers() === group.servers[1])
                 let old = try await CountedStream.open(port: group.forward)
                 await group.servers[1].backend.stop()
                 try await eventually("a backend beside another server", within: .seconds(20)) {
                     try await group.whoAnswers() !== group.servers[1]
+                }
+                try await eventually("the client to try another server", within: .seconds(20)) {
+                    try group.client.log.contains("cannot reach server")
                 }
                 let stream = try await CountedStream.open(port: group.forward)
                 await group.servers[0].backend.stop()
