@@ -6,6 +6,16 @@ let strict: [SwiftSetting] = [
     .swiftLanguageMode(.v6), .treatAllWarnings(as: .error), .define("FAULTS", .when(configuration: .debug)),
 ]
 
+/// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
+let sizeOptimised: Set = [
+    "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity",
+    "KubernetesSetup", "Provisioning", "Settings", "Systemd", "gotunnelctl",
+]
+
+func settings(of name: String) -> [SwiftSetting] {
+    strict + (sizeOptimised.contains(name) ? [.unsafeFlags(["-Osize"], .when(configuration: .release))] : [])
+}
+
 /// The modules that come from each package, so that a target can list what it imports by name.
 let externalModules = [
     "async-http-client": ["AsyncHTTPClient"],
@@ -37,12 +47,12 @@ func dependencies(_ modules: [String]) -> [Target.Dependency] {
 func library(_ name: String, in folder: String = "Sources", _ modules: [String], embedding files: [String] = []) -> Target {
     .target(
         name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)",
-        resources: files.isEmpty ? nil : files.map { .embedInCode("Resources/\($0)") }, swiftSettings: strict)
+        resources: files.isEmpty ? nil : files.map { .embedInCode("Resources/\($0)") }, swiftSettings: settings(of: name))
 }
 
 func program(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
     .executableTarget(
-        name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: strict,
+        name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: settings(of: name),
         // scripts/build asks for packed relocations, which the default linker, gold, does not support.
         linkerSettings: [.unsafeFlags(["-use-ld=lld"], .when(configuration: .release))])
 }
