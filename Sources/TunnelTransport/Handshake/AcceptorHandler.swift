@@ -246,5 +246,5 @@ extension ChannelHandlerContext {
 
 extension RandomNumberGenerator {
     /// 32 fresh random bytes.
-    mutating func nonce() -> [UInt8] { (0..<32).map { _ in UInt8.random(in: 0...255, using: &self) } }
+    mutating func nonce() -> [UInt8] { self.bytes(32) }
 }
