@@ -53,6 +53,7 @@ final class ServerConnection {
     }
 
     let endpoint: Endpoint
+    let sortKey: (String, String)
     weak var owner: (any ServerConnectionOwner)?
     /// Identifies the session to the stream opener.
     var path: PathID?
@@ -111,6 +112,7 @@ final class ServerConnection {
         environment: TransportEnvironment, logger: Logger, dialer: @escaping () -> LinkDialer
     ) {
         self.endpoint = endpoint
+        self.sortKey = (endpoint.description, endpoint.server ?? "")
         self.currentEndpoint = endpoint
         self.configuration = configuration
         self.environment = environment

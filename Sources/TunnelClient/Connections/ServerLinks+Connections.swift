@@ -63,7 +63,7 @@ extension ServerLinks: ServerConnectionOwner {
         connection.path = path
         connection.announced = services
         self.opener.offers(path, services)
-        let isDraining = session.snapshot().isPeerDraining
+        let isDraining = session.isPeerDraining
         if isDraining { self.opener.drains(path, true) }
         self.opener.lost(path)
         self.plan.linkLost(connection.endpoint, now: self.now, using: &self.rng)

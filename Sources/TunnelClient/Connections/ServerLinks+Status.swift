@@ -39,29 +39,32 @@ extension ServerLinks {
     /// Records each link's state, for metrics and for the time at which it was entered.
     func noteStates() {
         var counts: [LinkStatus.State: Int] = [:]
-        for connection in self.connections { counts[self.state(of: connection).state, default: 0] += 1 }
+        for connection in self.connections {
+            let state = self.presentState(of: connection)
+            _ = connection.entered(state)
+            counts[state, default: 0] += 1
+        }
         self.counts.set(counts)
     }
 
-    private func state(of connection: ServerConnection) -> LinkState {
-        var state = self.presentState(of: connection)
-        state.since = connection.entered(state.state)
-        return state
+    private func presentState(of connection: ServerConnection) -> LinkStatus.State {
+        guard connection.isUp, let path = connection.path, let session = connection.session else { return .down }
+        if !session.isResponsive || self.opener.isSuspect(path) { return .suspect }
+        return self.opener.isActive(path) && !session.isPeerDraining ? .active : .standby
     }
 
-    private func presentState(of connection: ServerConnection) -> LinkState {
+    private func state(of connection: ServerConnection) -> LinkState {
+        let present = self.presentState(of: connection)
         var state = LinkState(
-            server: connection.peer?.name, address: connection.currentEndpoint.description, state: .down, since: .now(),
-            reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
-        guard connection.isUp, let path = connection.path, let session = connection.session?.snapshot() else { return state }
+            server: connection.peer?.name, address: connection.currentEndpoint.description, state: present,
+            since: connection.entered(present), reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
+        guard present != .down, let session = connection.session?.snapshot() else { return state }
         state.roundTrip = session.roundTrip
-        state.reason =
-            session.isPeerDraining ? "the server is draining" : connection.backupReason ?? connection.forwarding?.description
-        if session.isSuspect || self.opener.isSuspect(path) {
-            state.state = .suspect
+        if present == .suspect {
             state.reason = session.isSuspect ? "two heartbeats went unanswered" : "stream opens went unanswered"
         } else {
-            state.state = self.opener.isActive(path) && !session.isPeerDraining ? .active : .standby
+            state.reason =
+                session.isPeerDraining ? "the server is draining" : connection.backupReason ?? connection.forwarding?.description
         }
         return state
     }
@@ -70,7 +73,7 @@ extension ServerLinks {
     func problem(with service: String) -> String? {
         let up = self.connections.filter(\.isUp)
         guard !up.isEmpty else { return "no link to a server" }
-        let open = up.filter { $0.session?.snapshot().isPeerDraining == false }
+        let open = up.filter { $0.session?.isPeerDraining == false }
         guard !open.isEmpty else { return up.count == 1 ? "the server is draining" : "the servers are draining" }
         let health = open.compactMap { $0.services?[service] }
         if health.contains(true) { return nil }

@@ -38,7 +38,11 @@ final class ServerLinks {
     var plan: LinkPlan
     var directory: ServerDirectory
     private(set) var settings: ClientSettings
-    private(set) var table: [Endpoint: ServerConnection] = [:]
+    private(set) var table: [Endpoint: ServerConnection] = [:] {
+        didSet { self.connections = self.table.values.sorted { $0.sortKey < $1.sortKey } }
+    }
+    /// Established and pending connections, sorted by endpoint.
+    private(set) var connections: [ServerConnection] = []
     /// Why an endpoint's last dial failed, and since when it has been failing.
     var failures: [Endpoint: (reason: String, since: Timestamp)] = [:]
     /// The target of a move, while it is being searched for.
@@ -83,13 +87,6 @@ final class ServerLinks {
         self.logger = logger
         self.directory = ServerDirectory(configured: settings.servers)
         self.plan = LinkPlan(links: settings.links)
-    }
-
-    /// Established and pending connections, sorted by endpoint.
-    var connections: [ServerConnection] {
-        self.table.values.sorted {
-            ($0.endpoint.description, $0.endpoint.server ?? "") < ($1.endpoint.description, $1.endpoint.server ?? "")
-        }
     }
 
     var now: Instant { self.environment.now }

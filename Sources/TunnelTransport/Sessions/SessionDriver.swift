@@ -50,7 +50,7 @@ package final class SessionDriver {
     /// Sockets that received FIN in this loop iteration and have not passed it on yet.
     var finishing: Deque<StreamSocket> = []
     var chargedBytes = 0
-    var countedStreams = 0
+    package internal(set) var countedStreams = 0
     var countedFlows = 0
     var countedReplay = 0
     /// Payload of the datagrams queued since the last pump.
@@ -118,6 +118,7 @@ package final class SessionDriver {
     /// Bytes of sequenced frames received, for a resume.
     package var received: UInt64 { self.session.received }
     package var isAttached: Bool { self.session.isAttached }
+    package var isPeerDraining: Bool { self.session.isPeerDraining }
     /// Whether there is a link and heartbeats on it are answered.
     package var isResponsive: Bool { self.session.isAttached && !self.session.isSuspect(now: self.environment.now) }
     /// Whether there is a link and it is not writable.
