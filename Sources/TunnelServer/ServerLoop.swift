@@ -82,18 +82,28 @@ final class ServerLoop {
         let ofClients = self.sessions.unordered.map { session in
             session.driver.streamCount { destination, _ in includingEgress || !destination.isAddress }
         }
-        let ofPeers = self.relay.drivers.map { driver in
-            driver.streamCount { destination, isOpenedHere in
-                switch destination {
-                case .service: !isOpenedHere
-                case .exposure: isOpenedHere
-                case .address: isOpenedHere && includingEgress
-                // A drain does not wait for it: its session resumes through another server.
-                case .link: false
+        return ofClients.reduce(0, +) + self.relayedStreamCount(includingEgress: includingEgress)
+    }
+
+    /// The same without visiting every client's session, at the price of lagging by one iteration of the event loop.
+    var recentStreamCount: Int {
+        let ofClients = self.environment.countedStreams - self.relay.drivers.map(\.countedStreams).reduce(0, +)
+        return ofClients + self.relayedStreamCount(includingEgress: true)
+    }
+
+    private func relayedStreamCount(includingEgress: Bool) -> Int {
+        self.relay.drivers.reduce(0) { count, driver in
+            count
+                + driver.streamCount { destination, isOpenedHere in
+                    switch destination {
+                    case .service: !isOpenedHere
+                    case .exposure: isOpenedHere
+                    case .address: isOpenedHere && includingEgress
+                    // A drain does not wait for it: its session resumes through another server.
+                    case .link: false
+                    }
                 }
-            }
         }
-        return (ofClients + ofPeers).reduce(0, +)
     }
 
     /// Whether ending the sessions now would cut a stream short.
@@ -191,7 +201,9 @@ final class ServerLoop {
 }
 
 extension PerLoop<ServerLoop> {
-    func streamCount(includingEgress: Bool = true) async -> Int {
+    func streamCount(includingEgress: Bool) async -> Int {
         await self.map { $0.streamCount(includingEgress: includingEgress) }.reduce(0, +)
     }
+
+    func recentStreamCount() async -> Int { await self.map { $0.recentStreamCount }.reduce(0, +) }
 }

@@ -41,7 +41,7 @@ struct ClientListing {
     private func keys(matching query: ListQuery, _ elsewhere: [String: [ServerName: ClientRecord]]) async -> [Key] {
         let server = self.directory.name
         let own = await self.loops.map { loop in
-            loop.sessions.all.filter { query.matches($0.filterFields + [server]) }.map(Key.init)
+            loop.sessions.unordered.filter { query.matches($0.filterFields + [server]) }.map(Key.init)
         }
         var keys = Set(own.joined())
         for (name, records) in elsewhere

@@ -35,7 +35,7 @@ struct ServerAdmin: AdminSource {
                 draining: self.shared.admission.isDraining,
                 peers: view.peers(besides: self.shared.name, self.shared.directory),
                 clients: sessions.linked + sessions.waiting, clusterClients: self.shared.directory.clientCount,
-                streams: await self.loops.streamCount(), services: self.services,
+                streams: await self.loops.recentStreamCount(), services: self.services,
                 process: ProcessStatus.current(
                     since: self.server.startedAt, budget: self.shared.budget,
                     handoff: self.shared.inherited?.handoff, tls: self.shared.settings.current.tlsProvider),
@@ -55,7 +55,7 @@ struct ServerAdmin: AdminSource {
     func streams() async throws -> [StreamRow] {
         let now = Timestamp.now()
         let rows = await self.loops.map { loop in
-            loop.sessions.all.flatMap { session in
+            loop.sessions.unordered.flatMap { session in
                 session.driver.streamSnapshots().map { StreamRow($0, client: session.name, openedHereBy: .server, now: now) }
             }
         }
@@ -221,7 +221,7 @@ struct ServerAdmin: AdminSource {
     /// Summed on each loop without building rows, because the web page asks every second.
     private func sessionTotals() async -> SessionTotals {
         let parts = await self.loops.map { loop in
-            loop.sessions.all.reduce(into: SessionTotals()) { totals, session in
+            loop.sessions.unordered.reduce(into: SessionTotals()) { totals, session in
                 let state = session.driver.snapshot()
                 if state.isAttached { totals.linked += 1 } else { totals.waiting += 1 }
                 totals.replayBytes += state.replayBytes

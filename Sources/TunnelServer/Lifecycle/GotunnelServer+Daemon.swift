@@ -28,7 +28,7 @@ extension GotunnelServer: DaemonService {
     /// `leader of 3, 42 clients, 310 streams`.
     package func statusLine() async -> String {
         let view = await self.shared.cluster.view()
-        let streams = await self.loops.streamCount()
+        let streams = await self.loops.recentStreamCount()
         let voters = view.leadership?.voters.voters.count ?? 0
         let role =
             switch view.role {

@@ -191,7 +191,7 @@ final class ClientSession: SessionDelegate {
     var holdsName: Bool { self.registration != nil }
 
     /// The client is stopping.
-    var isDraining: Bool { self.driver.snapshot().isPeerDraining }
+    var isDraining: Bool { self.driver.isPeerDraining }
 
     /// The route that leads through this session, if any.
     private var route: ClientRoute? { self.holdsName ? self.dependencies.routes[self.name] : nil }

@@ -90,6 +90,7 @@ extension SessionDriver {
             self.environment.metrics.datagrams.flows.increment(by: Double(flows - self.countedFlows))
         }
         if streams != self.countedStreams {
+            self.environment.countedStreams += streams - self.countedStreams
             self.environment.metrics.streams.increment(by: Double(streams - self.countedStreams))
         }
         if replay != self.countedReplay {

@@ -19,7 +19,8 @@ package final class TimerQueue {
     }
 
     private let eventLoop: any EventLoop
-    private var heap: [Timer] = []
+    /// Each deadline is repeated here, because reading it from thousands of timers would miss the cache at every comparison.
+    private var heap: [(due: Instant, timer: Timer)] = []
     private var wakeUp: (at: Instant, callback: NIOScheduledCallback)?
     private var isFiring = false
 
@@ -28,20 +29,16 @@ package final class TimerQueue {
     /// Sets or moves a timer. `action` is retained until it has run or the timer is cancelled.
     package func set(_ timer: Timer, at deadline: Instant, _ action: @escaping () -> Void) {
         (timer.due, timer.action) = (deadline, action)
-        if timer.index == nil {
-            timer.index = self.heap.count
-            self.heap.append(timer)
-        }
-        self.restoreOrder(of: timer)
+        let index = timer.index ?? self.heap.count
+        if index == self.heap.count { self.heap.append((deadline, timer)) }
+        self.place(timer, from: index)
         self.scheduleWakeUp()
     }
 
     package func cancel(_ timer: Timer) {
-        guard let index = timer.index else { return }
-        self.swap(index, self.heap.count - 1)
-        self.heap.removeLast()
-        timer.index = nil
-        if index < self.heap.count { self.restoreOrder(of: self.heap[index]) }
+        guard let index = timer.index.take() else { return }
+        let last = self.heap.removeLast().timer
+        if last !== timer { self.place(last, from: index) }
         timer.action = nil
     }
 
@@ -57,11 +54,14 @@ package final class TimerQueue {
         self.wakeUp = (try? self.eventLoop.assumeIsolated().scheduleCallback(at: deadline, handler: self)).map { (due, $0) }
     }
 
-    private func restoreOrder(of timer: Timer) {
-        while let index = timer.index, index > 0, timer.due < self.heap[(index - 1) / 2].due { self.swap(index, (index - 1) / 2) }
-        while let index = timer.index, let child = self.earlierChild(of: index), self.heap[child].due < timer.due {
-            self.swap(index, child)
-        }
+    /// Puts a timer where it belongs, starting at a slot whose present entry is obsolete.
+    private func place(_ timer: Timer, from start: Int) {
+        let due = timer.due
+        var index = start
+        while index > 0, due < self.heap[(index - 1) / 2].due { index = self.move((index - 1) / 2, to: index) }
+        while let child = self.earlierChild(of: index), self.heap[child].due < due { index = self.move(child, to: index) }
+        self.heap[index] = (due, timer)
+        timer.index = index
     }
 
     private func earlierChild(of index: Int) -> Int? {
@@ -70,10 +70,11 @@ package final class TimerQueue {
         return left + 1 < self.heap.count && self.heap[left + 1].due < self.heap[left].due ? left + 1 : left
     }
 
-    private func swap(_ first: Int, _ second: Int) {
-        self.heap.swapAt(first, second)
-        self.heap[first].index = first
-        self.heap[second].index = second
+    /// Returns the slot that has become free.
+    private func move(_ source: Int, to destination: Int) -> Int {
+        self.heap.swapAt(source, destination)
+        self.heap[destination].timer.index = destination
+        return source
     }
 }
 
@@ -87,7 +88,7 @@ extension TimerQueue: NIOScheduledCallbackHandler {
         if let wakeUp = self.wakeUp, wakeUp.at <= now { self.wakeUp = nil }
         self.isFiring = true
         var fired = 0
-        while fired < Self.batch, let timer = self.heap.first, timer.due <= now {
+        while fired < Self.batch, let timer = self.heap.first?.timer, timer.due <= now {
             let action = timer.action
             self.cancel(timer)
             action?()

@@ -10,6 +10,8 @@ package final class TransportEnvironment {
     package let budget: MemoryBudget
     package let metrics: TransportMetrics
     package let timers: TimerQueue
+    /// The sum of `SessionDriver.countedStreams`.
+    package internal(set) var countedStreams = 0
     /// See ``HedgedOpener``.
     let isHedging: Bool
     let sizing = ReadSizing()
