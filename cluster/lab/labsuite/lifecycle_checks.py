@@ -58,13 +58,17 @@ def controller_change(lab: Lab) -> None:
     # An apiserver that ends takes its address out of the endpoints of default/kubernetes.
     run("c3", "mv", manifest, parked)
     try:
-        wait_for("no worker intercepts 10.0.0.13", lambda: all("10.0.0.13" not in tunnel.rules(name) for name in WORKERS))
-        for worker in WORKERS:
-            _expect_apiserver_at(worker, "10.0.0.12")
+        wait_for("c3's apiserver is down", lambda: tunnel.metric("c3", 'gotunnel_service_healthy{service="apiserver"}') == 0)
         # Its server routes by the last state that it saw.
         answer = tunnel.control("c3", "open-test", "w1:10250").output()
         expect("client w1" in answer, f"c3 without its apiserver: {answer}")
+        # That state may still have the address, if the watch ended first, and workers intercept what any server reports.
+        run("c3", "systemctl", "stop", "gotunnel-server")
+        wait_for("no worker intercepts 10.0.0.13", lambda: all("10.0.0.13" not in tunnel.rules(name) for name in WORKERS))
+        for worker in WORKERS:
+            _expect_apiserver_at(worker, "10.0.0.12")
     finally:
+        run("c3", "systemctl", "start", "gotunnel-server")
         run("c3", "mv", parked, manifest)
     wait_for("both workers intercept 10.0.0.13 again", lambda: all("10.0.0.13" in tunnel.rules(name) for name in WORKERS))
     wait_until_settled(lab)
