@@ -47,6 +47,8 @@ package struct HedgedOpener: Sendable {
     private var budget = DialHedgeBudget()
     private var dialTimes: [Destination: Duration] = [:]
     private var lastID: UInt64 = 0
+    /// Openings up to this one began before the last move, so their failovers must not undo it.
+    private var lastIDBeforeMove: UInt64 = 0
     private var heldCount = 0
 
     /// How many connections may wait for a session at a time.
@@ -127,7 +129,7 @@ package struct HedgedOpener: Sendable {
         {
             self.dialTimes[opening.destination] = HedgeDelay.smoothed(self.dialTimes[opening.destination], now - at)
         }
-        if attempt.reason == .acceptHedge || attempt.reason == .failover {
+        if attempt.reason == .acceptHedge || attempt.reason == .failover, id.rawValue > self.lastIDBeforeMove {
             self.choice.failedOver(opening.destination, to: path)
         }
     }
@@ -359,7 +361,9 @@ extension HedgedOpener {
 
     /// Sends new streams to `path` from now on, if it serves them.
     package mutating func prefer(_ path: PathID) {
-        if self.choice[path] != nil { self.choice.prefer(path) }
+        guard self.choice[path] != nil else { return }
+        self.choice.prefer(path)
+        self.lastIDBeforeMove = self.lastID
     }
 
     /// Retries the openings that wait for a path.

@@ -109,6 +109,22 @@ import TunnelWire
         #expect(bench.opener.choice.isActive(PathID(2)) && !bench.opener.choice.isActive(PathID(1)))
     }
 
+    @Test mutating func aHedgeOfAnEarlierConnectionDoesNotUndoAMove() {
+        _ = bench.begin(1) + bench.begin(2) + bench.begin(3)
+        #expect(bench.open() + bench.pass(.milliseconds(50)) == ["open 1 by 1 (first)", "open 1 by 2 (acceptHedge)"])
+        bench.opener.prefer(PathID(3))
+        #expect(bench.opened(1, by: 2) == ["cancel 1 by 1", "win 1 by 2"])
+        #expect(bench.open() == ["open 2 by 3 (first)"])
+    }
+
+    @Test mutating func aFailoverAfterAMoveLeavesTheRequestedPath() {
+        _ = bench.begin(1) + bench.begin(2)
+        bench.opener.prefer(PathID(2))
+        #expect(bench.open() + bench.pass(.milliseconds(50)) == ["open 1 by 2 (first)", "open 1 by 1 (acceptHedge)"])
+        _ = bench.opened(1, by: 1)
+        #expect(bench.open() == ["open 2 by 1 (first)"])
+    }
+
     // MARK: Hedges
 
     @Test mutating func withoutAcceptedTheSameIsAskedForElsewhere() {
