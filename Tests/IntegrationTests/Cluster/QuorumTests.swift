@@ -75,8 +75,7 @@ extension Integration.Cluster {
                 let port = try await group.pickedPort()
                 try await group.whenMapped([group.mapped, port])
                 let survivor = group.others(than: agreement.leader)[0]
-                try await group.move(to: survivor)
-                let kept = try await CountedStream.open(2, port: group.forward)
+                let kept = try await group.streams(2, at: survivor)
                 try await agreement.leader.kill()
                 try await eventually("no leader at \(survivor.name)", within: .seconds(20)) {
                     let status = try await survivor.admin.status()

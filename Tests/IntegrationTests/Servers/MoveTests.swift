@@ -5,7 +5,7 @@ extension Integration {
     /// `gotunnelctl move`: an operator chooses where new streams go.
     @Suite struct MoveTests {
         @Test func toAServerThatIsLinkedAndToOneThatIsNot() async throws {
-            try await ServerGroup.with { group in
+            try await ServerGroup.with(GroupSetup(isHedging: false)) { group in
                 let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
                 let old = try await CountedStream.open(2, port: group.forward)
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
@@ -18,10 +18,11 @@ extension Integration {
                     }
                 }
                 arrivals.afterMark.expectAllServed(least: 30)
+                #expect(try await old.finish() == [.whole, .whole])
+                if try await group.hasHedged() { return }
                 #expect(arrivals.afterMark.numbers == [1, 2, 3])
                 // Existing streams are not moved.
-                if try await !group.hasHedged() { #expect(old.allSatisfy { $0.number == active.number }) }
-                #expect(try await old.finish() == [.whole, .whole])
+                #expect(old.allSatisfy { $0.number == active.number })
                 let log = try group.client.logLines
                 #expect(log.count { $0.contains("moved new streams to the requested server") } == 3)
             }
@@ -29,7 +30,7 @@ extension Integration {
 
         /// Server names are persisted: after a restart the third one is found at its own address.
         @Test func toAServerThatIsKnownByName() async throws {
-            try await ServerGroup.with(GroupSetup(advertises: true)) { group in
+            try await ServerGroup.with(GroupSetup(advertises: true, isHedging: false)) { group in
                 try await group.move(to: group.third())
                 let file = try await eventually("a file that names all three") {
                     let file = try JSON(group.folder.read("state-client/servers.json"))
@@ -51,7 +52,7 @@ extension Integration {
         }
 
         @Test func toAServerThatIsNotThere() async throws {
-            try await ServerGroup.with { group in
+            try await ServerGroup.with(GroupSetup(isHedging: false)) { group in
                 let (active, linked) = (try await group.active(), try await group.linked())
                 let stream = try await CountedStream.open(port: group.forward)
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in

@@ -61,7 +61,7 @@ extension Integration {
         @Test func aLinkThatGoesSilent() async throws {
             try await ServerGroup.with(GroupSetup(servers: 2, hasProxies: true)) { group in
                 let (active, standby) = (try await group.active(), try await group.standby())
-                let shaken = try await CountedStream.open(3, port: group.forward)
+                let shaken = try await group.streams(3, at: active)
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     try await newcomers.more(20)
                     newcomers.mark()

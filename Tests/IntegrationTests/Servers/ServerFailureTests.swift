@@ -108,10 +108,7 @@ extension Integration {
             let client = "heartbeat_interval: 150ms\nheartbeat_timeout: 600ms\nresume_window: [500ms, 5m]"
             try await ServerGroup.with(GroupSetup(client: client)) { group in
                 let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
-                let streams = try await CountedStream.open(3, port: group.forward)
-                // On a busy machine a stream may have been hedged, and opened at another server.
-                let lost = streams.filter { $0.number == active.number }
-                #expect(!lost.isEmpty)
+                let lost = try await group.streams(3, at: active)
                 try active.signal(SIGSTOP)
                 #expect(try await lost.finish().allSatisfy { $0 == .reset })
                 try await group.whenLinked(to: [standby, third].sorted { $0.number < $1.number })

@@ -60,10 +60,10 @@ extension Integration {
 
         /// Until the failure is detected, each refused stream is retried at the other server immediately.
         @Test func aRefusalMovesOnAtOnce() async throws {
-            let setup = GroupSetup(servers: 2, service: "health: {type: tcp, interval: 1h}")
+            let setup = GroupSetup(servers: 2, service: "health: {type: tcp, interval: 1h}", isHedging: false)
             try await ServerGroup.with(setup) { group in
                 let (active, standby) = (try await group.active(), try await group.standby())
-                let old = try await CountedStream.open(2, port: group.forward)
+                let old = try await group.streams(2, at: active)
                 await active.backend.stop()
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()

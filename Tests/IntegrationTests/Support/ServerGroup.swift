@@ -39,6 +39,9 @@ struct GroupSetup: Sendable {
     var listed: [Int]?
     /// How many links the client must have before the test begins.
     var links = 2
+    /// Whether the client hedges opens. On a busy machine a hedge changes the active server at any time. Only debug programs
+    /// can turn it off.
+    var isHedging = true
 }
 
 /// A `Deployment` of several servers and one client, with the id `client`, on loopback.
@@ -158,7 +161,9 @@ struct ServerGroup: Sendable {
         for server in servers { try await server.whenReady() }
     }
 
-    func startClient() throws { try self.deployment.start("client") }
+    func startClient() throws {
+        try self.deployment.start("client", environment: self.setup.isHedging ? [:] : ["GOTUNNEL_FAULT": "hedging-off"])
+    }
 
     /// Kills the client and starts it again with the same state directory.
     func restartClient() async throws {
@@ -229,13 +234,19 @@ struct ServerGroup: Sendable {
         }
     }
 
-    /// Makes a server the active one with `gotunnelctl move` and waits for the effect.
+    /// Makes a server the active one with `gotunnelctl move` and waits for the effect, or for a hedge that may undo it.
     func move(to server: GroupServer) async throws {
         guard let asked = try await self.linked().first else { throw TestError("expected a link") }
+        let hedges = try await self.hedgedOpens()
         let result = try await asked.admin.ctl("move", Self.clientName, server.name)
         guard result.end == .exit(0) else { throw TestError("expected gotunnelctl move to succeed, got \(result)") }
         try await eventually("\(server.name) to be active", within: .seconds(20)) {
-            try await self.link(to: server)["state"].text == "active"
+            let link = try await self.link(to: server)
+            if link["state"].text == "active" { return true }
+            guard link["state"].text == "standby", try await self.hedgedOpens() > hedges else {
+                throw TestError("its link is \(link)")
+            }
+            return true
         }
     }
 
@@ -247,8 +258,10 @@ struct ServerGroup: Sendable {
     }
 
     /// Whether an open was hedged because a server was busy, which makes the active server unpredictable.
-    func hasHedged() async throws -> Bool {
-        (try await self.clientAdmin.metric("gotunnel_hedged_opens_total{stage=\"accept\"}") ?? 0) > 0
+    func hasHedged() async throws -> Bool { try await self.hedgedOpens() > 0 }
+
+    private func hedgedOpens() async throws -> Double {
+        try await self.clientAdmin.metric("gotunnel_hedged_opens_total{stage=\"accept\"}") ?? 0
     }
 
     /// Opens streams to a server's backend, moving the client back to that server if necessary.
