@@ -161,6 +161,12 @@ extension Integration.HostileTests {
             try await site.kept.check()
             #expect(try site.pair.server.isRunning)
             await session.link.close()
+            // The server first reads what its socket still holds, which on a slow machine outlasts a handshake's timeout.
+            try await eventually("the server to reach the end of the flood", within: .seconds(60)) {
+                try site.pair.server.logLines.contains {
+                    $0.contains("client=intruder") && ($0.contains("lost its link") || $0.contains("session ended"))
+                }
+            }
             let newcomer = try await site.intrude()
             await newcomer.link.close()
         }
