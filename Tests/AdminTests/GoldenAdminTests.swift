@@ -3,27 +3,28 @@ import Testing
 @testable import AdminModel
 @testable import AdminServer
 
-/// The admin JSON of the release is read completely and written again with every key.
+/// The admin JSON of each release is read completely and written again with every key.
 @Suite struct GoldenAdminTests {
     private func expectRoundTrip<Value: Codable>(_ type: Value.Type, _ released: [UInt8]) throws {
         try Golden.expectKept(released, in: AdminJSON.encode(AdminJSON.decode(type, from: released)))
     }
 
-    @Test(arguments: ["server-status", "client-status"]) func status(name: String) throws {
-        try self.expectRoundTrip(DaemonStatus.self, Golden.bytes("admin/\(name).json"))
+    @Test(arguments: Golden.releases, ["server-status", "client-status"])
+    func status(release: String, name: String) throws {
+        try self.expectRoundTrip(DaemonStatus.self, Golden.bytes("\(release)/admin/\(name).json"))
     }
 
-    @Test func rows() throws {
-        try self.expectRoundTrip([PeerStatus].self, Golden.bytes("admin/peers.json"))
-        try self.expectRoundTrip([ClientRow].self, Golden.bytes("admin/clients.json"))
-        try self.expectRoundTrip([ExposureRow].self, Golden.bytes("admin/exposures.json"))
-        try self.expectRoundTrip([StreamRow].self, Golden.bytes("admin/streams.json"))
+    @Test(arguments: Golden.releases) func rows(release: String) throws {
+        try self.expectRoundTrip([PeerStatus].self, Golden.bytes("\(release)/admin/peers.json"))
+        try self.expectRoundTrip([ClientRow].self, Golden.bytes("\(release)/admin/clients.json"))
+        try self.expectRoundTrip([ExposureRow].self, Golden.bytes("\(release)/admin/exposures.json"))
+        try self.expectRoundTrip([StreamRow].self, Golden.bytes("\(release)/admin/streams.json"))
     }
 
     /// The recorded cluster was healthy, and a healthy one leaves this key out.
-    @Test func reasons() throws {
+    @Test(arguments: Golden.releases) func reasons(release: String) throws {
         func withReason(_ name: String) throws -> [UInt8] {
-            let text = String(decoding: try Golden.bytes("admin/\(name).json"), as: UTF8.self)
+            let text = String(decoding: try Golden.bytes("\(release)/admin/\(name).json"), as: UTF8.self)
             return Array(text.replacing("{", with: #"{"reason":"draining","#, maxReplacements: 1).utf8)
         }
         try self.expectRoundTrip(DaemonStatus.self, withReason("server-status"))
@@ -31,9 +32,9 @@ import Testing
         try self.expectRoundTrip([ExposureRow].self, withReason("exposures"))
     }
 
-    @Test func answers() throws {
-        try self.expectRoundTrip(ActionResult.self, Golden.bytes("admin/action.json"))
-        try self.expectRoundTrip(ErrorBody.self, Golden.bytes("admin/error.json"))
+    @Test(arguments: Golden.releases) func answers(release: String) throws {
+        try self.expectRoundTrip(ActionResult.self, Golden.bytes("\(release)/admin/action.json"))
+        try self.expectRoundTrip(ErrorBody.self, Golden.bytes("\(release)/admin/error.json"))
     }
 
     /// What a released `gotunnelctl` sends. These keys are optional, so a renamed one would be ignored silently.

@@ -9,15 +9,15 @@ import TunnelWire
 
 /// What a released client leaves behind is read completely and written again with every key.
 @Suite struct GoldenClientTests {
-    @Test func learnedServers() throws {
-        let released = try Golden.bytes("servers.json")
+    @Test(arguments: Golden.releases) func learnedServers(release: String) throws {
+        let released = try Golden.bytes("\(release)/servers.json")
         let learned = try LearnedServersDocument.decode(released).get()
         #expect(learned.first?.announcement.servers.count == 3)
         try Golden.expectKept(released, in: LearnedServersDocument.encode(learned, maximumSize: 1 << 20))
     }
 
-    @Test func handoff() throws {
-        var unread: ByteBuffer? = ByteBuffer(bytes: try Golden.bytes("client.handoff"))
+    @Test(arguments: Golden.releases) func handoff(release: String) throws {
+        var unread: ByteBuffer? = ByteBuffer(bytes: try Golden.bytes("\(release)/client.handoff"))
         var input = HandoffInput(known: ClientThaw.kinds.union([.header])) { unread.take() }
         var kinds: Set<HandoffKind> = []
         var connections = 0

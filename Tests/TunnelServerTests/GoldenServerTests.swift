@@ -11,15 +11,15 @@ import TunnelWire
 
 /// What a released server leaves behind is read completely and written again in a form that the release can read.
 @Suite struct GoldenServerTests {
-    @Test func clusterState() throws {
+    @Test(arguments: Golden.releases) func clusterState(release: String) throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: "golden-\(UUID())").path
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        let id = String(decoding: try Golden.bytes("installation-id"), as: UTF8.self)
+        let id = String(decoding: try Golden.bytes("\(release)/installation-id"), as: UTF8.self)
         let installation = try #require(WireID(id.trimmingCharacters(in: .whitespacesAndNewlines)))
         let file = ClusterFile(directory: directory, name: "controller-1", installation: installation)
-        let released = Data(try Golden.bytes("cluster.state"))
+        let released = Data(try Golden.bytes("\(release)/cluster.state"))
         try released.write(to: URL(filePath: file.path))
         try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: file.path)
 
@@ -30,8 +30,8 @@ import TunnelWire
         #expect(try Data(contentsOf: URL(filePath: file.path)) == released)
     }
 
-    @Test func handoff() throws {
-        var unread: ByteBuffer? = ByteBuffer(bytes: try Golden.bytes("server.handoff"))
+    @Test(arguments: Golden.releases) func handoff(release: String) throws {
+        var unread: ByteBuffer? = ByteBuffer(bytes: try Golden.bytes("\(release)/server.handoff"))
         var input = HandoffInput(known: ServerThaw.kinds.union([.header])) { unread.take() }
         var kinds: Set<HandoffKind> = []
         var connections = 0
