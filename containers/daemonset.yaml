@@ -11,7 +11,7 @@ data:
       server_addrs: ["203.0.113.11:17000"]
       token_file: /etc/gotunnel/secrets/token
       exposures:
-        - {name: ssh, target: "${NODE_IP}:22", remote_port: 0}
+        - {name: ssh, target: "[${NODE_IP}]:22", remote_port: 0}    # brackets, in case it is IPv6
       admin: {addr: "0.0.0.0:17081"}    # probes and metrics; read-only
       limits: {memory_budget: 128MiB}    # half of the container's memory limit
 ---
@@ -38,7 +38,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: client
-          image: localhost/gotunnel-client:0.2.0
+          image: localhost/gotunnel-client:0.3.0
           args: [--config, /etc/gotunnel/config/client.yaml]
           env:
             - name: NODE_NAME

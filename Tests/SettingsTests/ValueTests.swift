@@ -74,9 +74,13 @@ import Testing
         #expect(HostPort("[FD00:0:0::1]:17000")?.description == "[fd00::1]:17000")
     }
 
+    @Test func bracketsMayEncloseAnIPv4Address() {
+        #expect(HostPort("[10.0.0.1]:22")?.description == "10.0.0.1:22")
+    }
+
     @Test(arguments: [
         "", ":", "host", "host:", ":17000", "host:0", "host:65536", "host:+1", "host:1 ", "::1:17000", "[::1]", "[]:1",
-        "[10.0.0.1]:1",
+        "[host]:1",
         "10.0.0.256:1", "1.2.3:1", "-a:1", "a-:1", "a..b:1", "a b:1", "h\u{e9}:1", "host:64KiB", ".:1", "a..:1", "10.0.0.1.:1",
     ])
     func refuses(_ text: String) {

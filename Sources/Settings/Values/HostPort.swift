@@ -102,8 +102,9 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
             return make(.address(.any), port)
         }
         if isBracketed {
-            guard let address = IPAddress(String(hostText.dropFirst().dropLast())), address.isIPv6 else {
-                return .failure(ParseError(message: "there is no IPv6 address between the brackets", hint: "correct the address"))
+            // IPv4 too, so that "[${NODE_IP}]:22" is valid for both families.
+            guard let address = IPAddress(String(hostText.dropFirst().dropLast())) else {
+                return .failure(ParseError(message: "there is no IP address between the brackets", hint: "correct the address"))
             }
             return make(.address(address), port)
         }

@@ -141,7 +141,7 @@ def client_daemonset(lab: Lab) -> list[str]:
 
     _import_image(WORKERS)
     with _token_for_nodes(lab) as token, _restricted_namespace(token):
-        _apply("daemonset.yaml", {"${NODE_IP}:22": "${NODE_IP}:10256"})
+        _apply("daemonset.yaml", {"[${NODE_IP}]:22": "[${NODE_IP}]:10256"})
         _wait_for_rollout("daemonset/gotunnel-node")
         targets = [("c1", f"http://127.0.0.1:{port}/healthz") for port in wait_for("each node has a port", ports)]
         return _update_while_probing("daemonset/gotunnel-node", targets)
