@@ -41,6 +41,8 @@ class BreakableLink:
         self._loop = asyncio.new_event_loop()
         # Both ends of every connection that has not been cut.
         self._connections: set[asyncio.StreamWriter] = set()
+        # The event loop holds its tasks only weakly: one that waits on a cut connection would be collected, with a warning.
+        self._tasks: set[asyncio.Task] = set()
         self._gate: asyncio.Event | None = None
         self._plan: list[PlannedCut] = []
         self._bytes_at_start = 0
@@ -75,18 +77,24 @@ class BreakableLink:
         self._loop.run_forever()
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter):
+        self._tasks.add(task := asyncio.current_task())
+        task.add_done_callback(self._tasks.discard)
         self.connections_accepted += 1
         self._connections.add(writer)
         onward = None
+        directions: list[asyncio.Task] = []
         try:
             # A new connection gets nowhere in a silence, either.
             await self._gate.wait()
             onward_reader, onward = await asyncio.open_connection("127.0.0.1", self._target_port, limit=BLOCK)
             self._connections.add(onward)
-            await asyncio.gather(self._pass_on(reader, onward), self._pass_on(onward_reader, writer))
+            directions = [asyncio.create_task(self._pass_on(*ends)) for ends in ((reader, onward), (onward_reader, writer))]
+            await asyncio.gather(*directions)
         except OSError:
             pass
         finally:
+            for direction in directions:
+                direction.cancel()
             for end in (writer, onward):
                 if end is not None:
                     self._connections.discard(end)
