@@ -22,9 +22,10 @@ enum ApiserverProbe {
 
     /// The last value of `--flag=VALUE` or `--flag VALUE`.
     static func value(of flag: String, in arguments: [String]) -> String? {
-        zip(arguments, arguments.dropFirst() + [""]).compactMap { word, next in
-            word == "--\(flag)" ? next : word.hasPrefix("--\(flag)=") ? String(word.dropFirst(flag.count + 3)) : nil
-        }.last
+        let name = "--\(flag)"
+        guard let index = arguments.lastIndex(where: { $0 == name || $0.hasPrefix(name + "=") }) else { return nil }
+        if arguments[index] == name { return arguments.dropFirst(index + 1).first ?? "" }
+        return String(arguments[index].dropFirst(name.count + 1))
     }
 
     /// - Parameter root: the apiserver's root directory, as seen from here.
