@@ -12,6 +12,11 @@ let sizeOptimised: Set = [
     "KubernetesSetup", "Provisioning", "Settings", "Systemd", "gotunnelctl",
 ]
 
+let fastLinker = "-use-ld=lld"
+
+/// From scripts/build, one on each line. On its command line, they would also apply to the plugins of the dependencies.
+let linkOptions = Context.environment["GOTUNNEL_LINK_OPTIONS", default: ""].split(separator: "\n").map(String.init)
+
 func settings(of name: String) -> [SwiftSetting] {
     strict + (sizeOptimised.contains(name) ? [.unsafeFlags(["-Osize"], .when(configuration: .release))] : [])
 }
@@ -53,12 +58,12 @@ func library(_ name: String, in folder: String = "Sources", _ modules: [String],
 func program(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
     .executableTarget(
         name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: settings(of: name),
-        // scripts/build asks for packed relocations, which the default linker, gold, does not support.
-        linkerSettings: [.unsafeFlags(["-use-ld=lld"], .when(configuration: .release))])
+        linkerSettings: [.unsafeFlags([fastLinker] + linkOptions)])
 }
 
 func tests(_ name: String, _ modules: [String]) -> Target {
-    .testTarget(name: name, dependencies: dependencies(modules), swiftSettings: strict)
+    .testTarget(
+        name: name, dependencies: dependencies(modules), swiftSettings: strict, linkerSettings: [.unsafeFlags([fastLinker])])
 }
 
 let package = Package(
@@ -67,24 +72,25 @@ let package = Package(
         .executable(name: $0, targets: [$0])
     },
     dependencies: [
-        .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
-        .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
-        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
-        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.1"),
-        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-        .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
-        .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),
-        .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
+        .package(url: "https://github.com/apple/swift-nio-http2", exact: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
+        .package(url: "https://github.com/apple/swift-certificates", exact: "1.21.1"),
+        .package(url: "https://github.com/apple/swift-asn1", exact: "1.7.4"),
+        .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+        .package(url: "https://github.com/apple/swift-metrics", exact: "2.13.0"),
+        .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
+        // Without its support for swift-configuration. SwiftPM would also pass two traits in a random order, and so recompile it.
+        .package(url: "https://github.com/hummingbird-project/hummingbird", exact: "2.28.1", traits: ["FullFoundation"]),
+        .package(url: "https://github.com/swift-server/async-http-client", exact: "1.37.0"),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", exact: "2.13.0"),
         // What hummingbird hands to the admin API's own listener; both come with it anyway.
-        .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
-        .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.2"),
-        .package(url: "https://github.com/google/swift-benchmark", from: "0.1.2"),
+        .package(url: "https://github.com/apple/swift-http-types", exact: "1.8.0"),
+        .package(url: "https://github.com/apple/swift-nio-extras", exact: "1.35.2"),
+        .package(url: "https://github.com/google/swift-benchmark", exact: "0.1.2"),
     ],
     targets: [
         .systemLibrary(name: "CEpoll"),
