@@ -1,12 +1,15 @@
 # shellcheck shell=bash
-# What scripts/make-deb and scripts/make-tarball share. They run in the root of the checkout, and define fail.
+# What scripts/make-deb, make-tarball and make-release share. They run in the root of the checkout, and define fail.
+
+# shellcheck source=../packaging/target.sh
+source packaging/target.sh
 
 programs=${GOTUNNEL_PROGRAMS:-bin}
 # The time in the packages is that of the last commit, so that the same programs give the same packages.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 
-# select_components [COMPONENT...]: sets $components to common and these; without arguments, to all.
+# select_components [COMPONENT...]: sets $components to common and these; without arguments, to all. Selects the target too.
 select_components() {
     local component
     for component in "$@"; do
@@ -18,6 +21,7 @@ select_components() {
         if [[ $# == 0 || " $* " == *" $component "* ]]; then components+=("$component"); fi
     done
     [[ -x $programs/gotunnelctl ]] || fail 69 "$programs/gotunnelctl is missing. Build it first:  make build"
+    select_target "$programs/gotunnelctl"
 }
 
 # Prints $VERSION, or else the version of the programs. Unless git says that this is a tagged release, "+N.gCOMMIT" follows, where
@@ -25,7 +29,7 @@ select_components() {
 package_version() {
     local version=${VERSION:-} described
     if [[ -z $version ]]; then
-        version=$("$programs/gotunnelctl" --version | awk 'NR == 1 { print $NF }') || fail 69 "$programs/gotunnelctl does not run"
+        version=$(version_of "$programs/gotunnelctl") || fail 69 "$programs/gotunnelctl does not run"
         if git rev-parse --git-dir >/dev/null 2>&1; then
             described=$(git describe --tags --long --dirty=.dirty 2>/dev/null) \
                 || described="-$(git rev-list --count HEAD)-g$(git describe --always --dirty=.dirty)"
@@ -41,7 +45,5 @@ package_version() {
 
 # least_version LIBRARY PROGRAM...: the newest symbol version of GLIBC or GLIBCXX that the programs require.
 least_version() {
-    # Packed relocations have a version without a number; glibc 2.36 introduced them.
-    readelf --version-info --wide "${@:2}" | sed -n -e 's/GLIBC_ABI_DT_RELR/GLIBC_2.36/' -e "s/.*Name: $1_\([0-9.]*\) .*/\1/p" \
-        | sort --version-sort | tail -n 1
+    readelf --version-info --wide "${@:2}" | sed -n "s/.*Name: $1_\([0-9.]*\) .*/\1/p" | sort --version-sort | tail -n 1
 }
