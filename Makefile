@@ -3,7 +3,18 @@
 PREFIX ?= /usr/local
 DESTDIR ?=
 
-.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb tarball image deb-upgrade
+# ARCH counts only on the command line: other tools leave a variable of that name in the environment.
+ARCH :=
+machine := $(shell uname -m)
+target := $(or $(subst amd64,x86_64,$(subst arm64,aarch64,$(ARCH))),$(machine))
+ifeq ($(machine) $(target),x86_64 aarch64)
+cross := cross
+programs := GOTUNNEL_PROGRAMS=bin/arm64
+else ifneq ($(target),$(machine))
+$(error ARCH=$(ARCH) cannot be built on $(machine); use ARCH=arm64 on x86-64, or leave it out)
+endif
+
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb tarball image release deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -11,14 +22,14 @@ help:  ## lists the targets (this text)
 setup:  ## installs missing dependencies, or says what to install
 	@scripts/setup
 
-build:  ## builds the release programs into ./bin
-	@scripts/setup build
-	@scripts/build
+build:  ## builds the release programs into ./bin (ARCH=arm64: into ./bin/arm64; also for deb, tarball and image)
+	@scripts/setup build $(cross)
+	@scripts/build $(cross:%=--%)
 
 demo:  ## three servers and a client: a link breaks, the leader is killed; under a minute
 	@scripts/setup build demo
-	@scripts/build gotunnel-server gotunnel-client gotunnelctl
-	@demo/run
+	@scripts/build --debug gotunnelctl
+	@demo/run --programs .build/debug
 
 demo-kubernetes: build  ## workers behind NAT join a kubeadm cluster on this machine (needs root)
 	@scripts/setup kubernetes
@@ -29,12 +40,16 @@ test:  ## runs the fast tier: one debug build and the suites on it (docs/testing
 	@scripts/test
 
 test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the full lab, test-compat
-	@scripts/setup test packages dashboard
+	@scripts/setup test packages dashboard image cross
 	@scripts/test all
 
-test-compat:  ## runs this version beside the released one, and upgrades from it under traffic
+test-compat:  ## runs this version beside each released one, and upgrades from it under traffic
 	@scripts/setup demo
 	@scripts/test compat
+
+test-platforms:  ## runs a tunnel with glibc 2.34, with an emulated arm64 client, and under an old systemd (needs root)
+	@scripts/setup test cross
+	@scripts/test platforms
 
 test-kubernetes: build  ## tests a kubeadm cluster with three controllers and workers behind NAT (needs root)
 	@scripts/setup kubernetes
@@ -111,16 +126,22 @@ install:  ## installs programs, units and documentation below PREFIX (/usr/local
 uninstall:  ## removes what install has installed; configuration and state stay
 	@DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" scripts/install-files uninstall
 
-deb: build  ## makes the Debian packages in ./dist (VERSION=0.2.1)
+deb: build  ## makes the Debian packages in ./dist (VERSION=0.3.1)
 	@scripts/setup deb
-	@VERSION="$(VERSION)" scripts/make-deb
+	@$(programs) VERSION="$(VERSION)" scripts/make-deb
 
 tarball: build  ## makes a tarball with an installer in ./dist, for other distributions
-	@VERSION="$(VERSION)" scripts/make-tarball
+	@$(programs) VERSION="$(VERSION)" scripts/make-tarball
 
-image: build  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.2.0)
+image: build  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.3.0)
 	@scripts/setup image
-	@IMAGE="$(IMAGE)" scripts/make-image
+	@$(programs) IMAGE="$(IMAGE)" scripts/make-image
+
+release:  ## makes the packages, tarballs and images for x86-64 and arm64, and SHA256SUMS, in ./dist/release
+	@scripts/setup deb image cross
+	@scripts/build
+	@scripts/build --cross
+	@VERSION="$(VERSION)" IMAGE="$(IMAGE)" scripts/make-release bin bin/arm64
 
 deb-upgrade: build  ## upgrades the packages under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
 	@scripts/setup deb-upgrade

@@ -20,6 +20,14 @@ def require_programs(directory: Path):
             sys.exit(f"{directory / program} is missing. Build it first:  make build")
 
 
+def link_programs(source: Path, directory: Path) -> Path:
+    """Makes a directory in which all programs are links to gotunnelctl, as they are when installed."""
+    directory.mkdir()
+    for program in PROGRAMS:
+        (directory / program).symlink_to(source.resolve() / "gotunnelctl")
+    return directory
+
+
 def output_of(command: list) -> str:
     """What a command prints on standard output. Raises `ChildFailed` with its complaint unless it ends with 0."""
     words = [str(word) for word in command]
