@@ -202,8 +202,8 @@ let package = Package(
         library(
             "Scenarios", in: "chaos/Sources",
             [
-                "AdminModel", "ClusterAPI", "Settings", "Support", "TestKit", "TunnelClient", "TunnelServer", "TunnelWire",
-                "Workloads", "Logging",
+                "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit", "TunnelClient",
+                "TunnelServer", "TunnelWire", "Workloads", "Logging",
             ]),
         library(
             "Simulation", in: "chaos/Sources",
@@ -245,7 +245,7 @@ let package = Package(
                 "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests("InterceptTests", ["Intercept", "Settings", "TunnelWire"]),
-        tests("KubernetesSetupTests", ["KubernetesSetup", "Provisioning"]),
+        tests("KubernetesSetupTests", ["KubernetesSetup", "Provisioning", "Support"]),
         tests("KubernetesTests", ["Kubernetes", "Settings"]),
         tests("ProvisioningTests", ["AdminModel", "Provisioning", "Settings", "Support", "TestKit"]),
         tests(
@@ -270,8 +270,9 @@ let package = Package(
         tests(
             "TunnelServerTests",
             [
-                "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings",
-                "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Enrolment", "Identity", "Intercept", "Kubernetes",
+                "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging",
+                "NIOCore",
             ]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(

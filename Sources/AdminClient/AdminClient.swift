@@ -102,6 +102,16 @@ package struct AdminClient: Sendable {
         }
     }
 
+    package func rotateSecret(force: Bool) async throws -> ActionResult {
+        try await post("/v1/cluster/rotate-secret", RotateSecretRequest(force: force), timeout: .seconds(300))
+    }
+
+    package func settings() async throws -> SettingsDocument { try await get("/v1/settings") }
+
+    package func apply(_ settings: SettingsDocument) async throws -> ActionResult {
+        try await post("/v1/settings", settings, timeout: .seconds(300))
+    }
+
     package func enrolment() async throws -> EnrolmentList { try await get("/v1/enrolment") }
 
     package func invite(_ request: InviteRequest) async throws -> InviteResult {

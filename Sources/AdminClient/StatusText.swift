@@ -22,6 +22,8 @@ package enum StatusText {
         lines += ["this server:"] + own.map { "  " + $0 }
         if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
         if let warning = status.engineWarning { lines.append("WARNING: \(PrintableText.clean(warning))") }
+        let warnings = [status.settingsProblem].compactMap(\.self) + (status.policyDifferences ?? []).map(\.description)
+        lines += warnings.map { "WARNING: \(PrintableText.clean($0, limit: 1_000))" }
         var text = lines.joined(separator: "\n") + "\n"
         if !status.peers.isEmpty { text += "\n" + Tables.peers(status.peers).render(width: width) }
         if !status.services.isEmpty { text += "\n" + Tables.services(status.services).render(width: width) }
@@ -57,6 +59,7 @@ package enum StatusText {
         let etcd = status.engine == "etcd" || status.etcdEndpoint != nil
         return (status.clusterClients.map { "clients \($0)   " } ?? "")
             + "leader \(status.leader.map { PrintableText.clean($0) } ?? "none")   term \(status.term)"
+            + (status.settingsRevision.map { "   settings revision \($0)" } ?? "")
             + (etcd ? "   etcd \(PrintableText.clean(status.etcdEndpoint ?? "not connected"))" : "")
     }
 

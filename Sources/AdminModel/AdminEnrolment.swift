@@ -1,4 +1,3 @@
-import Foundation
 import Support
 
 /// The admin API of enrolment. Changes need a quorum, and throw 503 without one; queries read this server's copy.
@@ -8,7 +7,7 @@ package protocol AdminEnrolment: Sendable {
     /// - Parameter name: a worker, or the pattern or id of an open invitation. Throws 404 for anything else.
     func revoke(_ name: String, dryRun: Bool) async throws -> ActionResult
     func export() -> EnrolmentBackup
-    /// Adds the workers whose names are not enrolled.
+    /// Adds the workers whose names are not enrolled, and the cluster settings if there are none.
     func restore(_ backup: EnrolmentBackup) async throws -> ActionResult
 }
 
@@ -100,28 +99,4 @@ package struct EnrolmentList: Codable, Sendable, Equatable {
         self.workers = workers
         self.invitations = invitations
     }
-}
-
-/// The enrolled workers with their keys, which are secrets.
-package struct EnrolmentBackup: Codable, Sendable, Equatable {
-    package struct Worker: Codable, Sendable, Equatable {
-        package var name: String
-        package var token: String
-        package var key: Data
-        package var since: Timestamp
-
-        package init(name: String, token: String, key: Data, since: Timestamp) {
-            self.name = name
-            self.token = token
-            self.key = key
-            self.since = since
-        }
-    }
-
-    /// Bytes of JSON that an import accepts.
-    package static let sizeLimit = 32 << 20
-
-    package var workers: [Worker]
-
-    package init(workers: [Worker]) { self.workers = workers }
 }

@@ -28,7 +28,11 @@ package protocol AdminSource: Sendable {
     func move(client: String, to peer: String) async throws -> ActionResult
     /// Bootstraps the cluster, or changes its voters, leader or engine. Returns when done; throws 504 if no leader answers.
     func administer(_ change: ClusterChange) async throws -> ActionResult
+    /// Replaces the cluster secret on all voters.
+    /// - Parameter force: also if that locks out a server that is linked and was never a voter.
+    func rotateSecret(force: Bool) async throws -> ActionResult
     func enrolment() throws -> any AdminEnrolment
+    func clusterSettings() throws -> any AdminClusterSettings
 }
 
 /// An operator's change to the cluster.
@@ -65,6 +69,14 @@ extension AdminSource {
 
     package func administer(_ change: ClusterChange) async throws -> ActionResult {
         throw AdminError.notSupported("this process belongs to no cluster")
+    }
+
+    package func rotateSecret(force: Bool) async throws -> ActionResult {
+        throw AdminError.notSupported("this process belongs to no cluster")
+    }
+
+    package func clusterSettings() throws -> any AdminClusterSettings {
+        throw AdminError.notSupported("only servers have cluster settings; run this on a controller")
     }
 
     package func enrolment() throws -> any AdminEnrolment {

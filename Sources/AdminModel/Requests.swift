@@ -30,6 +30,13 @@ package struct MigrateRequest: Codable {
     package init(engine: Engine) { self.engine = engine.rawValue }
 }
 
+/// Body of `POST /v1/cluster/rotate-secret`.
+package struct RotateSecretRequest: Codable {
+    package var force: Bool?
+
+    package init(force: Bool? = nil) { self.force = force }
+}
+
 /// Body of `POST /v1/open-test`.
 package struct OpenTestRequest: Codable {
     package var target: String?

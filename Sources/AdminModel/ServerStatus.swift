@@ -48,10 +48,19 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var services: [ServiceStatus]
     package var process: ProcessStatus
     package var sessions: SessionTotals
+    /// Of the cluster settings; absent if there are none.
+    package var settingsRevision: UInt64?
+    /// Why the cluster settings of that revision are not in effect here.
+    package var settingsProblem: String?
+    /// Absent if the files of all linked servers agree.
+    package var policyDifferences: [PolicyDifference]?
+    /// The linked servers of versions before 0.3.0, which neither report their policy nor apply the cluster settings.
+    package var policyUnknown: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
+        case settingsRevision, settingsProblem, policyDifferences, policyUnknown
     }
 
     package init(

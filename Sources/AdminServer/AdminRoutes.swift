@@ -44,6 +44,7 @@ struct AdminRoutes {
         router.get("/metrics") { _, _ in Response.text(registry.exposition(), type: Exposition.contentType) }
         get("/v1/status", router) { try await source.status() }
         get("/v1/enrolment", router) { try source.enrolment().list() }
+        get("/v1/settings", router) { try source.clusterSettings().show() }
         list("/v1/peers", router) { $0.page(of: try await source.peers()) }
         list("/v1/clients", router) { try await source.clients($0) }
         list("/v1/exposures", router) { $0.page(of: try await source.exposures()) }
@@ -130,6 +131,15 @@ struct AdminRoutes {
             }
             return try await source.administer(.migrate(to: engine))
         }
+        post("/v1/cluster/rotate-secret", router) { request, _ in
+            try await source.rotateSecret(force: try await body(RotateSecretRequest.self, of: request)?.force ?? false)
+        }
+        post("/v1/settings", router) { request, _ in
+            guard let document = try await body(SettingsDocument.self, in: request.body, limit: SettingsDocument.sizeLimit) else {
+                throw AdminError(400, "missing body: expected {\"revision\": NUMBER, \"text\": \"YAML\"}")
+            }
+            return try await source.clusterSettings().apply(document)
+        }
         post("/v1/cluster/transfer", router) { request, _ in
             let name = try await body(ServerRequest.self, of: request)?.server
             return try await source.administer(.transfer(to: try name.map { try Self.name($0, of: "server") }))
@@ -151,10 +161,12 @@ struct AdminRoutes {
         // A POST, so that the read-only TCP address does not serve the keys.
         post("/v1/enrolment/export", router) { _, _ in try source.enrolment().export() }
         post("/v1/enrolment/import", router) { request, _ in
-            guard let body = try await body(EnrolmentBackup.self, in: request.body, limit: EnrolmentBackup.sizeLimit) else {
-                throw missing
+            let bytes = try await collect(request.body, limit: EnrolmentBackup.sizeLimit)
+            guard !bytes.isEmpty else { throw missing }
+            guard let backup = EnrolmentBackup(parsing: bytes) else {
+                throw AdminError(400, "the body is not the expected JSON object")
             }
-            return try await source.enrolment().restore(body)
+            return try await source.enrolment().restore(backup)
         }
     }
 
@@ -202,18 +214,20 @@ struct AdminRoutes {
     }
 
     private func body<Body: Decodable>(_ type: Body.Type, in source: RequestBody, limit: Int? = nil) async throws -> Body? {
-        let limit = limit ?? limits.body
-        let bytes: ByteBuffer
+        let bytes = try await collect(source, limit: limit ?? limits.body)
+        guard !bytes.isEmpty else { return nil }
         do {
-            bytes = try await source.collect(upTo: limit)
-        } catch is NIOTooManyBytesError {
-            throw AdminError(413, "the body is larger than \(limit) bytes")
-        }
-        guard bytes.readableBytes > 0 else { return nil }
-        do {
-            return try AdminJSON.decode(type, from: Array(bytes.readableBytesView))
+            return try AdminJSON.decode(type, from: bytes)
         } catch {
             throw AdminError(400, "the body is not the expected JSON object")
+        }
+    }
+
+    private func collect(_ source: RequestBody, limit: Int) async throws -> [UInt8] {
+        do {
+            return Array(try await source.collect(upTo: limit).readableBytesView)
+        } catch is NIOTooManyBytesError {
+            throw AdminError(413, "the body is larger than \(limit) bytes")
         }
     }
 

@@ -28,6 +28,13 @@ package enum ClusterInput: Sendable {
     case dataLinked(ServerName)
     /// A cluster message that arrived on a data session.
     case received(ByteBuffer, from: ServerName)
+    /// Confirms `ClusterUpdate.committed`.
+    case enforced(CommitIndex)
+    /// The rules of this server have changed.
+    /// - Parameter dynamicPorts: what it assigns as the leader.
+    case rules(PolicyDigest, hasSettings: Bool, dynamicPorts: [ClosedRange<UInt16>])
+    /// The credentials in `PeerProof` have changed.
+    case credentialsChanged
 }
 
 /// What a cluster tells its server.
@@ -43,6 +50,12 @@ package enum ClusterUpdate: Sendable {
     case portsChanged([MappedPort])
     /// Committed changes of the records. The stored ones are reported at the start.
     case recordsChanged(RecordChanges)
+    /// All changes up to this index have been reported. Post `enforced` when they are in effect.
+    case committed(CommitIndex)
+    /// Whether this server is new, and its peers may have cluster settings that it has not received.
+    case awaitsSettings(Bool)
+    /// The server at this address has rejected the cluster secret. Its name is not authenticated.
+    case secretRejected(by: ServerName, at: PeerAddress)
     /// Stop listening on the port that was assigned under this fencing token, then post `unbound`.
     case unbind(UInt16, token: Ballot)
     case answered(id: UInt64, RequestOutcome)
@@ -58,11 +71,14 @@ package enum ClusterError: Error, CustomStringConvertible {
     case stopped
     /// - Parameter waiting: what waits and why, if this server knows.
     case noLeader(waiting: String?)
+    /// Nothing can be committed, because a server cannot write its state.
+    case diskFailed(ServerName, problem: String)
 
     package var description: String {
         switch self {
         case .stopped: "the server is stopping"
         case .noLeader(let waiting): "no leader has answered within 15 s; \(waiting ?? "try again") (see gotunnelctl peers)"
+        case .diskFailed(let name, let problem): "\(name) cannot store the change: \(problem)"
         }
     }
 }

@@ -12,6 +12,14 @@ package struct ClusterView: Sendable {
     package var waiting: String?
     /// The endpoint of etcd that is in use.
     package var etcdEndpoint: String?
+    /// Of this server's copy of the state.
+    package var committed = CommitIndex.zero
+    /// The latest report of this server and of each linked peer.
+    package var reports: [ServerName: ServerReport] = [:]
+    /// The peers with a control link, and whether they send reports, which versions before 0.3.0 do not.
+    package var linked: [ServerName: Bool] = [:]
+    /// The former voters that have not been declared gone.
+    package var retired: Set<ServerName> = []
 
     package init() {}
 }
@@ -26,6 +34,8 @@ package struct ClusterStatistics: Sendable {
     package var registryEntries = 0
     package var assignments = 0
     package var leaderChanges = 0
+    /// The linked peers whose own policy differs from this server's.
+    package var policyDifferences: [ServerName] = []
 
     package init() {}
 }

@@ -1,12 +1,6 @@
 import NIOCore
 import TunnelWire
 
-/// Replicated records by key. The engine stores them and attaches no meaning to them.
-package typealias Records = [String: [UInt8]]
-
-/// Changed records by key; nil for a deleted one.
-package typealias RecordChanges = [String: [UInt8]?]
-
 package enum RecordLimits {
     /// Bytes of a key, which is printable ASCII.
     package static let key = 300
@@ -42,19 +36,6 @@ package struct RecordWrite: Equatable, Sendable {
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         self.init(key: try buffer.readRecordKey(), expected: try buffer.readRecordValue(), value: try buffer.readRecordValue())
-    }
-}
-
-extension Records {
-    /// Bytes of all keys and values.
-    package var byteCount: Int { self.reduce(0) { $0 + $1.key.utf8.count + $1.value.count } }
-
-    /// What turns `old` into these.
-    package func changes(since old: Records) -> RecordChanges {
-        var changes = RecordChanges()
-        for (key, value) in self where old[key] != value { changes[key] = value }
-        for key in old.keys where self[key] == nil { changes.updateValue(nil, forKey: key) }
-        return changes
     }
 }
 

@@ -95,8 +95,14 @@ package struct ClientRecord: Equatable, Sendable {
     /// older.
     package var since: UInt64
     package var exposures: [ExposureRecord]
+    /// Nil if the record has passed a server of a version before 0.3.0. Encoded at the end of the delta, which those ignore.
+    package var credential: ClientCredential?
 
-    package init(installation: WireID, instance: WireID, address: String, since: UInt64, exposures: [ExposureRecord]) {
+    package init(
+        installation: WireID, instance: WireID, address: String, since: UInt64, exposures: [ExposureRecord],
+        credential: ClientCredential? = nil
+    ) {
+        self.credential = credential
         self.installation = installation
         self.instance = instance
         self.address = WireText.clean(address)

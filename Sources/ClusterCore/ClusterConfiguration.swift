@@ -15,7 +15,7 @@ package struct ClusterConfiguration: Sendable {
     /// The server has no way to authenticate a peer, so it remains a cluster of one.
     package var isAlone: Bool
     package var electionTimeout: Duration
-    /// The range of dynamic ports.
+    /// The range of dynamic ports at the start.
     package var ports: [ClosedRange<UInt16>]
     /// How long a dynamic port outlives its registration.
     package var portRetention: Duration

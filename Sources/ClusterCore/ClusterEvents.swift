@@ -61,6 +61,8 @@ package enum ClusterEvent: Sendable {
     /// The configured bootstrap peers, including this server.
     case configured(peers: [PeerAddress])
     case configuredEngine(EngineKind)
+    /// The range of dynamic ports. Assigned ports outside it are kept.
+    case configuredPorts([ClosedRange<UInt16>])
     /// What this server sees in etcd has changed; nil if none is configured.
     case etcd(EtcdView?)
     /// This server is shutting down.

@@ -30,6 +30,7 @@ extension ClusterNode {
         case .engine(let message): self.receive(message, from: name, now, &rng)
         case .duty(.challenge(let client, let instance)):
             self.actions.append(.challenge(client: client, instance: instance))
+        case .duty(.report): break
         case .duty(.spread(let count, let target)):
             guard name == self.leader else { return }
             self.actions.append(.spread(Int(clamping: count), to: target))

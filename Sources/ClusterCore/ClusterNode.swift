@@ -106,6 +106,14 @@ package struct ClusterNode: Sendable {
             state: self.assignments.state, ballot: self.assignments.ballot, settled: self.assignments.settledBallot)
     }
 
+    /// Of the state whose ports and records have been reported.
+    package var committed: CommitIndex {
+        CommitIndex(era: self.assignments.position.era.number, ballot: self.assignments.position.ballot)
+    }
+
+    /// The former voters that have not been declared gone.
+    package var retired: Set<ServerName> { self.assignments.state.retired }
+
     package var etcdEndpoint: String? { self.announcedGoal == nil ? nil : self.etcd.view?.endpoint }
 
     /// The end of the leader's lease; nil without one.
@@ -190,6 +198,7 @@ package struct ClusterNode: Sendable {
         case .restart(let span): self.restart(within: span, now, &rng)
         case .configured(let peers): self.configure(peers)
         case .configuredEngine(let engine): self.configuration.engine = engine
+        case .configuredPorts(let ports): self.assignments.configuration.ports = ports
         case .etcd(let view): self.etcd.view = view
         }
     }
@@ -209,6 +218,7 @@ package struct ClusterNode: Sendable {
         case .withdraw(let id): self.requests.remove(id)
         case .configured(let peers): self.configure(peers)
         case .configuredEngine(let engine): self.configuration.engine = engine
+        case .configuredPorts(let ports): self.assignments.configuration.ports = ports
         case .etcd(let view): self.etcd.view = view
         case .stored(let ticket):
             self.store.stored(ticket)
@@ -261,9 +271,8 @@ package struct ClusterNode: Sendable {
             self.announcedPorts = ports
             self.actions.append(.portsChanged(self.assignments.ports))
             let records = self.assignments.settled.records ?? [:]
-            if records != self.announcedRecords {
-                self.actions.append(.recordsChanged(records.changes(since: self.announcedRecords)))
-            }
+            let changes = records.changes(since: self.announcedRecords)
+            if !changes.isEmpty { self.actions.append(.recordsChanged(changes)) }
             self.announcedRecords = records
         }
     }

@@ -16,8 +16,8 @@ final class ClusterDisk: Sendable {
         var since: Instant?
     }
 
-    private let file: ClusterFile
-    private let id: WireID
+    /// Used only on `queue`.
+    private let writer: Mutex<ClusterFileWriter>
     private let queue = DispatchQueue(label: "gotunnel.cluster-state")
     private let waiting = Mutex(Waiting())
     /// Both are called on the queue's thread.
@@ -31,8 +31,7 @@ final class ClusterDisk: Sendable {
         file: ClusterFile, id: WireID, stored: @escaping @Sendable (UInt64) -> Void,
         failed: @escaping @Sendable (IdentityProblem) -> Void
     ) {
-        self.file = file
-        self.id = id
+        self.writer = Mutex(ClusterFileWriter(file: file, id: id))
         self.stored = stored
         self.failed = failed
     }
@@ -53,10 +52,18 @@ final class ClusterDisk: Sendable {
     /// Calls `body` after the write in progress.
     func whenIdle(_ body: @escaping @Sendable () -> Void) { self.queue.async(execute: body) }
 
+    /// Compacts the file after the write in progress, then calls `done`. If that fails, the file is still valid.
+    func close(done: @escaping @Sendable () -> Void) {
+        self.queue.async {
+            self.writer.withLock { try? $0.compact() }
+            done()
+        }
+    }
+
     private func work() {
         while let next = self.take() {
             do throws(IdentityProblem) {
-                try self.file.write(next.state, id: self.id)
+                try self.writer.withLock { writer throws(IdentityProblem) in try writer.write(next.state) }
             } catch {
                 self.failed(error)
                 return self.tryAgain(next)

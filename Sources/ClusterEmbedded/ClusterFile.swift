@@ -13,9 +13,13 @@ import TunnelWire
 /// Format 2 appends the replicated records to the record. It is written only once there are any, so that version 0.1.0 can read
 /// the file until then.
 ///
+/// Format 3 is for many records. Its first line is followed by the file's length, the length of a snapshot (u32), the snapshot
+/// (a whole file of format 2) and a `ClusterJournal`.
+///
 /// The voter id is created with the file, so a server that loses the file loses its vote, even if all other state is intact.
 package struct ClusterFile: Sendable {
     private static let magic = "gotunnel cluster state "
+    private static let journalLine = "\(Self.magic)3\n"
     /// The largest file that is read, in bytes: more than an assignment of every port would take.
     private static let maximumSize = 64 << 20
 
@@ -39,7 +43,20 @@ package struct ClusterFile: Sendable {
     package func load(mayBeRenamed: Bool = false) throws(IdentityProblem) -> (id: WireID, state: StoredState)? {
         guard let file = try StateFile.read(self.path, as: .secret(), maximumSize: Self.maximumSize) else { return nil }
         var buffer = ByteBuffer(bytes: file.bytes)
-        let firstLine = String(decoding: file.bytes.prefix { $0 != UInt8(ascii: "\n") }.prefix(64), as: UTF8.self)
+        guard file.bytes.starts(with: Self.journalLine.utf8) else { return try self.load(snapshot: buffer, mayBeRenamed) }
+        buffer.moveReaderIndex(forwardBy: Self.journalLine.utf8.count)
+        guard let length = ClusterJournal.readLengthField(&buffer),
+            var contents = buffer.readSlice(length: length - buffer.readerIndex),
+            let snapshot = contents.readLengthPrefixedSlice(as: UInt32.self)
+        else { throw self.damaged("is truncated or corrupt (invalid length)") }
+        return try self.load(snapshot: snapshot, journal: contents, mayBeRenamed)
+    }
+
+    private func load(
+        snapshot: ByteBuffer, journal: ByteBuffer? = nil, _ mayBeRenamed: Bool
+    ) throws(IdentityProblem) -> (id: WireID, state: StoredState) {
+        var buffer = snapshot
+        let firstLine = String(decoding: buffer.readableBytesView.prefix(64).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         guard firstLine.hasPrefix(Self.magic), firstLine != Self.magic else {
             throw self.damaged("has an invalid header")
         }
@@ -49,15 +66,15 @@ package struct ClusterFile: Sendable {
                 .damaged, at: self.path, "was written by another version (format \(format))",
                 hint: "start the version that wrote it, or a newer one")
         }
-        guard file.bytes.count >= 32, let body = buffer.readSlice(length: file.bytes.count - 32),
+        guard buffer.readableBytes > firstLine.utf8.count + 32, let body = buffer.readSlice(length: buffer.readableBytes - 32),
             let checksum = buffer.readBytes(length: 32),
             Digest.sha256(body.readableBytesView) == checksum
         else { throw self.damaged("is truncated or corrupt (checksum mismatch)") }
-        return try self.decode(body, after: firstLine.utf8.count + 1, hasRecords: format == "2", mayBeRenamed)
+        return try self.decode(body, after: firstLine.utf8.count + 1, hasRecords: format == "2", journal, mayBeRenamed)
     }
 
     private func decode(
-        _ body: ByteBuffer, after start: Int, hasRecords: Bool, _ mayBeRenamed: Bool
+        _ body: ByteBuffer, after start: Int, hasRecords: Bool, _ journal: ByteBuffer?, _ mayBeRenamed: Bool
     ) throws(IdentityProblem) -> (id: WireID, state: StoredState) {
         var body = body
         body.moveReaderIndex(forwardBy: start)
@@ -68,7 +85,9 @@ package struct ClusterFile: Sendable {
             let name = try body.readWireName("server name")
             let length = Int(try body.readWire(UInt32.self, "record length"))
             guard let record = body.readSlice(length: length) else { throw WireError(.malformed, "the record is truncated") }
-            found = (installation, id, name, try StoredState(decoding: record, hasRecords: hasRecords))
+            var state = try StoredState(decoding: record, hasRecords: hasRecords)
+            if let journal { state = try ClusterJournal.replay(journal, onto: state) }
+            found = (installation, id, name, state)
         } catch {
             throw self.damaged("has invalid contents (\(error.detail))")
         }
@@ -102,6 +121,25 @@ package struct ClusterFile: Sendable {
     /// Replaces the file atomically and syncs it before returning.
     /// - Parameter id: the voter id that belongs to this state.
     package func write(_ state: StoredState, id: WireID) throws(IdentityProblem) {
+        try StateFile.write(self.snapshot(of: state, id: id), to: self.path, mode: 0o600)
+    }
+
+    /// As `write`, in format 3. Returns the length of the file.
+    func startJournal(_ state: StoredState, id: WireID) throws(IdentityProblem) -> Int {
+        let snapshot = self.snapshot(of: state, id: id)
+        let contents = Array(ByteBuffer(integer: UInt32(snapshot.count)).readableBytesView) + snapshot
+        let length = Self.journalLine.utf8.count + ClusterJournal.lengthField(0).count + contents.count
+        try StateFile.write(Self.journalLine.utf8 + ClusterJournal.lengthField(length) + contents, to: self.path, mode: 0o600)
+        return length
+    }
+
+    /// - Parameter length: of the file so far.
+    func append(_ entry: [UInt8], at length: Int) throws(IdentityProblem) {
+        let header = (offset: Self.journalLine.utf8.count, bytes: ClusterJournal.lengthField(length + entry.count))
+        try StateFile.update(self.path, with: [(length, entry), header])
+    }
+
+    private func snapshot(of state: StoredState, id: WireID) -> [UInt8] {
         var buffer = ByteBuffer(string: "\(Self.magic)\(state.state.records == nil ? 1 : 2)\n")
         self.installation.write(into: &buffer)
         id.write(into: &buffer)
@@ -110,6 +148,6 @@ package struct ClusterFile: Sendable {
         buffer.writeInteger(UInt32(clamping: record.readableBytes))
         buffer.writeImmutableBuffer(record)
         buffer.writeBytes(Digest.sha256(buffer.readableBytesView))
-        try StateFile.write(Array(buffer.readableBytesView), to: self.path, mode: 0o600)
+        return Array(buffer.readableBytesView)
     }
 }

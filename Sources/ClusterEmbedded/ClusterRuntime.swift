@@ -33,7 +33,9 @@ final class ClusterRuntime {
     /// What the admin API shows.
     private var currentView = ClusterView()
     private var statistics = ClusterStatistics()
-    private var isDiskLate = false
+    private var reports = ReportExchange()
+    private var committed: CommitIndex?
+    private var awaitsSettings: Bool?
     private var isStopped = false
 
     /// The runtime's own request ids start here; those of `ClusterInput` are lower.
@@ -74,6 +76,8 @@ final class ClusterRuntime {
     /// Reports the stored assignments before it returns; everything else follows asynchronously.
     func start() {
         self.links.onEvent = { [weak self] in self?.handle($0) }
+        self.links.onRejection = { [weak self] in self?.onUpdate(.secretRejected(by: $0, at: $1)) }
+        self.links.onFirstDials = { [weak self] in self?.exchangeReports() }
         self.handle(.timer)
         self.refreshView()
     }
@@ -93,14 +97,14 @@ final class ClusterRuntime {
     /// Tells the peers that this server leaves.
     func stop(done: @escaping @Sendable () -> Void) {
         self.halt(after: .leave)
-        self.use(nil, done: done)
+        self.use(nil) { [disk] in disk?.close(done: done) ?? done() }
     }
 
     /// Tells the peers to expect a new process within `span`. Calls `done` when no write is in progress.
     func pause(within span: Duration, done: @escaping @Sendable () -> Void) {
         guard !self.isStopped else { return done() }
         self.halt(after: .restart(within: span))
-        self.whenDiskIsIdle(done)
+        self.disk?.close(done: done) ?? done()
     }
 
     private func halt(after event: ClusterEvent) {
@@ -125,11 +129,24 @@ final class ClusterRuntime {
             self.handle(ClusterEvent.staleSession(client: client, instance: instance, owner: owner))
         case .dataLinked(let name): self.handle(ClusterEvent.dataLinked(name))
         case .received(let message, let name): self.received(message, from: name)
+        case .enforced(let index):
+            self.reports.own.enforced = index
+            self.exchangeReports()
+        case .rules(let policy, let hasSettings, let ports):
+            (self.reports.own.policy, self.reports.own.hasSettings) = (policy, hasSettings)
+            self.handle(.configuredPorts(ports))
+        case .credentialsChanged: self.links.reviewCredentials()
         }
     }
 
     func handle(_ event: ClusterEvent) {
         guard !self.isStopped else { return }
+        switch event {
+        case .linked(let peer): self.reports.link(peer.name, supportsReports: self.links.supportsReports(peer.name))
+        case .unlinked(let name, _): self.reports.unlink(name)
+        case .received(.duty(.report(let report)), let name): self.reports.receive(report, from: name)
+        default: break
+        }
         self.pending.append(event)
         // An action may re-enter this method; the loop below then handles the new event.
         guard !self.isHandling else { return }
@@ -138,8 +155,18 @@ final class ClusterRuntime {
             for action in self.node.on(next, now: BootClock.now, rng: &self.rng) { self.perform(action) }
         }
         self.isHandling = false
+        if exchange(&self.committed, with: self.node.committed) != self.node.committed {
+            self.onUpdate(.committed(self.node.committed))
+        }
+        self.exchangeReports()
         self.count()
         self.planTimer()
+    }
+
+    private func exchangeReports() {
+        for name in self.reports.takeRecipients() { self.send(.duty(.report(self.reports.own)), to: name) }
+        let isWaiting = self.node.committed == .zero && (self.links.hasUndialledPeers || self.reports.mayHaveSettings)
+        if exchange(&self.awaitsSettings, with: isWaiting) != isWaiting { self.onUpdate(.awaitsSettings(isWaiting)) }
     }
 
     private func perform(_ action: ClusterAction) {
@@ -224,7 +251,15 @@ final class ClusterRuntime {
     var view: ClusterView {
         var view = self.currentView
         (view.waiting, view.etcdEndpoint) = (self.node.waiting, self.node.etcdEndpoint)
+        (view.committed, view.retired) = (self.node.committed, self.node.retired)
+        (view.reports, view.linked) = (self.reports.received, self.reports.linked)
+        view.reports[self.node.configuration.name] = self.reports.own
+        if let error = self.diskError { view.waiting = [view.waiting, "\(error)"].compactMap(\.self).joined(separator: "; ") }
         return view
+    }
+
+    private var diskError: ClusterError? {
+        self.reports.diskProblem(own: self.node.configuration.name).map { .diskFailed($0.server, problem: $0.problem) }
     }
 
     /// Sends a request to the current leader; fails if no leader answers in time.
@@ -241,7 +276,7 @@ final class ClusterRuntime {
         self.eventLoop.assumeIsolated().scheduleTask(in: Self.requestTimeout) { [weak self] in
             guard let self, let promise = self.requests.removeValue(forKey: id) else { return }
             self.handle(.withdraw(id: id))
-            promise.fail(ClusterError.noLeader(waiting: self.node.waiting))
+            promise.fail(self.diskError ?? ClusterError.noLeader(waiting: self.node.waiting))
         }
         return promise.futureResult
     }
@@ -278,8 +313,8 @@ final class ClusterRuntime {
 
     private func watchDisk() {
         let delay = self.disk?.delay(now: BootClock.now) ?? .zero
-        if self.isDiskLate, delay == .zero {
-            self.isDiskLate = false
+        if self.reports.own.diskProblem != nil, delay == .zero {
+            self.reports.own.diskProblem = nil
             self.logger.notice("cluster state can be written again")
         } else if delay >= Self.slowDiskThreshold {
             self.logDiskFailure("a write has been pending for \(delay.inSeconds) s")
@@ -290,8 +325,8 @@ final class ClusterRuntime {
 
     /// Not fatal: streams do not need the disk, and votes and assignments wait for it.
     private func logDiskFailure(_ reason: String) {
-        guard !self.isDiskLate else { return }
-        self.isDiskLate = true
+        guard self.reports.own.diskProblem == nil else { return }
+        self.reports.own.diskProblem = reason
         self.logger.error(
             "cluster state cannot be written: this server neither votes nor assigns ports until it can; streams are not affected",
             metadata: .event(.stateNotWritten).with("reason", reason))
@@ -303,6 +338,7 @@ final class ClusterRuntime {
         self.statistics.term = self.currentView.leadership?.term ?? 0
         self.statistics.isLeader = self.currentView.leadership?.role == .leader
         self.statistics.registryEntries = self.node.registry.entryCount
+        self.statistics.policyDifferences = self.reports.policyDifferences
         self.onStatistics(self.statistics)
     }
 
@@ -315,6 +351,8 @@ final class ClusterRuntime {
         self.currentView.roundTrips = trips
         self.currentView.unanswered = self.links.unanswered
         self.watchDisk()
+        self.reports.repeatAll()
+        self.exchangeReports()
         self.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in self?.refreshView() }
     }
 }

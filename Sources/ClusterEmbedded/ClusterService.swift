@@ -23,7 +23,7 @@ package final class ClusterService: ClusterEngine {
         self.group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = self.group.next()
         (self.runtime, self.controlHost) = try await loop.submit {
-            let links = ControlLinks(eventLoop: loop, logger: logger) { proof.dialer(on: loop) }
+            let links = ControlLinks(eventLoop: loop, proof: proof, logger: logger)
             let runtime = ClusterRuntime(
                 configuration: configuration, stored: stored, file: file, links: links, eventLoop: loop, logger: logger)
             return (NIOLoopBound(runtime, eventLoop: loop), NIOLoopBound<any ControlHost>(links, eventLoop: loop))

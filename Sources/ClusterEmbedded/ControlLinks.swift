@@ -15,12 +15,19 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         var since: Instant
         /// Where it was dialled; nil for an accepted one.
         var address: PeerAddress?
+        var credential: PeerCredential
+        /// It was dialled with an earlier credential, and is kept only until a new link is up.
+        var isOutdated = false
     }
 
     private let eventLoop: any EventLoop
     private let logger: Logger
-    private let dialer: () -> PeerDialer
+    private let proof: PeerProof
     var onEvent: ((ClusterEvent) -> Void)?
+    /// The server at an address has rejected this server's credential.
+    var onRejection: (ServerName, PeerAddress) -> Void = { _, _ in }
+    /// `hasUndialledPeers` has become false.
+    var onFirstDials: () -> Void = {}
     /// The state has records, so peers of version 0.1.0 are refused. One that is linked disconnects at the first record.
     var requiresRecords = false
     private var dials = ControlDials()
@@ -29,22 +36,28 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     private var endings: [ServerName: LinkEnding] = [:]
     /// The peers whose last HELLO had the routing capability. Kept when a link ends: their data sessions may go on.
     private var routingPeers: Set<ServerName> = []
+    /// The configured addresses whose first dial has not ended; nil until they are configured.
+    private var undialled: Set<PeerAddress>?
     private var rng = SystemRandomNumberGenerator()
     private var timer: Scheduled<Void>?
     private var isStopped = false
     private let dialLog = LogOnce<PeerAddress>()
     private let refusalLog = LogOnce<ServerName>()
 
-    /// - Parameter dialer: called for each dial, so that new secrets and a new cluster id take effect.
-    init(eventLoop: any EventLoop, logger: Logger, dialer: @escaping () -> PeerDialer) {
+    init(eventLoop: any EventLoop, proof: PeerProof, logger: Logger) {
         self.eventLoop = eventLoop
+        self.proof = proof
         self.logger = logger
-        self.dialer = dialer
     }
 
     // MARK: Dialling
 
-    func configure(_ addresses: [PeerAddress]) { self.change { $0.configure(addresses, now: $1) } }
+    func configure(_ addresses: [PeerAddress]) {
+        self.undialled = self.undialled?.intersection(addresses) ?? Set(addresses)
+        self.change { $0.configure(addresses, now: $1) }
+    }
+
+    var hasUndialledPeers: Bool { self.undialled?.isEmpty != true }
 
     /// The configured addresses at which no member has answered yet, with the reason.
     var unanswered: [(address: PeerAddress, problem: String)] { self.dials.unanswered }
@@ -79,16 +92,28 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     private func dialDue() {
         guard !self.isStopped else { return }
         for address in self.dials.due(now: BootClock.now) {
-            self.dialer().control(
-                host: address.host, port: Int(address.port), vet: { [weak self] in self?.rejection(to: $0) },
-                completion: { [weak self] in self?.dialed(address, $0) })
+            let dialer = self.proof.dialer(on: self.eventLoop)
+            var answering: ServerName?
+            dialer.control(host: address.host, port: Int(address.port)) { [weak self] hello in
+                answering = hello.name
+                return self?.rejection(to: hello)
+            } completion: { [weak self] result in
+                guard let self else { return }
+                self.dialed(address, with: dialer.peerCredential, result)
+                if case .failure(let error) = result, error.failure == .authentication, let answering {
+                    self.onRejection(answering, address)
+                }
+                if self.undialled?.remove(address) != nil, !self.hasUndialledPeers { self.onFirstDials() }
+            }
         }
         self.plan()
     }
 
     /// One dialled link to each peer is enough.
     private func rejection(to peer: Hello) -> Close? {
-        let has = self.active[peer.name]?.contains { $0.address != nil && $0.link.peer.instance == peer.instance } ?? false
+        let has = (self.active[peer.name] ?? []).contains {
+            $0.address != nil && !$0.isOutdated && $0.link.peer.instance == peer.instance
+        }
         return has ? Close(.superseded, "a control link already exists") : self.objection(to: peer)
     }
 
@@ -102,7 +127,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         return isTaken ? Close(.forbidden, "two servers are called \(peer.name): give each a unique name") : nil
     }
 
-    private func dialed(_ address: PeerAddress, _ result: Result<PeerLink, HandshakeError>) {
+    private func dialed(_ address: PeerAddress, with credential: PeerCredential, _ result: Result<PeerLink, HandshakeError>) {
         let now = BootClock.now
         switch result {
         case .success(let link):
@@ -113,7 +138,9 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
             } else {
                 self.dials.linked(address, to: link.peer.name)
                 self.dialLog.reset(address)
-                self.add(ActiveLink(link: link, since: now, address: address))
+                let outdated = self.active[link.peer.name]?.filter(\.isOutdated) ?? []
+                self.add(ActiveLink(link: link, since: now, address: address, credential: credential))
+                for old in outdated { self.drop(old, Close(.superseded, "a newer control link of the same server")) }
             }
         case .failure(let error):
             if error.failure == .unwanted {
@@ -145,7 +172,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         // A peer that dials again has lost its old link, even if this end has not noticed.
         let older =
             self.active[link.peer.name]?.filter { $0.address == nil && $0.link.peer.instance == link.peer.instance } ?? []
-        self.add(ActiveLink(link: link, since: BootClock.now, address: nil))
+        self.add(ActiveLink(link: link, since: BootClock.now, address: nil, credential: peer.peerCredential))
         for old in older { self.drop(old, Close(.superseded, "a newer control link of the same server")) }
     }
 
@@ -160,8 +187,32 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         link.close(rejection)
     }
 
+    /// Closes the links whose credential is no longer accepted, and replaces those that were dialled with another one than the
+    /// current. The new link comes first, so that a rotation in steps never leaves two servers unlinked.
+    func reviewCredentials() {
+        let (current, now) = (self.proof.credential, BootClock.now)
+        for active in Array(self.active.values.joined()) where !self.proof.accepts(active.credential) {
+            self.drop(active, Self.outdated)
+        }
+        for (name, links) in self.active {
+            for (index, active) in links.enumerated() where active.credential != current && !active.isOutdated {
+                guard let address = active.address else { continue }
+                self.active[name]?[index].isOutdated = true
+                self.dials.lost(address, lasted: now - active.since, now: now, rng: &self.rng)
+            }
+        }
+        self.plan()
+    }
+
+    private static let outdated = Close(.superseded, "the credential of this link is no longer accepted")
+
     private func add(_ new: ActiveLink) {
         let peer = new.link.peer
+        // The credentials may have changed during the handshake.
+        guard self.proof.accepts(new.credential) else {
+            if let address = new.address { self.dials.lost(address, lasted: .zero, now: BootClock.now, rng: &self.rng) }
+            return new.link.close(Self.outdated)
+        }
         if peer.supportsRouting { self.routingPeers.insert(peer.name) } else { self.routingPeers.remove(peer.name) }
         // Links to an earlier process of this server are stale.
         for old in self.active[peer.name] ?? [] where old.link.peer.instance != peer.instance {
@@ -219,7 +270,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
             let old = self.active[name]?.remove(at: index)
         else { return }
         let now = BootClock.now
-        if let address = old.address {
+        if let address = old.address, !old.isOutdated {
             self.dials.lost(address, lasted: now - old.since, now: now, rng: &self.rng)
             self.plan()
         }
@@ -242,6 +293,8 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     }
 
     func supportsRouting(_ name: ServerName) -> Bool { self.routingPeers.contains(name) }
+
+    func supportsReports(_ name: ServerName) -> Bool { self.active[name]?.last?.link.peer.supportsReports ?? false }
 
     /// Smoothed; nil while there is no link or no measurement.
     func roundTrip(_ name: ServerName) -> Duration? { self.active[name]?.compactMap(\.link.roundTrip).min() }

@@ -2,35 +2,38 @@ import NIOCore
 import Synchronization
 import TunnelTransport
 
-/// The identity and credentials with which this server dials its peers. New secrets and a new cluster id apply from the next
-/// dial.
+/// The identity and credentials with which this server dials its peers, and the credentials that it accepts of them.
 package final class PeerProof: Sendable {
     private struct State {
         var party: LocalParty
         var tls: TLSContext
-        var credential: DialerCredential?
+        var credentials: [PeerCredential]
     }
 
     private let state: Mutex<State>
 
-    package init(party: LocalParty, tls: TLSContext, credential: DialerCredential?) {
-        self.state = Mutex(State(party: party, tls: tls, credential: credential))
+    /// - Parameter credentials: all that are accepted; the first is the one to dial with. Empty without a cluster.
+    package init(party: LocalParty, tls: TLSContext, credentials: [PeerCredential]) {
+        self.state = Mutex(State(party: party, tls: tls, credentials: credentials))
     }
 
     package var party: LocalParty { self.state.withLock { $0.party } }
 
+    /// What the next dial uses.
+    package var credential: PeerCredential? { self.state.withLock { $0.credentials.first } }
+
+    package func accepts(_ credential: PeerCredential) -> Bool { self.state.withLock { $0.credentials.contains(credential) } }
+
     package func replace(cluster: String) { self.state.withLock { $0.party.cluster = cluster } }
 
-    package func replace(tls: TLSContext, credential: DialerCredential?) {
-        self.state.withLock { state in
-            state.tls = tls
-            state.credential = credential
-        }
+    /// The caller must then have the existing links reviewed.
+    package func replace(tls: TLSContext, credentials: [PeerCredential]) {
+        self.state.withLock { ($0.tls, $0.credentials) = (tls, credentials) }
     }
 
     package func dialer(on eventLoop: any EventLoop) -> PeerDialer {
         let state = self.state.withLock { $0 }
         return PeerDialer(
-            eventLoop: eventLoop, tls: state.tls, party: state.party, credential: state.credential ?? .certificate)
+            eventLoop: eventLoop, tls: state.tls, party: state.party, as: state.credentials.first ?? .certificate(nil))
     }
 }

@@ -100,7 +100,9 @@ extension AssignmentState {
     func keyChanges(since old: AssignmentState, limit: Int) -> [KeyChange] {
         Self.changes(from: old.grants, to: self.grants, limit, EtcdKey.port) { $0.write(into: &$1) }
             + Self.changes(from: old.rested, to: self.rested, limit, EtcdKey.freed) { $0.write(into: &$1) }
-            + Self.changes(from: old.records ?? [:], to: self.records ?? [:], limit, EtcdKey.record) { $1.writeBytes($0) }
+            + (self.records ?? [:]).changes(since: old.records ?? [:], limit: limit).map {
+                KeyChange(key: .record($0.key), value: $0.value.map(ByteBuffer.init(bytes:)))
+            }
     }
 
     private static func changes<Key, Value: Equatable>(

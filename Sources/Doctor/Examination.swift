@@ -58,6 +58,7 @@ package struct Examination: Sendable {
             .findings
         findings += self.host(daemon, settings.congestionControl, settings.stateDirectory, clientLimit: settings.limits.clients)
         findings += QuorumDiagnosis.findings(daemon, configuredEngine: settings.cluster?.engine ?? .embedded)
+        findings += PolicyDiagnosis.findings(daemon)
         findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         findings += DaemonDiagnosis.services(daemon)
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)

@@ -3,7 +3,7 @@ import Support
 /// What a check has found out about one subject. It is one line of the report.
 package struct Finding: Sendable, Equatable, Encodable {
     package enum Check: String, Sendable, Encodable, CaseIterable {
-        case configuration, daemon, dns, port, identity, clock, mtu, congestion, limits, quorum, expiry, services
+        case configuration, daemon, dns, port, identity, clock, mtu, congestion, limits, quorum, policy, expiry, services
         case interception, egress, kubernetes, kubelet, pods
     }
 

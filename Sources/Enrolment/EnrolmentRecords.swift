@@ -12,6 +12,8 @@ package enum RecordKind: String, CaseIterable, Sendable {
     case worker
     /// The `MachineRecord` of a controller that has joined and is not a voter yet.
     case controller
+    /// The `ServerKeyRecord` of a server.
+    case server
 
     package func key(_ name: String) -> String { "\(self.rawValue)/\(name)" }
 
@@ -45,12 +47,73 @@ package struct MachineRecord: Equatable, Sendable {
     }
 }
 
+/// The public half of a server's `PeerKey`.
+package struct ServerKeyRecord: Equatable, Sendable {
+    /// The voter id that the key belongs to.
+    package var id: WireID
+    package var publicKey: [UInt8]
+
+    package init(id: WireID, publicKey: [UInt8]) { (self.id, self.publicKey) = (id, publicKey) }
+
+    package init?(_ bytes: [UInt8]?) {
+        var buffer = ByteBuffer(bytes: bytes ?? [])
+        guard let id = try? WireID(reading: &buffer), let key = buffer.readBytes(length: 32) else { return nil }
+        self.init(id: id, publicKey: key)
+    }
+
+    package var bytes: [UInt8] {
+        var buffer = ByteBuffer()
+        self.id.write(into: &buffer)
+        buffer.writeBytes(self.publicKey)
+        return Array(buffer.readableBytesView)
+    }
+}
+
 package struct InvitationRecord: Equatable, Sendable {
+    /// What a controller's invitation was issued under.
+    package struct Issuer: Equatable, Sendable {
+        /// Shows that the issuer held the cluster secret. The invitation yields that secret and no later one.
+        fileprivate var secretTag: [UInt8]
+        /// A hash of its name, which itself might not fit into the record.
+        private var server: UInt64
+        /// Of the policy in its own file at the time.
+        private var policy: PolicyDigest
+
+        package init(_ server: ServerName, of invitation: AuthenticationKey, secret: AuthenticationKey, policy: PolicyDigest) {
+            self.secretTag = Self.tag(of: invitation, under: secret)
+            (self.server, self.policy) = (FNV1a.hash(server.utf8), policy)
+        }
+
+        /// The policy that a joining controller must get: the issuer's current one, if that is known.
+        package func policy(given reports: [ServerName: ServerReport]) -> PolicyDigest {
+            reports.first { FNV1a.hash($0.key.utf8) == self.server }?.value.policy ?? self.policy
+        }
+
+        fileprivate static func tag(of invitation: AuthenticationKey, under secret: AuthenticationKey) -> [UInt8] {
+            secret.tag(for: "invitation \(invitation.tokenID)")
+        }
+
+        fileprivate init?(reading buffer: inout ByteBuffer) {
+            guard let tag = buffer.readBytes(length: 16), let server = buffer.readInteger(as: UInt64.self),
+                let policy = try? PolicyDigest(reading: &buffer)
+            else { return nil }
+            (self.secretTag, self.server, self.policy) = (tag, server, policy)
+        }
+
+        fileprivate func write(into buffer: inout ByteBuffer) {
+            buffer.writeBytes(self.secretTag)
+            buffer.writeInteger(self.server)
+            self.policy.write(into: &buffer)
+        }
+    }
+
     package var terms: InvitationTerms
     package var key: AuthenticationKey
     package var usesLeft: UInt32
     /// It may take a name that is enrolled, or is a voter's.
     package var replaces: Bool
+    /// Nil for a worker's invitation, and for one of version 0.2.0.
+    package var issuer: Issuer?
 
     package init(terms: InvitationTerms, key: AuthenticationKey, usesLeft: UInt32, replaces: Bool) {
         self.terms = terms
@@ -65,6 +128,7 @@ package struct InvitationRecord: Equatable, Sendable {
             let (uses, flags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self)
         else { return nil }
         self.init(terms: terms, key: key, usesLeft: uses, replaces: flags & 1 != 0)
+        self.issuer = Issuer(reading: &buffer)
     }
 
     package var bytes: [UInt8] {
@@ -72,10 +136,22 @@ package struct InvitationRecord: Equatable, Sendable {
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
         buffer.writeMultipleIntegers(self.usesLeft, UInt8(self.replaces ? 1 : 0))
+        self.issuer?.write(into: &buffer)
         return Array(buffer.readableBytesView)
     }
 
     package func isOpen(at now: Timestamp) -> Bool { self.usesLeft > 0 && now < self.terms.expires }
+
+    /// How long after its expiry a join whose answer was lost can be repeated.
+    static let retentionMilliseconds: Int64 = 24 * 3_600_000
+
+    func isObsolete(at now: Timestamp) -> Bool { now.milliseconds - Self.retentionMilliseconds > self.terms.expires.milliseconds }
+
+    /// Whether a controller's invitation may be answered with this cluster secret.
+    /// - Parameter isOriginal: the server has not seen its secret change, which is all that can be checked without an issuer.
+    package func yields(_ secret: AuthenticationKey, isOriginal: Bool) -> Bool {
+        self.issuer.map { $0.secretTag == Issuer.tag(of: self.key, under: secret) } ?? isOriginal
+    }
 }
 
 extension Records {
@@ -83,6 +159,19 @@ extension Records {
 
     package func invitation(_ id: String) -> InvitationRecord? { InvitationRecord(self[RecordKind.invitation.key(id)]) }
 
+    package func serverKey(_ name: String) -> ServerKeyRecord? { ServerKeyRecord(self[RecordKind.server.key(name)]) }
+
     /// Sorted.
-    package func names(of kind: RecordKind) -> [String] { self.keys.compactMap(kind.name).sorted() }
+    package func names(of kind: RecordKind) -> [String] { self.keys(in: kind.rawValue).compactMap(kind.name).sorted() }
+
+    /// Sorted by id.
+    package var invitations: [InvitationRecord] { self.names(of: .invitation).compactMap(self.invitation) }
+
+    /// Whether an invitation still gives its holder something: it is open, or a controller that has used it is not a voter yet
+    /// and can repeat its join to get the cluster secret again.
+    package func isUsable(_ invitation: InvitationRecord, at now: Timestamp) -> Bool {
+        invitation.isOpen(at: now)
+            || invitation.terms.role == .controller && !invitation.isObsolete(at: now)
+                && self.names(of: .controller).contains(where: invitation.terms.names.matches)
+    }
 }

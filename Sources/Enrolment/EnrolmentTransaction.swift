@@ -6,22 +6,18 @@ import TunnelWire
 /// The rules of enrolment, sans-IO. An operation decides on a snapshot of the records, which may be stale, and leaves in `writes`
 /// all that it read and changed. Its result, a refusal too, holds only once the cluster has accepted those writes.
 package struct EnrolmentTransaction {
-    private let records: Records
+    let records: Records
     private let voters: Set<ServerName>
     private let now: Timestamp
-    private let byteCount: Int
     private var touched: [String: RecordWrite] = [:]
 
-    /// How long an expired invitation is kept, so that a join whose answer was lost can be repeated.
-    static let retentionMilliseconds: Int64 = 24 * 3_600_000
-    /// Invitations that one operation deletes.
-    private static let deletionLimit = RecordLimits.transaction - 2
+    /// Records that one operation deletes or adds in bulk.
+    static let batchLimit = RecordLimits.transaction - 2
 
     package init(_ records: Records, voters: Set<ServerName> = [], now: Timestamp) {
         self.records = records
         self.voters = voters
         self.now = now
-        self.byteCount = records.byteCount
     }
 
     package var writes: [RecordWrite] { self.touched.values.sorted { $0.key < $1.key } }
@@ -29,14 +25,14 @@ package struct EnrolmentTransaction {
     package mutating func invite(_ invitation: InvitationRecord) throws(EnrolmentError) {
         let terms = invitation.terms
         if terms.names.isExact, !invitation.replaces { try self.expectUnused(terms.names.description, by: terms.role) }
-        let obsolete = Timestamp(milliseconds: self.now.milliseconds - Self.retentionMilliseconds)
-        _ = self.deleteInvitations { $0.terms.expires < obsolete }
+        let now = self.now
+        _ = self.deleteInvitations { $0.isObsolete(at: now) }
         let key = RecordKind.invitation.key(invitation.key.tokenID)
         guard self.read(key) == nil else { throw EnrolmentError(.refused, "an invitation with this id exists: try again") }
         try self.add(key, invitation.bytes)
     }
 
-    /// Succeeds again for the same credential, even if the invitation is used up or has expired since.
+    /// Succeeds again for the same credential, even if the invitation is used up or has expired within the last day.
     /// - Parameter invitation: the key that the machine has proved to hold.
     package mutating func join(
         _ name: String, invitation key: AuthenticationKey, credential: AuthenticationKey
@@ -48,7 +44,7 @@ package struct EnrolmentTransaction {
         let terms = invitation.terms
         let machineKey = (terms.role == .worker ? RecordKind.worker : .controller).key(name)
         guard terms.names.matches(name) else { throw Self.refusal("the invitation is for \(terms.names), not for \(name)") }
-        if MachineRecord(self.read(machineKey))?.key == credential { return terms.role }
+        if MachineRecord(self.read(machineKey))?.key == credential, !invitation.isObsolete(at: self.now) { return terms.role }
         guard invitation.usesLeft > 0 else { throw Self.refusal("the invitation has already been used") }
         guard self.now < terms.expires else { throw Self.refusal("the invitation expired at \(terms.expires)") }
         if !invitation.replaces { try self.expectUnused(name, by: terms.role) }
@@ -58,15 +54,38 @@ package struct EnrolmentTransaction {
         return terms.role
     }
 
-    /// Deletes the worker of this name, and the open invitations that have it as their pattern or id.
-    package mutating func revoke(_ name: String) -> (isWorker: Bool, invitations: Int) {
-        let isWorker = self.read(RecordKind.worker.key(name)) != nil
-        self.write(RecordKind.worker.key(name), nil)
-        let now = self.now
-        let count = self.deleteInvitations {
-            $0.isOpen(at: now) && ($0.terms.names.description == name || $0.key.tokenID == name)
+    /// What one transaction of a revocation has deleted.
+    package struct Revocation: Equatable, Sendable {
+        package var isWorker = false
+        /// Only those that were usable.
+        package var invitations = 0
+        /// If false, more invitations are left than fit into a transaction, and the worker has not been deleted yet.
+        package var isComplete = true
+
+        package init() {}
+    }
+
+    /// Deletes the invitations that have this name as their pattern or id. The worker of this name comes last, so that it
+    /// cannot join again in between.
+    package mutating func revoke(_ name: String) -> Revocation {
+        var revocation = Revocation()
+        (revocation.invitations, revocation.isComplete) = self.deleteInvitations {
+            $0.terms.names.description == name || $0.key.tokenID == name
         }
-        return (isWorker, count)
+        guard revocation.isComplete else { return revocation }
+        revocation.isWorker = self.read(RecordKind.worker.key(name)) != nil
+        self.write(RecordKind.worker.key(name), nil)
+        return revocation
+    }
+
+    /// What `revoke` would delete in all of its transactions.
+    package func previewRevocation(of name: String) -> Revocation {
+        var revocation = Revocation()
+        revocation.isWorker = self.records.worker(name) != nil
+        revocation.invitations = self.records.invitations.count {
+            ($0.terms.names.description == name || $0.key.tokenID == name) && self.records.isUsable($0, at: self.now)
+        }
+        return revocation
     }
 
     /// A worker revokes itself, unless another machine has taken its name since.
@@ -75,7 +94,7 @@ package struct EnrolmentTransaction {
         if MachineRecord(self.read(key))?.key == credential { self.write(key, nil) }
     }
 
-    /// The controller has become a voter.
+    /// The controller has become a voter, or has been removed.
     package mutating func completeJoin(ofController name: String) { self.write(RecordKind.controller.key(name), nil) }
 
     /// Enrols a worker from a backup. False if the name is enrolled, which is kept.
@@ -93,10 +112,12 @@ package struct EnrolmentTransaction {
             .refused, "the \(role) \(name) has already joined: to replace it, use gotunnelctl invite \(name) \(flags)")
     }
 
-    private mutating func deleteInvitations(where isSelected: (InvitationRecord) -> Bool) -> Int {
-        let ids = self.records.names(of: .invitation).filter { self.records.invitation($0).map(isSelected) ?? false }
-        for id in ids.prefix(Self.deletionLimit) { self.write(RecordKind.invitation.key(id), nil) }
-        return min(ids.count, Self.deletionLimit)
+    /// Returns how many usable ones were deleted, and whether none is left.
+    mutating func deleteInvitations(where isSelected: (InvitationRecord) -> Bool) -> (usable: Int, isComplete: Bool) {
+        let selected = self.records.invitations.filter(isSelected)
+        let batch = selected.prefix(Self.batchLimit)
+        for invitation in batch { self.write(RecordKind.invitation.key(invitation.key.tokenID), nil) }
+        return (batch.count { self.records.isUsable($0, at: self.now) }, batch.count == selected.count)
     }
 
     private static func refusal(_ reason: String) -> EnrolmentError {
@@ -105,18 +126,18 @@ package struct EnrolmentTransaction {
 
     // MARK: Records
 
-    private mutating func read(_ key: String) -> [UInt8]? {
+    mutating func read(_ key: String) -> [UInt8]? {
         let write = self.touched[key] ?? RecordWrite(key: key, expected: self.records[key], value: self.records[key])
         self.touched[key] = write
         return write.value
     }
 
-    private mutating func write(_ key: String, _ value: [UInt8]?) {
+    mutating func write(_ key: String, _ value: [UInt8]?) {
         self.touched[key] = RecordWrite(key: key, expected: self.records[key], value: value)
     }
 
-    private mutating func add(_ key: String, _ value: [UInt8]) throws(EnrolmentError) {
-        guard self.records[key] != nil || self.byteCount < RecordLimits.total else {
+    mutating func add(_ key: String, _ value: [UInt8]) throws(EnrolmentError) {
+        guard self.records[key] != nil || self.records.byteCount < RecordLimits.total else {
             throw EnrolmentError(
                 .refused, "the cluster cannot store more workers and invitations: revoke some, or use certificates")
         }

@@ -15,12 +15,22 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
         package var etcd: EtcdProfile?
         /// The answering server's `server.kubernetes.cluster_cidrs`.
         package var clusterCIDRs: [String]?
+        /// The policy in the answering server's own file, as YAML; nil from version 0.2.0.
+        package var policy: String?
 
         package init(clusterSecret: String, peers: [String], kubeconfig: String?, settingsToCopy: [String]) {
             self.clusterSecret = clusterSecret
             self.peers = peers
             self.kubeconfig = kubeconfig
             self.settingsToCopy = settingsToCopy
+        }
+
+        /// The policy that the new controller starts with; nil for the default. A policy that is unknown refuses every client.
+        package var inheritedPolicy: SharedSettings? {
+            guard self.policy != nil || self.settingsToCopy.contains("server.clients") else { return nil }
+            var closed = SharedSettings.initial
+            closed.clients = []
+            return self.policy.flatMap { try? SharedSettings(parsing: $0, name: "policy") } ?? closed
         }
     }
 

@@ -20,7 +20,8 @@ package enum RequestedPort: Sendable, Equatable {
     case fixed(UInt16)
 }
 
-/// The permissions of clients: the section `server.clients`.
+/// The permissions of clients: `clients` and `exposures.ports`, of the server's own file and of the cluster settings. Both must
+/// allow; a key that one of them omits is decided by the other.
 ///
 /// The first entry whose pattern matches the client's name applies, and no other. Without the section, every client may use any
 /// service and offer exposures within the server's own port rules; with it, a client that no pattern matches may do nothing. A
@@ -60,117 +61,160 @@ package struct AccessPolicy: Sendable, Equatable {
         10_258: "cloud-controller-manager", 10_259: "kube-scheduler",
     ]
 
-    /// The section `server.clients`; `nil` if there is none.
-    package let entries: [Entry]?
-    /// `server.exposures.ports`; `nil` if not set, which allows any fixed port from 1024 up.
-    package let ports: [ClosedRange<UInt16>]?
+    /// The policy of one source.
+    package struct Layer: Sendable, Equatable {
+        /// The section `clients`; `nil` if there is none.
+        let entries: [Entry]?
+        /// `exposures.ports`; `nil` if not set.
+        let ports: [ClosedRange<UInt16>]?
+        fileprivate var isCluster = false
 
-    /// Ports that may be mapped only if the configuration lists them individually, each with the program that uses it.
+        package init(entries: [Entry]? = nil, ports: [ClosedRange<UInt16>]? = nil) {
+            self.entries = entries
+            self.ports = ports
+        }
+
+        fileprivate func entry(for client: String) -> Entry? {
+            guard let entries else { return Entry(clients: .any) }
+            return entries.first { $0.clients.matches(client) }
+        }
+
+        /// A configuration key, as an operator finds it.
+        fileprivate func key(_ path: String) -> String { isCluster ? "\(path) in the cluster settings" : "server.\(path)" }
+
+        fileprivate func key(_ entry: Entry, _ name: String) -> String {
+            key("clients.\(HostName.quoted(entry.clients.description)).\(name)")
+        }
+
+        fileprivate func portsKey(_ entry: Entry?) -> String {
+            guard let entry, entry.ports != nil else { return key("exposures.ports") }
+            return key(entry, "ports")
+        }
+    }
+
+    private let own: Layer
+    private let cluster: Layer
+
+    /// Ports that may be mapped only if the server's own file lists them individually, each with the program that uses it.
     package let protectedPorts: [UInt16: String]
 
     package init(
-        entries: [Entry]? = nil, ports: [ClosedRange<UInt16>]? = nil, protectedPorts: [UInt16: String] = Self.kubernetesPorts
+        entries: [Entry]? = nil, ports: [ClosedRange<UInt16>]? = nil, cluster: Layer = Layer(),
+        protectedPorts: [UInt16: String] = Self.kubernetesPorts
     ) {
-        self.entries = entries
-        self.ports = ports
+        var cluster = cluster
+        cluster.isCluster = true
+        self.own = Layer(entries: entries, ports: ports)
+        self.cluster = cluster
         self.protectedPorts = protectedPorts
     }
 
+    private var layers: [Layer] { [own, cluster] }
+
     /// Whether some client may ask for any fixed port from 1024 on.
     package var hasUnboundedPorts: Bool {
-        ports == nil && (entries ?? [Self.unrestricted]).contains { $0.ports == nil && $0.exposures?.isEmpty != true }
+        layers.allSatisfy { layer in
+            layer.ports == nil && layer.entries?.contains { $0.ports == nil && $0.exposures?.isEmpty != true } ?? true
+        }
     }
 
-    /// Whether this server may listen on `port` for `client`, whichever server has granted it.
-    package func mayListen(on port: UInt16, client: String) -> AccessDecision { mayListen(on: port, entry: entry(for: client)) }
+    /// The ports that this server assigns as the leader.
+    package var dynamicPorts: [ClosedRange<UInt16>] { Self.intersection(layers.compactMap(\.ports)) ?? Self.defaultPickedPorts }
 
-    private func mayListen(on port: UInt16, entry: Entry?) -> AccessDecision {
+    /// Whether a client of this name may have a session at all.
+    package func mayConnect(client name: String) -> AccessDecision {
+        guard let layer = layers.first(where: { $0.entry(for: name) == nil }) else { return .allowed }
+        return .refused("no pattern under \(layer.key("clients")) matches the client name \(name): add one for it")
+    }
+
+    /// Whether `port` is not protected, or is listed individually for `client`.
+    package func mayListen(on port: UInt16, client: String) -> AccessDecision {
+        let entry = own.entry(for: client)
         // Another client's entry does not count: it allows the port for that client only.
-        guard let user = protectedPorts[port], !((entry?.ports ?? []) + (ports ?? [])).contains(port...port) else {
+        guard let user = protectedPorts[port], !((entry?.ports ?? []) + (own.ports ?? [])).contains(port...port) else {
             return .allowed
         }
         return .refuse(
-            "mapped port \(port) is a port of \(user): choose another, or list it individually in \(Self.portsKey(entry))")
+            "mapped port \(port) is a port of \(user): choose another, or list it individually in \(own.portsKey(entry))")
     }
 
     /// Whether `client` may open streams to `service`.
     package func mayUse(service: String, client: String) -> AccessDecision {
-        decide(for: client) { entry in
+        decide(for: client) { layer, entry in
             guard let allowed = entry.services, !allowed.contains(where: { $0.matches(service) }) else { return .allowed }
             return .refuse(
                 "service \(HostName.quoted(service)) is not allowed for client \(HostName.quoted(client)): "
-                    + "add it to \(Self.key(entry)).services")
+                    + "add it to \(layer.key(entry, "services"))")
         }
     }
 
     /// Whether `client` may offer the exposure `name` with this mapped port.
     package func mayExpose(name: String, port: RequestedPort, client: String) -> AccessDecision {
-        decide(for: client) { entry in
-            if let allowed = entry.exposures, !allowed.contains(where: { $0.matches(name) }) {
-                return .refuse(
-                    "exposure \(HostName.quoted(name)) is not allowed for client \(HostName.quoted(client)): "
-                        + "add it to \(Self.key(entry)).exposures")
-            }
-            return mayMap(port, entry: entry)
+        let access = decide(for: client) { layer, entry in
+            guard let allowed = entry.exposures, !allowed.contains(where: { $0.matches(name) }) else { return .allowed }
+            return .refuse(
+                "exposure \(HostName.quoted(name)) is not allowed for client \(HostName.quoted(client)): "
+                    + "add it to \(layer.key(entry, "exposures"))")
         }
+        return access.isAllowed ? mayMap(port, client: client) : access
     }
 
     /// The ranges for the dynamic ports of `client`, in configuration order; empty if it may have none.
     package func pickedPorts(client: String) -> [ClosedRange<UInt16>] {
-        guard let entry = entry(for: client) else { return [] }
-        return pickedPorts(entry: entry)
-    }
-
-    private func pickedPorts(entry: Entry) -> [ClosedRange<UInt16>] {
-        let excluded = protectedPorts.keys.filter { !mayListen(on: $0, entry: entry).isAllowed }.sorted()
-        return (entry.ports ?? ports ?? Self.defaultPickedPorts).flatMap { range in
+        guard mayConnect(client: client).isAllowed else { return [] }
+        let excluded = protectedPorts.keys.filter { !mayListen(on: $0, client: client).isAllowed }.sorted()
+        return (Self.intersection(portLimits(of: client).map(\.ranges)) ?? Self.defaultPickedPorts).flatMap { range in
             let gaps = [Int(range.lowerBound) - 1] + excluded.filter(range.contains).map(Int.init) + [Int(range.upperBound) + 1]
             return zip(gaps, gaps.dropFirst()).filter { $1 - $0 > 1 }.map { UInt16($0 + 1)...UInt16($1 - 1) }
         }
     }
 
-    /// The entry that applies when the section is missing.
-    private static let unrestricted = Entry(clients: .any)
-
-    private func entry(for client: String) -> Entry? {
-        guard let entries else { return Self.unrestricted }
-        return entries.first { $0.clients.matches(client) }
-    }
-
-    private func decide(for client: String, _ rule: (Entry) -> AccessDecision) -> AccessDecision {
-        guard let entry = entry(for: client) else {
-            return .refuse("no pattern under server.clients matches client \(HostName.quoted(client)): add one for it")
+    private func decide(for client: String, _ rule: (Layer, Entry) -> AccessDecision) -> AccessDecision {
+        for layer in layers {
+            guard let entry = layer.entry(for: client) else {
+                return .refuse(
+                    "no pattern under \(layer.key("clients")) matches client \(HostName.quoted(client)): add one for it")
+            }
+            if case .refused(let reason) = rule(layer, entry) { return .refused(reason) }
         }
-        return rule(entry)
+        return .allowed
     }
 
-    private func mayMap(_ port: RequestedPort, entry: Entry) -> AccessDecision {
-        let ranges = entry.ports ?? ports
-        let key = Self.portsKey(entry)
+    /// The ranges of each layer that sets any for this client.
+    private func portLimits(of client: String) -> [(ranges: [ClosedRange<UInt16>], key: String)] {
+        layers.compactMap { layer in
+            let entry = layer.entry(for: client)
+            return (entry?.ports ?? layer.ports).map { ($0, layer.portsKey(entry)) }
+        }
+    }
+
+    private func mayMap(_ port: RequestedPort, client: String) -> AccessDecision {
         switch port {
         case .none:
             return .allowed
         case .picked:
-            return pickedPorts(entry: entry).isEmpty
-                ? .refuse("no dynamic port is allowed for this client: add a range to \(key)") : .allowed
+            guard pickedPorts(client: client).isEmpty else { return .allowed }
+            let keys = portLimits(of: client).map(\.key)
+            let key = keys.isEmpty ? own.portsKey(nil) : keys.joined(separator: " and ")
+            return .refuse("no dynamic port is allowed for this client: add a range to \(key)")
         case .fixed(let number):
-            if case .refused(let reason) = mayListen(on: number, entry: entry) { return .refused(reason) }
-            if let ranges {
-                let isInside = ranges.contains { $0.contains(number) }
-                return isInside ? .allowed : .refuse("mapped port \(number) is not in an allowed range: add it to \(key)")
+            if case .refused(let reason) = mayListen(on: number, client: client) { return .refused(reason) }
+            let limits = portLimits(of: client)
+            if let limit = limits.first(where: { !$0.ranges.contains { $0.contains(number) } }) {
+                return .refuse("mapped port \(number) is not in an allowed range: add it to \(limit.key)")
             }
-            if number >= Self.lowestUnprivilegedPort { return .allowed }
-            return .refuse("mapped port \(number) is below \(Self.lowestUnprivilegedPort): to allow it, add it to \(key)")
+            if !limits.isEmpty || number >= Self.lowestUnprivilegedPort { return .allowed }
+            return .refuse(
+                "mapped port \(number) is below \(Self.lowestUnprivilegedPort): to allow it, add it to \(own.portsKey(nil))")
         }
     }
 
-    private static func portsKey(_ entry: Entry?) -> String {
-        guard let entry, entry.ports != nil else { return "server.exposures.ports" }
-        return "\(key(entry)).ports"
-    }
-
-    /// The configuration key of an entry, as an operator finds it in the file.
-    private static func key(_ entry: Entry) -> String {
-        "server.clients.\(HostName.quoted(entry.clients.description))"
+    /// The ports that are in all lists; nil if there is no list.
+    private static func intersection(_ lists: [[ClosedRange<UInt16>]]) -> [ClosedRange<UInt16>]? {
+        lists.first.map { first in
+            lists.dropFirst().reduce(first) { result, list in
+                result.flatMap { range in list.filter(range.overlaps).map { $0.clamped(to: range) } }
+            }
+        }
     }
 }

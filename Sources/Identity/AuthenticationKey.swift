@@ -9,6 +9,8 @@ package enum KeyPurpose: Sendable, Equatable {
     case clusterSecret
     /// Mutual authentication of a joining machine and a server.
     case invitation
+    /// Mutual authentication of two servers by their `PeerKey`s.
+    case peerKey
 
     /// The `info` of HKDF.
     var label: String {
@@ -16,6 +18,7 @@ package enum KeyPurpose: Sendable, Equatable {
         case .clientToken: "gotunnel/1 client token"
         case .clusterSecret: "gotunnel/1 cluster secret"
         case .invitation: "gotunnel/1 invitation"
+        case .peerKey: "gotunnel/1 peer key"
         }
     }
 }
@@ -43,6 +46,11 @@ package struct AuthenticationKey: Sendable, Equatable {
     package init(tokenID: String, revealed: [UInt8]) {
         self.tokenID = tokenID
         self.proofKey = SymmetricKey(data: revealed)
+    }
+
+    /// A digest of `context` that only a holder of this key can compute, and that does not disclose the key.
+    package func tag(for context: String) -> [UInt8] {
+        Array(HMAC<SHA256>.authenticationCode(for: Array("gotunnel/1 tag \(context)".utf8), using: proofKey).prefix(16))
     }
 
     /// The key itself, for the cluster's records: it authenticates as well as the token does.

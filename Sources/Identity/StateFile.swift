@@ -77,6 +77,48 @@ package struct StateFile: Sendable {
         try syncDirectory(directory)
     }
 
+    /// Writes into an existing file. Each part is on disk before the next is written.
+    package static func update(_ path: String, with parts: [(offset: Int, bytes: [UInt8])]) throws(IdentityProblem) {
+        let descriptor = open(path, O_WRONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw .system(path, "cannot be opened", hint: "give this user write access") }
+        defer { close(descriptor) }
+        for part in parts {
+            guard lseek(descriptor, part.offset, SEEK_SET) >= 0, writeAll(part.bytes, to: descriptor), fdatasync(descriptor) == 0
+            else { throw .system(path, "cannot be written", hint: "free disk space") }
+        }
+    }
+
+    /// Writes to a path that a user has named. As with a shell's redirection, a symbolic link is followed, and a device or FIFO is
+    /// written to. A regular file is replaced atomically.
+    package static func write(_ bytes: [UInt8], toUserPath path: String, mode: mode_t) throws(IdentityProblem) {
+        var status = stat()
+        let target = linkTarget(of: path)
+        guard stat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG || target.hasPrefix("/proc/") else {
+            return try write(bytes, to: target, mode: mode)
+        }
+        let descriptor = open(path, O_WRONLY | O_APPEND | O_NOCTTY | O_CLOEXEC)
+        defer { if descriptor >= 0 { close(descriptor) } }
+        guard descriptor >= 0, writeAll(bytes, to: descriptor) else {
+            throw .system(path, "cannot be written", hint: "name a file that this user can write")
+        }
+    }
+
+    /// Where a chain of symbolic links ends, whether or not anything is there. A link to an open file descriptor, such as
+    /// /dev/stdout, is not followed beyond /proc: its file belongs to whoever opened it.
+    private static func linkTarget(of path: String) -> String {
+        var (path, buffer) = (path, [CChar](repeating: 0, count: Int(PATH_MAX)))
+        for _ in 0..<40 {
+            if realpath(parent(of: path), &buffer) != nil, buffer.starts(with: "/proc/".utf8.map { CChar($0) }) {
+                return "/proc/self/fd"
+            }
+            let length = readlink(path, &buffer, buffer.count)
+            guard length > 0 else { break }
+            let target = String(decoding: buffer[..<length].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+            path = target.hasPrefix("/") ? target : "\(parent(of: path))/\(target)"
+        }
+        return path
+    }
+
     /// Throws if `directory` cannot be created or written to: missing permissions, a full disk, an I/O error. Leaves nothing
     /// behind.
     package static func tryWriting(into directory: String) throws(IdentityProblem) {

@@ -64,10 +64,8 @@ package struct TokenRing: Sendable {
         return TokenCandidate(key: holder?.key ?? decoy, holder: holder)
     }
 
-    /// Whether a session that began with this token may continue: the token still exists and still permits the client.
-    package func stillPermits(tokenID: String, client name: String) -> Bool {
-        holders[tokenID]?.permits(client: name) ?? false
-    }
+    /// The token with this id, for a session that has proved it earlier.
+    package func token(withID id: String) -> VerifiedToken? { holders[id].map(VerifiedToken.init) }
 
     /// The ids, sorted, of the tokens that `newer` no longer has, or has with another secret: their sessions end.
     package func removedIDs(by newer: TokenRing) -> [String] {
@@ -109,6 +107,9 @@ package struct VerifiedToken: Sendable {
 
     /// Whether a client called `name` may use the token.
     package func permits(client name: String) -> Bool { holder.permits(client: name) }
+
+    /// Whether it lists this very name, and not only a pattern that matches it.
+    package func names(client name: String) -> Bool { holder.clients?.contains { $0.isExact && $0.matches(name) } ?? false }
 }
 
 private struct TokenHolder: Sendable {

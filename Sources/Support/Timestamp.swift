@@ -58,8 +58,8 @@ package struct Timestamp: Sendable, Hashable, Comparable, Codable, CustomStringC
 
     /// Reads the form that ``description`` writes; fractions of any length, UTC (`Z`) only. `nil` for anything else.
     package init?(_ text: String) {
-        let bytes = Array(text.utf8)
-        guard bytes.count >= 20, bytes.count <= 40, bytes.last == UInt8(ascii: "Z") else { return nil }
+        var bytes = Array(text.uppercased().utf8.prefix(46))
+        guard let offset = Self.takeOffset(from: &bytes), bytes.count >= 20, bytes.count <= 40 else { return nil }
         for (index, mark) in [(4, "-"), (7, "-"), (10, "T"), (13, ":"), (16, ":")] where bytes[index] != mark.utf8.first {
             return nil
         }
@@ -77,14 +77,28 @@ package struct Timestamp: Sendable, Hashable, Comparable, Codable, CustomStringC
             fraction = Int64(digits + String(repeating: "0", count: 3 - digits.utf8.count)) ?? 0
         }
         let days = CivilDate(year: year, month: month, day: day).daysSinceEpoch
-        milliseconds = (days * 86_400 + hour * 3600 + minute * 60 + second) * 1000 + fraction
+        milliseconds = (days * 86_400 + hour * 3600 + minute * 60 + second - offset) * 1000 + fraction
+    }
+
+    /// The seconds by which the time is ahead of UTC. Replaces an offset such as `+02:00` with `Z`.
+    private static func takeOffset(from bytes: inout [UInt8]) -> Int64? {
+        if bytes.last == UInt8(ascii: "Z") { return 0 }
+        let offset = Array(bytes.suffix(6))
+        let digits = offset.dropFirst().filter { (0x30...0x39).contains($0) }.map { Int64($0 - 0x30) }
+        guard offset.count == 6, "+-".utf8.contains(offset[0]), offset[3] == UInt8(ascii: ":"), digits.count == 4 else {
+            return nil
+        }
+        let (hours, minutes) = (digits[0] * 10 + digits[1], digits[2] * 10 + digits[3])
+        guard hours < 24, minutes < 60 else { return nil }
+        bytes.replaceSubrange((bytes.count - 6)..., with: "Z".utf8)
+        return (hours * 3600 + minutes * 60) * (offset[0] == UInt8(ascii: "-") ? -1 : 1)
     }
 
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
         let text = try container.decode(String.self)
         guard let value = Timestamp(text) else {
-            throw DecodingError.dataCorruptedError(in: container, debugDescription: "not an RFC 3339 time in UTC")
+            throw DecodingError.dataCorruptedError(in: container, debugDescription: "not an RFC 3339 time")
         }
         self = value
     }

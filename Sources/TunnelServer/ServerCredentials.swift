@@ -7,17 +7,36 @@ import TunnelTransport
 
 /// A server's secrets and certificates, loaded from the configured sources.
 struct ServerCredentials {
-    let links: LinkCredentials
+    private(set) var links: LinkCredentials
     let certificate: ServerCertificate
     let ring: TokenRing
     /// Verifies client certificates; nil without `client_ca`.
     let trust: CertificateTrust?
-    /// What this server presents to its peers; nil without a cluster.
-    let peer: DialerCredential?
+    /// The cluster secrets in the configuration.
+    let configuredSecrets: [Token]
+    private(set) var rotated: RotatedSecrets?
     /// For dialling peers.
     let peerTLS: TLSContext
     /// When its own certificate and the CA expire.
     let expiries: [CertificateExpiry]
+
+    /// The cluster secrets in use. The first is the one to dial with.
+    var clusterSecrets: [Token] { self.rotated?.secrets(for: self.configuredSecrets) ?? self.configuredSecrets }
+
+    /// What this server accepts of its peers, starting with what it presents to them; empty without a cluster.
+    var peer: [PeerCredential] {
+        guard let peers = self.links.authenticator.peers else { return [] }
+        if peers.acceptsCertificates { return [.certificate(self.trust?.version)] }
+        return self.clusterSecrets.map { .secret(AuthenticationKey($0, for: .clusterSecret)) }
+    }
+
+    func using(_ rotated: RotatedSecrets) throws -> ServerCredentials {
+        var (credentials, rng) = (self, SystemRandomNumberGenerator())
+        credentials.rotated = rotated
+        credentials.links.authenticator.peers = try PeerCredentials(
+            secrets: credentials.clusterSecrets, distinctFrom: [], using: &rng)
+        return credentials
+    }
 
     /// - Parameter now: the issue date, if a self-signed certificate has to be created.
     static func load(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date) throws -> ServerCredentials {
@@ -31,7 +50,8 @@ struct ServerCredentials {
             tls: tls, certificate: certificate.fingerprint,
             authenticator: Authenticator(tokens: secrets.ring, peers: secrets.peers, trust: secrets.trust?.version))
         return ServerCredentials(
-            links: links, certificate: certificate, ring: secrets.ring, trust: secrets.trust, peer: secrets.peer,
+            links: links, certificate: certificate, ring: secrets.ring, trust: secrets.trust,
+            configuredSecrets: secrets.configured, rotated: secrets.rotated,
             peerTLS: try TLSContext.dialer(
                 certificate: secrets.usesCertificates ? certificate : nil, trust: secrets.usesCertificates ? secrets.trust : nil,
                 provider: provider),
@@ -86,6 +106,8 @@ private struct Secrets {
     let trust: CertificateTrust?
     let peers: PeerCredentials?
     let peer: DialerCredential?
+    let configured: [Token]
+    let rotated: RotatedSecrets?
     /// Whether peers authenticate with certificates that `trust` verifies.
     let usesCertificates: Bool
 
@@ -110,10 +132,13 @@ private struct Secrets {
                 clients: settings.clients.isEmpty ? nil : settings.clients,
                 label: settings.id)
         }
-        let others =
+        let configured =
             try settings.cluster?.secrets.map { source in
                 try StartupError.naming("server.cluster.secret") { try Token(try source.read(in: configEnvironment).reveal()) }
             } ?? []
+        let rotated = configured.isEmpty ? nil : try RotatedSecrets.load(directory: settings.stateDirectory)
+        let others = rotated?.secrets(for: configured) ?? configured
+        (self.configured, self.rotated) = (configured, rotated)
         self.ring = try TokenRing(entries, for: .clientToken, distinctFrom: others, using: &rng)
         // With a CA and no cluster secret, peers present certificates of that CA.
         let usesCertificates = settings.cluster != nil && others.isEmpty && trust != nil

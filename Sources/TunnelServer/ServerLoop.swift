@@ -36,7 +36,7 @@ final class ServerLoop {
         let (rules, directory, logger) = (shared.rules, shared.directory, shared.logger)
         let environment = TransportEnvironment(
             eventLoop: eventLoop, budget: shared.budget, metrics: shared.metrics, isHedging: !Faults.isOn(.hedgingOff))
-        let peers = PeerPool(logger: logger) { [proof = shared.proof] name, owner in
+        let peers = PeerPool(proof: shared.proof, logger: logger) { [proof = shared.proof] name, owner in
             let setup = PeerSession.Setup(
                 address: { directory.address(of: name).map { ($0.host, Int($0.port)) } ?? ("", 0) },
                 dialer: { proof.dialer(on: eventLoop) }, configuration: rules.current.peerSession, environment: environment,
@@ -44,7 +44,7 @@ final class ServerLoop {
             return PeerSession(setup, owner: owner, rng: SystemRandomNumberGenerator())
         }
         let dispatcher = StreamDispatcher(
-            rules: rules, services: shared.services, directory: directory, sessions: tables, peers: peers,
+            access: shared.access, services: shared.services, directory: directory, sessions: tables, peers: peers,
             pods: shared.routing.pods, refusals: shared.refusals,
             environment: environment, isAfterHandoff: shared.inherited?.handoff != nil)
         self.routes = ClientRoutes(directory: directory, environment: environment, peers: peers)
@@ -52,15 +52,17 @@ final class ServerLoop {
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
             isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         self.sessions = SessionTable(
-            instance: shared.instance, admission: shared.admission, enrolment: shared.enrolment, missing: shared.missing,
+            instance: shared.instance, admission: shared.admission, missing: shared.missing,
             refusals: shared.refusals,
             environment: environment,
             ClientSession.Dependencies(
-                rules: rules, services: shared.services, servers: shared.servers, routing: shared.routing, directory: directory,
+                access: shared.access, services: shared.services, servers: shared.servers, routing: shared.routing,
+                directory: directory,
                 ports: self.ports, routes: self.routes, logger: logger, serve: { dispatcher.serve($0, of: $1, $2, forClient: $3) }
             ))
         self.relay = RelayService(
-            loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, directory: directory, outbound: peers,
+            loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, proof: shared.proof,
+            directory: directory, outbound: peers,
             routes: self.routes, dispatcher: dispatcher, environment: environment)
         self.egress = EgressService(
             rules: rules, table: shared.routing, sessions: tables, metrics: shared.egressMetrics, environment: environment,
@@ -174,9 +176,15 @@ final class ServerLoop {
         for session in self.sessions.all { session.driver.undrain() }
     }
 
-    func applyRules(stillPermits: (_ tokenID: String, _ client: String) -> Bool) {
-        self.sessions.applyRules(stillPermits: stillPermits)
-        self.relay.resetStreams(toServicesOtherThan: Set(self.shared.services.snapshot.map(\.settings.name)))
+    /// Ends whatever the current credentials and policy would not admit.
+    /// - Parameter clients: the names that a change concerns; nil for all.
+    func review(_ clients: [String]?, _ filter: RegistryFilter) {
+        self.sessions.reviewAccess(of: clients)
+        self.relay.reviewStreams(
+            offered: Set(self.shared.services.snapshot.map(\.settings.name)), self.shared.access.current, filter)
+        guard clients == nil else { return }
+        self.relay.reviewLinks()
+        self.ports.reviewAll()
     }
 
     func freeze() -> FrozenLoop {

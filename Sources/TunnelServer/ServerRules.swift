@@ -3,10 +3,12 @@ import Identity
 import Settings
 import TunnelSession
 
-/// The settings that govern clients and their streams. A reload replaces them as a whole.
+/// The settings that govern clients and their streams. A reload or new cluster settings replace them as a whole.
 struct ServerRules: Sendable {
     var policy: AccessPolicy
     var claims: ClaimPolicy
+    /// The hand-written tokens.
+    var tokens: TokenRing?
     /// What the egress listener dials itself.
     var direct: [CIDR]
     var maximumClients: Int
@@ -28,13 +30,14 @@ struct ServerRules: Sendable {
         return session
     }
 
-    init(_ settings: ServerSettings) {
-        self.policy = AccessPolicy(settings)
-        self.claims = ClaimPolicy(settings.clients ?? [])
+    init(_ settings: ServerSettings, cluster: SharedSettings = SharedSettings(), tokens: TokenRing? = nil) {
+        self.policy = AccessPolicy(settings, cluster: cluster)
+        self.claims = ClaimPolicy(settings.clients, cluster: cluster.clients)
+        self.tokens = tokens
         self.direct = settings.egress?.direct ?? []
         self.maximumClients = settings.limits.clients
         self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit
-        self.bind = BindPolicy(settings.exposures)
+        self.bind = BindPolicy(settings.exposures, cluster: cluster.allowBind)
         self.dialTimeout = settings.dialTimeout
         self.session = SessionConfiguration()
         self.session.replayBuffer = settings.replayBuffer
@@ -44,5 +47,12 @@ struct ServerRules: Sendable {
         self.session.bandwidth = settings.limits.bandwidthPerClient
         self.session.resumeWindow = settings.resumeWindow.alone
         Faults.apply(to: &self.session)
+    }
+
+    /// Whether a client may have this exposure, on whichever server it has registered it.
+    /// - Parameter address: where its port listens; nil for the default.
+    func access(to exposure: String, port: RequestedPort, bind address: String?, of client: String) -> AccessDecision {
+        let access = self.policy.mayExpose(name: exposure, port: port, client: client)
+        return access.isAllowed ? self.bind.access(to: address) : access
     }
 }

@@ -1,6 +1,7 @@
 import ClusterAPI
 import ClusterEmbedded
 import Daemon
+import Identity
 import Logging
 import Settings
 import Synchronization
@@ -11,6 +12,7 @@ import TunnelWire
 final class SharedState: Sendable {
     let instance: WireID
     let settings: Live<ServerSettings>
+    let clusterSettings: Live<AppliedSettings>
     let rules: Live<ServerRules>
     let services: ServiceRegistry
     let cluster: any ClusterEngine
@@ -25,21 +27,26 @@ final class SharedState: Sendable {
     let logger: Logger
     let refusals: RefusalLog
     let admission = Admission()
-    let enrolment = EnrolmentStore()
+    let enrolment: EnrolmentStore
     let missing = MissingClients()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()
     let egressMetrics = EgressMetrics()
 
+    /// - Parameter records: those on disk. The sessions of a handoff need them before the cluster starts.
     init(
-        _ settings: ServerSettings, cluster: any ClusterEngine, routing: RoutingTable, proof: PeerProof,
+        _ settings: ServerSettings, tokens: TokenRing, records: Records, cluster: any ClusterEngine, routing: RoutingTable,
+        proof: PeerProof,
         inherited: InheritedState?,
         logger: Logger
     ) {
         self.instance = proof.party.instance
         self.settings = Live(settings)
-        self.rules = Live(ServerRules(settings))
-        self.services = ServiceRegistry(settings.services, logger: logger)
+        let applied = AppliedSettings().updated(from: records)
+        self.clusterSettings = Live(applied)
+        self.enrolment = EnrolmentStore(records)
+        self.rules = Live(ServerRules(settings, cluster: applied.settings, tokens: tokens))
+        self.services = ServiceRegistry(settings.addingServices(of: applied.settings).services, logger: logger)
         self.cluster = cluster
         self.directory = ClusterDirectory(name: settings.name) { cluster.post($0) }
         self.servers = ServerList(settings.announcedServers([]), directory: self.directory, watcher: routing.watcher)
@@ -53,4 +60,6 @@ final class SharedState: Sendable {
     }
 
     var name: ServerName { self.directory.name }
+
+    var access: AccessSource { AccessSource(rules: self.rules, enrolment: self.enrolment, routing: self.routing) }
 }

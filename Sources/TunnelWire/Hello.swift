@@ -94,6 +94,8 @@ package enum HelloCapability {
     package static let forwarding: UInt64 = 64
     /// Set by an acceptor: another server forwards this link.
     package static let forwarded: UInt64 = 128
+    /// The sender exchanges server reports, applies cluster settings and can rotate the cluster secret.
+    package static let reports: UInt64 = 256
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.
@@ -201,6 +203,8 @@ package struct Hello: WirePayload, Equatable {
     package var supportsEnrolment: Bool { self.capabilities & HelloCapability.enrolment != 0 }
 
     package var supportsRouting: Bool { self.capabilities & HelloCapability.routing != 0 }
+
+    package var supportsReports: Bool { self.capabilities & HelloCapability.reports != 0 }
 
     /// The highest version that both ends support; nil if their ranges do not overlap.
     package func commonVersion(with other: Hello) -> UInt16? {

@@ -62,8 +62,10 @@ package struct Open: WirePayload, Equatable {
     /// The address that it connected to, for the PROXY header.
     package var dialled: String?
     /// For a relayed stream to an address: the client that the first server routed it to, since two clients may claim the same
-    /// address.
+    /// address. For a relayed stream to a service: the client that asked for it, which versions before 0.3.0 do not send.
     package var client: String?
+    /// For a relayed stream to a service: how `client` has proved its name.
+    package var credential: ClientCredential?
     /// `udp` asks for a flow of datagrams. Only for an end with ``HelloCapability/datagrams``; others would dial TCP.
     package var transport = TransportProtocol.tcp
     /// Of the pod network. `source` is then the address that the target is to see.
@@ -119,25 +121,46 @@ extension Open {
     private enum Tag: UInt8 {
         case datagrams = 1
         case dialled = 4
+        case client = 5
+        case credential = 6
     }
 
     var encodedOptions: ByteBuffer {
         var options = ByteBuffer()
-        func write(_ tag: Tag, _ value: ByteBuffer = ByteBuffer()) {
-            options.writeMultipleIntegers(tag.rawValue, UInt8(value.readableBytes))
-            options.writeImmutableBuffer(value)
-        }
-        if self.transport == .udp { write(.datagrams) }
-        if let dialled { write(.dialled, ByteBuffer(string: WireText.clean(dialled))) }
+        if self.transport == .udp { Self.write(.datagrams, ByteBuffer(), into: &options) }
+        if let dialled { Self.write(.dialled, ByteBuffer(string: WireText.clean(dialled)), into: &options) }
+        if !self.destination.isAddress { self.writeClientOptions(into: &options) }
         return options
     }
 
+    /// A handoff appends these to a relayed stream, so that the next process can apply its policy to it.
+    package func writeClientOptions(into buffer: inout ByteBuffer) {
+        guard self.isRelayed, let client else { return }
+        Self.write(.client, ByteBuffer(bytes: client.utf8.prefix(Limits.name)), into: &buffer)
+        guard let credential else { return }
+        var value = ByteBuffer()
+        ClientCredential.write(credential, into: &value)
+        Self.write(.credential, value, into: &buffer)
+    }
+
+    private static func write(_ tag: Tag, _ value: ByteBuffer, into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(tag.rawValue, UInt8(value.readableBytes))
+        buffer.writeImmutableBuffer(value)
+    }
+
     /// Skips unknown options, and ignores trailing bytes that do not form one.
-    mutating func readOptions(from buffer: inout ByteBuffer) throws(WireError) {
-        while let tag = buffer.readInteger(as: UInt8.self), let value = buffer.readLengthPrefixedSlice(as: UInt8.self) {
+    package mutating func readOptions(from buffer: inout ByteBuffer) throws(WireError) {
+        while let tag = buffer.readInteger(as: UInt8.self), var value = buffer.readLengthPrefixedSlice(as: UInt8.self) {
             switch Tag(rawValue: tag) {
             case .datagrams where value.readableBytes == 0: self.transport = .udp
             case .dialled: self.dialled = WireText.clean(value.readableBytesView)
+            case .client where self.isRelayed && self.client == nil:
+                let name = String(buffer: value)
+                guard WireName.isValid(name) else {
+                    throw WireError(.malformed, "the client of a relayed stream has an invalid name")
+                }
+                self.client = name
+            case .credential where self.client != nil && !self.destination.isAddress: self.credential = .read(from: &value)
             default: break
             }
         }

@@ -11,6 +11,10 @@ package struct LinkRequest: WirePayload, Equatable {
         case join = 2
         /// Revokes the link's credential.
         case leave = 3
+        /// Between servers, authenticated by their own keys: asks for the rotated cluster secret.
+        case getSecrets = 4
+        /// Likewise: the body is one step of a rotation.
+        case putSecrets = 5
     }
 
     /// Bytes of a body, in either direction.

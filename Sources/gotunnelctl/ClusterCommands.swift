@@ -4,12 +4,12 @@ import ArgumentParser
 /// `gotunnelctl cluster`.
 struct ClusterCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Bootstrap a cluster, change voters, transfer leadership.",
+        commandName: "cluster", abstract: "Bootstrap a cluster, change voters, rotate its secret.",
         discussion: """
             Servers with the same list of peers bootstrap their cluster automatically once all of them are up. \
             Voters are changed one at a time; a majority of them has to be up.
             """,
-        subcommands: [Initialise.self, Add.self, Remove.self, Transfer.self, Migrate.self])
+        subcommands: [Initialise.self, Add.self, Remove.self, Transfer.self, Migrate.self, RotateSecret.self])
 
     /// `gotunnelctl cluster init`.
     struct Initialise: AsyncParsableCommand {
@@ -52,7 +52,9 @@ struct ClusterCommands: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove a server from the voters.",
-            discussion: "It can keep serving clients, but no longer counts towards the majority.")
+            discussion:
+                "It can keep serving clients, but no longer counts towards the majority. To lock it out, run gotunnelctl cluster rotate-secret next."
+        )
 
         @OptionGroup var connection: Connection
 
@@ -95,6 +97,25 @@ struct ClusterCommands: AsyncParsableCommand {
 
         func run() async throws {
             report(try await connection.client.administer(.migrate(to: engine)))
+        }
+    }
+
+    /// `gotunnelctl cluster rotate-secret`.
+    struct RotateSecret: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rotate-secret", abstract: "Replace the cluster secret, and lock out removed servers.",
+            discussion: """
+                Only the voters get the new secret. Streams go on, and invitations for controllers are cancelled. Run it once, \
+                on any voter; it is safe to repeat. A compromised server also knew the workers' keys: see docs/credentials.md.
+                """)
+
+        @OptionGroup var connection: Connection
+
+        @Flag(help: "Also lock out servers that are linked and have never been voters.")
+        var force = false
+
+        func run() async throws {
+            report(try await connection.client.rotateSecret(force: force))
         }
     }
 }

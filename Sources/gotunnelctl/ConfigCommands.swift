@@ -46,7 +46,7 @@ struct Config: AsyncParsableCommand {
                 guard !FileManager.default.fileExists(atPath: output) else {
                     throw Failure("\(PrintableText.clean(output)) already exists; choose another name", exitCode: 64)
                 }
-                try StateFile.write(Array(outcome.yaml.utf8), to: output, mode: 0o600)
+                try StateFile.write(Array(outcome.yaml.utf8), toUserPath: output, mode: 0o600)
             } else {
                 Console.write(outcome.yaml)
             }

@@ -22,6 +22,13 @@ enum Console {
         write(Array((text + "\n").utf8), to: STDERR_FILENO)
     }
 
+    /// Whether writing to this path would mix with standard output, as with /dev/stdout.
+    static func isStandardOutput(_ path: String) -> Bool {
+        var (file, output) = (stat(), stat())
+        return stat(path, &file) == 0 && fstat(STDOUT_FILENO, &output) == 0
+            && (file.st_dev, file.st_ino) == (output.st_dev, output.st_ino)
+    }
+
     static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
 
     /// The terminal's width, 80 if unknown; `nil` for a pipe or a file.

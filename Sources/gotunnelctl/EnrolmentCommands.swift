@@ -36,7 +36,7 @@ struct EnrolmentCommands: AsyncParsableCommand {
 
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Back up the enrolled workers.",
+            abstract: "Back up the enrolled workers and the cluster settings.",
             discussion: "Works without a quorum. The file holds the workers' keys and gets mode 0600.")
 
         @OptionGroup var connection: Connection
@@ -44,17 +44,31 @@ struct EnrolmentCommands: AsyncParsableCommand {
         @Argument(help: "The file to write.", completion: .file())
         var file: String
 
+        @Flag(help: "Replace a backup even with an empty one, or with that of another cluster.")
+        var force = false
+
         func run() async throws {
             let backup = try await connection.client.exportEnrolment()
-            try StateFile.write(try AdminJSON.encode(backup, pretty: true) + Array("\n".utf8), to: file, mode: 0o600)
-            Console.write("workers exported to \(PrintableText.clean(file)): \(backup.workers.count)\n")
+            // Only a regular file is read: reading a FIFO or a terminal would wait for input.
+            let old = try? StateFile.read(file, as: .open, maximumSize: EnrolmentBackup.sizeLimit)
+            if !force, let objection = old.flatMap({ EnrolmentBackup(parsing: $0.bytes) }).flatMap(backup.objection(toReplacing:))
+            {
+                throw Failure(
+                    "\(PrintableText.clean(file)) was kept: \(objection); restore it with gotunnelctl enrolment import, or pass --force",
+                    exitCode: 69)
+            }
+            let isOutput = Console.isStandardOutput(file)
+            try StateFile.write(try AdminJSON.encode(backup, pretty: true) + Array("\n".utf8), toUserPath: file, mode: 0o600)
+            let summary = "workers exported to \(PrintableText.clean(file)): \(backup.workers.count)"
+            if isOutput { Console.remark(summary) } else { Console.write(summary + "\n") }
         }
     }
 
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Restore enrolled workers from a backup.",
-            discussion: "Names that are enrolled stay as they are. Workers that were revoked since the backup are admitted again."
+            abstract: "Restore enrolled workers and cluster settings from a backup.",
+            discussion:
+                "Existing workers and settings stay as they are. Workers that were revoked since the backup are admitted again."
         )
 
         @OptionGroup var connection: Connection
@@ -67,7 +81,7 @@ struct EnrolmentCommands: AsyncParsableCommand {
             do { bytes = try SystemFiles().read(file, limit: EnrolmentBackup.sizeLimit).bytes } catch {
                 throw Failure("\(PrintableText.clean(file)): \(error)", exitCode: 64)
             }
-            guard let backup = try? AdminJSON.decode(EnrolmentBackup.self, from: bytes) else {
+            guard let backup = EnrolmentBackup(parsing: bytes) else {
                 throw Failure("\(PrintableText.clean(file)) is truncated, or not from gotunnelctl enrolment export", exitCode: 64)
             }
             report(try await connection.client.importEnrolment(backup))

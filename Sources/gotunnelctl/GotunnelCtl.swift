@@ -33,7 +33,7 @@ struct GotunnelCtl: AsyncParsableCommand {
                 name: "Control",
                 subcommands: [
                     Drain.self, Undrain.self, Reload.self, Upgrade.self, Stop.self, Evict.self, Move.self, Release.self,
-                    ClusterCommands.self,
+                    ClusterCommands.self, SettingsCommands.self,
                 ]),
             CommandGroup(name: "Manual setup", subcommands: [TokenCommand.self, PKI.self, Config.self]),
         ])

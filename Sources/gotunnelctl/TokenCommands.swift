@@ -67,7 +67,7 @@ struct TokenCommand: AsyncParsableCommand {
                     throw Failure(
                         "\(PrintableText.clean(output)) already exists; remove it first if it is no longer needed", exitCode: 64)
                 }
-                try StateFile.write(Array("\(token.reveal())\n".utf8), to: output, mode: 0o600)
+                try StateFile.write(Array("\(token.reveal())\n".utf8), toUserPath: output, mode: 0o600)
                 Console.remark("wrote \(PrintableText.clean(output)) (mode 0600), token id \(token.id)")
             } else {
                 Console.write(token.reveal() + "\n")

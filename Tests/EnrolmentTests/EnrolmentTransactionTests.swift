@@ -3,6 +3,7 @@ import Enrolment
 import Identity
 import Support
 import Testing
+import TunnelWire
 
 @Suite struct EnrolmentTransactionTests {
     private var records = Records()
@@ -93,10 +94,11 @@ import Testing
         try self.invite("w1")
         #expect(self.join("w1") == nil)
         try self.invite("w1", 2, replaces: true)
-        #expect(self.commit { $0.revoke("w1") } == (true, 1))
+        let first = self.commit { $0.revoke("w1") }
+        #expect(first.isWorker && first.invitations == 1)
         #expect(self.join("w1") == "the invitation has already been used")
         #expect(self.join("w1", by: 2) == "the invitation has been revoked")
-        #expect(self.commit { $0.revoke("w1") } == (false, 0))
+        #expect(self.commit { $0.revoke("w1") } == EnrolmentTransaction.Revocation())
     }
 
     /// Two servers decide on the same snapshot; the cluster then accepts only the first.
@@ -111,7 +113,7 @@ import Testing
 
     @Test func aRefusalNamesTheRecordsThatItRestsOn() {
         var transaction = EnrolmentTransaction([:], now: self.now)
-        #expect(transaction.revoke("w1") == (false, 0))
+        #expect(transaction.revoke("w1") == EnrolmentTransaction.Revocation())
         #expect(transaction.writes == [RecordWrite(key: "worker/w1", expected: nil, value: nil)])
     }
 
@@ -124,6 +126,68 @@ import Testing
         try self.invite("b", 42)
         try self.invite("c", 43)
         #expect(self.records.count == 3)
+    }
+
+    @Test mutating func aRevocationDeletesEveryInvitationBeforeTheWorker() throws {
+        for number in 1...UInt8(70) { try self.invite("w1", number) }
+        #expect(self.join("w1") == nil)
+        var parts: [EnrolmentTransaction.Revocation] = []
+        while parts.last?.isComplete != true { parts.append(self.commit { $0.revoke("w1") }) }
+        #expect(parts.map(\.isWorker) == [false, false, true])
+        #expect(parts.map(\.invitations).reduce(0, +) == 69)
+        #expect(self.records.isEmpty)
+    }
+
+    @Test mutating func aUsedInvitationOfAControllerCanBeRevokedWhileItStillAnswers() throws {
+        try self.invite("c2", role: .controller)
+        #expect(self.join("c2") == nil)
+        #expect(self.records.invitations.map { self.records.isUsable($0, at: self.now) } == [true])
+        #expect(self.commit { $0.revoke("c2") }.invitations == 1)
+        #expect(self.join("c2") == "the invitation has been revoked")
+    }
+
+    @Test mutating func aJoinCannotBeRepeatedMoreThanADayAfterTheExpiry() throws {
+        try self.invite("c2", role: .controller)
+        #expect(self.join("c2") == nil)
+        self.wait(hours: 26)
+        #expect(self.join("c2") == "the invitation has already been used")
+    }
+
+    @Test func anInvitationYieldsOnlyTheSecretThatItWasIssuedUnder() throws {
+        let terms = InvitationTerms(role: .controller, names: .any, expires: self.now)
+        var record = InvitationRecord(terms: terms, key: Self.key(1), usesLeft: 1, replaces: false)
+        #expect(record.yields(Self.key(8), isOriginal: true))
+        #expect(!record.yields(Self.key(8), isOriginal: false))
+        record.issuer = InvitationRecord.Issuer("c1", of: record.key, secret: Self.key(8), policy: PolicyDigest(clients: 1))
+        let stored = try #require(InvitationRecord(record.bytes))
+        #expect(stored.yields(Self.key(8), isOriginal: false))
+        #expect(!stored.yields(Self.key(9), isOriginal: true))
+        #expect(stored.issuer?.policy(given: ["c2": ServerReport()]) == PolicyDigest(clients: 1))
+        #expect(stored.issuer?.policy(given: ["c1": ServerReport()]) == PolicyDigest())
+    }
+
+    @Test mutating func aRotationForgetsEveryControllerInvitationAndFormerMember() throws {
+        for number in 1...UInt8(40) { try self.invite("*", number, role: .controller) }
+        try self.invite("w1", 50)
+        let key = ServerKeyRecord(id: WireID(high: 1, low: 1), publicKey: Array(repeating: 1, count: 32))
+        for name in ["c1", "c3"] { self.commit { $0.publish(key, of: name) } }
+        while !self.commit({ $0.forgetControllers(except: ["c1"]) }) {}
+        #expect(self.records.keys.sorted() == ["invitation/\(Self.key(50).tokenID)", "server/c1"])
+        #expect(self.commit { $0.beginRotation(after: 4) } == 5)
+        #expect(self.commit { $0.beginRotation(after: 0) } == 6)
+    }
+
+    @Test mutating func settingsTakeEffectAtOnceAndOnlyOverTheirBase() throws {
+        let (text, other) = (String(repeating: "a\u{e4}", count: 20_000), String(repeating: "b", count: 40_000))
+        let (upload, rival) = (SettingsUpload(text, replacing: 0, id: 1), SettingsUpload(other, replacing: 0, id: 2))
+        #expect(try self.commit { try $0.store(rival) } == false)
+        let before = self.records
+        while try !self.commit({ try $0.store(upload) }) { #expect(StoredSettings(in: self.records)?.text == "") }
+        let error = #expect(throws: EnrolmentError.self) { try self.commit { try $0.store(rival) } }
+        #expect(error?.description.hasPrefix("the settings were changed meanwhile, and are now at revision 1") == true)
+        while !self.commit({ $0.deleteSettingsChunks(of: before) }) {}
+        #expect(StoredSettings(in: self.records)?.text == text)
+        #expect(!self.records.keys.contains { $0.hasPrefix("settings/2/") })
     }
 
     @Test mutating func aFullStoreRefusesAndCanStillRevoke() throws {

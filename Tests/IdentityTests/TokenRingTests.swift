@@ -75,7 +75,7 @@ import Testing
         #expect(!restricted.isShared)
         for (name, expected) in [("k8s-1", true), ("db", true), ("db2", false), ("xk8s-1", false), ("", false)] {
             #expect(restricted.permits(client: name) == expected, "\(name)")
-            #expect(ring.stillPermits(tokenID: second.id, client: name) == expected, "\(name)")
+            #expect(ring.token(withID: second.id)?.permits(client: name) == expected, "\(name)")
         }
         #expect(ring.sharedIDs == [first.id])
     }
@@ -95,7 +95,7 @@ import Testing
         #expect(both.removedIDs(by: try ring([])) == [first.id, second.id])
         #expect(both.removedIDs(by: try ring([.init(renewed), .init(second)])) == [first.id], "the id stays, its secret changed")
         #expect(try ring([]).removedIDs(by: both) == [])
-        #expect(try !ring([.init(second)]).stillPermits(tokenID: first.id, client: "a"))
+        #expect(try ring([.init(second)]).token(withID: first.id) == nil)
     }
 
     @Test func doubtfulSetsAreRefused() throws {

@@ -1,5 +1,6 @@
 import Foundation
 import Provisioning
+import Support
 import Testing
 
 @testable import KubernetesSetup

@@ -103,8 +103,8 @@ import TunnelWire
         #expect(throws: IdentityProblem.self) { try renamed.load(mayBeRenamed: true) }
     }
 
-    @Test(arguments: [(nil, 1), (["worker/w1": [1, 2]], 2)] as [([String: [UInt8]]?, Int)])
-    func onlyRecordsNeedFormat2(records: [String: [UInt8]]?, format: Int) throws {
+    @Test(arguments: [(nil, 1), (["worker/w1": [1, 2]], 2)] as [(Records?, Int)])
+    func onlyRecordsNeedFormat2(records: Records?, format: Int) throws {
         var stored = StoredState(generation: 1)
         stored.state.records = records
         try self.file.write(stored, id: self.voter)

@@ -13,6 +13,10 @@ import TunnelWire
         var isLearning = false
 
         func access(to service: String, for client: String) -> AccessDecision { self.access }
+        func access(to service: String, relayed open: Open) -> AccessDecision {
+            open.client.map { self.access(to: service, for: $0) } ?? .allowed
+        }
+
         func health(of service: String) -> StreamRouter.ServiceHealth { self.health }
         func peers(offering service: String, healthy: Bool) -> [ServerName] { healthy ? self.peers : self.unhealthyPeers }
     }

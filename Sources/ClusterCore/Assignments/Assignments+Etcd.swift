@@ -39,8 +39,11 @@ extension Assignments {
     }
 
     /// etcd holds the proposal.
-    mutating func proposalCommitted(_ context: AssignmentsContext, now: Instant) -> [AssignmentsAction] {
-        guard let proposal = self.leading?.proposal, case .writing(let write) = self.leading?.phase else { return [] }
+    /// - Parameter records: as etcd reports them. They equal the proposal's, but share their storage with the mirror that the
+    ///   next proposal is compared with.
+    mutating func proposalCommitted(records: Records?, _ context: AssignmentsContext, now: Instant) -> [AssignmentsAction] {
+        guard var proposal = self.leading?.proposal, case .writing(let write) = self.leading?.phase else { return [] }
+        proposal.state.records = records
         // Confirmations that arrived during the write were for the port's previous grant.
         for case .grant(let port, _) in write.changes { self.leading?.left[port] = nil }
         self.leading?.proposal = nil

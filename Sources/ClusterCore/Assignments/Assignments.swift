@@ -9,7 +9,7 @@ import TunnelWire
 /// earlier quorum acknowledged is lost; and a voter rejects writes of an earlier term.
 package struct Assignments: Sendable {
     package let own: Voter
-    package let configuration: AssignmentsConfiguration
+    package internal(set) var configuration: AssignmentsConfiguration
     /// The newest state that this server holds; it may be uncommitted.
     package internal(set) var state: AssignmentState
     package internal(set) var ballot: Ballot

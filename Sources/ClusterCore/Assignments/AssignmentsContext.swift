@@ -38,7 +38,7 @@ package struct AssignmentsContext: Sendable {
     }
 }
 
-/// Settings that are fixed for the lifetime of the process.
+/// All but `ports` are fixed for the lifetime of the process.
 package struct AssignmentsConfiguration: Sendable {
     /// The range of dynamic ports.
     package var ports: [ClosedRange<UInt16>]

@@ -43,7 +43,7 @@ extension ClusterNode {
     private mutating func takeState(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
         guard let contents = self.etcd.view?.contents, let head = contents.head, head.isComplete else { return }
         if let proposal = self.assignments.leading?.proposal, head.position == proposal.position {
-            self.replaced(self.assignments.proposalCommitted(self.context, now: now), now, &rng)
+            self.replaced(self.assignments.proposalCommitted(records: contents.state.records, self.context, now: now), now, &rng)
         } else if self.prefixState == .usable, head.position.supersedes(self.assignments.position), !self.ignoresLostLease {
             self.replaced(self.assignments.adopt(contents.state, at: head.position.ballot, now: now), now, &rng)
         }

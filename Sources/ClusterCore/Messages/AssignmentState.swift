@@ -44,9 +44,9 @@ package struct AssignmentState: Equatable, Sendable {
         }
         guard let records = self.records else { return }
         buffer.writeInteger(UInt32(records.count))
-        for (key, value) in records.sorted(by: { $0.key < $1.key }) {
+        for key in records.keys.sorted() {
             buffer.writeRecordKey(key)
-            buffer.writeRecordValue(value)
+            buffer.writeRecordValue(records[key])
         }
         self.era.write(into: &buffer)
     }

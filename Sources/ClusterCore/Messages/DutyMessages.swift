@@ -1,3 +1,4 @@
+import ClusterAPI
 import NIOCore
 import TunnelWire
 
@@ -8,6 +9,8 @@ package enum DutyMessage: Equatable, Sendable {
     case challenge(client: String, instance: WireID)
     /// From the leader: ask this many clients to prefer another server.
     case spread(count: UInt32, to: ServerName)
+    /// Only for a peer with ``HelloCapability/reports``.
+    case report(ServerReport)
 
     package func write(into buffer: inout ByteBuffer) {
         switch self {
@@ -19,6 +22,9 @@ package enum DutyMessage: Equatable, Sendable {
             buffer.writeInteger(UInt8(2))
             buffer.writeInteger(count)
             buffer.writeWireName(name)
+        case .report(let report):
+            buffer.writeInteger(UInt8(3))
+            report.write(into: &buffer)
         }
     }
 
@@ -28,6 +34,7 @@ package enum DutyMessage: Equatable, Sendable {
         case 2:
             let count = try buffer.readWire(UInt32.self, "count")
             self = .spread(count: count, to: try buffer.readWireName("server"))
+        case 3: self = .report(try ServerReport(reading: &buffer))
         case let kind: throw WireError(.malformed, "unknown kind of duty \(kind)")
         }
     }

@@ -229,6 +229,10 @@ package struct RegistryDelta: Equatable, Sendable {
         let parts = self.parts.prefix(RegistryLimits.owners)
         buffer.writeInteger(UInt16(parts.count))
         for part in parts { part.write(into: &buffer) }
+        var credentials: [ClientCredential?] = []
+        for case .client(let client)? in parts.flatMap(\.entries).map(\.record) { credentials.append(client.credential) }
+        guard credentials.contains(where: { $0 != nil }) else { return }
+        for credential in credentials { ClientCredential.write(credential, into: &buffer) }
     }
 
     fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -237,6 +241,13 @@ package struct RegistryDelta: Equatable, Sendable {
         let count = try buffer.readRegistryOwnerCount()
         self.parts = []
         for _ in 0..<count { self.parts.append(try Part(reading: &buffer)) }
+        for part in self.parts.indices where buffer.readableBytes > 0 {
+            for (index, entry) in self.parts[part].entries.enumerated() {
+                guard case .client(var client)? = entry.record else { continue }
+                client.credential = .read(from: &buffer)
+                self.parts[part].entries[index].record = .client(client)
+            }
+        }
     }
 }
 

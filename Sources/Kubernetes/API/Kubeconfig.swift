@@ -1,6 +1,4 @@
 import Foundation
-import NIOCore
-import NIOSSL
 import Settings
 import Yams
 
@@ -24,7 +22,7 @@ package struct Kubeconfig: Sendable, Equatable {
 
     private static let largestFile = 1 << 20
 
-    package static func load(path: String, files: any FileAccess) throws(Invalid) -> Kubeconfig {
+    static func load(path: String, files: any FileAccess, isUsable: (Kubeconfig) -> Bool) throws(Invalid) -> Kubeconfig {
         let reader = Reader(path: path, files: files)
         let text = Data(try reader.read(path: path))
         // The parser's own message quotes the line, which may hold a key.
@@ -49,23 +47,10 @@ package struct Kubeconfig: Sendable, Equatable {
                 "its user has no usable credentials",
                 "give it a token, or a client certificate and key (no exec plugin)")
         }
-        do { _ = try NIOSSLContext(configuration: try config.tls()) } catch {
+        guard isUsable(config) else {
             throw reader.invalid("its certificates or key cannot be used", "check that they are PEM and belong together")
         }
         return config
-    }
-
-    func tls() throws -> TLSConfiguration {
-        var tls = TLSConfiguration.makeClientConfiguration()
-        tls.minimumTLSVersion = .tlsv12
-        // Short, because process exit waits for it.
-        tls.shutdownTimeout = .milliseconds(200)
-        if let authority { tls.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(authority)) }
-        if let certificate, let key {
-            tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(certificate).map { .certificate($0) }
-            tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Array(key.reveal().utf8), format: .pem))
-        }
-        return tls
     }
 
     /// The server of the first cluster in a kubeconfig's text.

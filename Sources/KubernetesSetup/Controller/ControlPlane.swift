@@ -1,4 +1,5 @@
 import Provisioning
+import Support
 
 /// What kubeadm has set up on this machine, as it is when a command is planned.
 struct ControlPlane: Sendable {

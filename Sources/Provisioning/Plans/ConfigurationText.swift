@@ -4,6 +4,7 @@ import Settings
 enum ConfigurationText {
     static func server(_ record: SetupRecord, _ addresses: ControllerAddresses, on machine: Machine) -> String {
         let peers = record.addresses.filter { $0 != addresses.peer.description } + [addresses.peer.description]
+        let policy = record.policy.flatMap { try? SharedSettings(parsing: $0, name: "policy") } ?? .initial
         let kubernetes = """
 
               # Route the apiserver's connections to kubelets, webhooks and aggregated APIs.
@@ -36,7 +37,7 @@ enum ConfigurationText {
               #   web: {targets: ["127.0.0.1:80"]}
 
               # Where the workers' exposures may listen. 0.0.0.0 opens them to the network, after a restart.
-              exposures: {bind: 127.0.0.1, ports: ["20000-20999"]}
+            \(policy.policyLines(exposureKeys: ["bind: 127.0.0.1"]).map { "  \($0)" }.joined(separator: "\n"))
 
             """
     }

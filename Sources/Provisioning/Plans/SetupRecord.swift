@@ -39,6 +39,8 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var etcd: EtcdProfile?
     /// A worker's `client.proxy`, without its password.
     package var proxy: String?
+    /// The policy that a controller has inherited from the one that invited it, as YAML; nil for the default.
+    package var policy: String?
     /// Of the configuration as it was written, to detect edits.
     package var checksum: String?
 

@@ -106,7 +106,7 @@ struct ServerDecoder {
     }
 
     /// `clients`, most specific pattern first, so that the order in the file does not matter.
-    private func policies(_ clients: Section) -> [ClientPolicy] {
+    func policies(_ clients: Section) -> [ClientPolicy] {
         // Commenting out the last rule must not open everything.
         if clients.isWithoutValue {
             report.problem(
@@ -152,7 +152,7 @@ struct ServerDecoder {
     private func mappedPorts(_ section: Section) -> MappedPortSettings {
         var ports = MappedPortSettings()
         ports.bind = section.value("bind", .ipAddress) ?? ports.bind
-        ports.allowBind = section.list("allow_bind", .ipAddress)?.map(\.value) ?? []
+        ports.allowBind = section.list("allow_bind", .ipAddress)?.map(\.value)
         ports.ports = section.list("ports", .portRange)?.map(\.value)
         section.finish()
         return ports

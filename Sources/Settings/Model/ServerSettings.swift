@@ -99,8 +99,8 @@ package struct ClientPolicy: Sendable, Equatable {
 package struct MappedPortSettings: Sendable, Equatable {
     /// The address that mapped ports listen on. Default 127.0.0.1.
     package var bind = IPAddress.loopback
-    /// The other addresses that an exposure may ask for.
-    package var allowBind: [IPAddress] = []
+    /// The other addresses that an exposure may ask for; nil when left out.
+    package var allowBind: [IPAddress]?
     /// As written; nil when left out.
     package var ports: [PortRange]?
 

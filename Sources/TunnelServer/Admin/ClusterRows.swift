@@ -143,3 +143,12 @@ enum ClusterExposures {
         }
     }
 }
+
+extension ClusterView {
+    func policyDifferences(from name: ServerName) -> [PolicyDifference] {
+        guard let own = self.reports[name]?.policy else { return [] }
+        return self.reports.filter { $0.value.policy != own }.sorted { $0.key < $1.key }.map {
+            PolicyDifference(server: $0.key, keys: $0.value.policy.differences(from: own))
+        }
+    }
+}

@@ -1,6 +1,7 @@
 import AdminModel
 import ClusterAPI
 import Daemon
+import Enrolment
 import Settings
 import Support
 import Synchronization
@@ -23,7 +24,7 @@ struct ServerAdmin: AdminSource {
         let problem = self.server.readinessProblem
         let view = await self.shared.cluster.view()
         let isSingle = self.isSingle
-        return .server(
+        var status =
             ServerStatus(
                 name: self.shared.name, role: isSingle ? .single : view.role,
                 term: isSingle ? 0 : view.leadership?.term ?? 0,
@@ -39,7 +40,15 @@ struct ServerAdmin: AdminSource {
                 process: ProcessStatus.current(
                     since: self.server.startedAt, budget: self.shared.budget,
                     handoff: self.shared.inherited?.handoff, tls: self.shared.settings.current.tlsProvider),
-                sessions: sessions))
+                sessions: sessions)
+        let settings = self.shared.clusterSettings.current
+        (status.settingsRevision, status.settingsProblem) = (settings.revision == 0 ? nil : settings.revision, settings.problem)
+        let differences = view.policyDifferences(from: self.shared.name)
+        let unknown = view.linked.filter { !$0.value }.keys.sorted()
+        (status.policyDifferences, status.policyUnknown) = (
+            differences.isEmpty ? nil : differences, unknown.isEmpty ? nil : unknown
+        )
+        return .server(status)
     }
 
     func clients(_ query: ListQuery) async throws -> Page<ClientRow> {
@@ -96,6 +105,10 @@ struct ServerAdmin: AdminSource {
         guard !self.isSingle else {
             throw AdminError.notSupported("this is a single server: configure server.cluster first")
         }
+        // Otherwise a controller whose join is unfinished would make itself a voter again.
+        if case .remove(let name) = change, self.shared.enrolment.contains(RecordKind.controller.key(name)) {
+            try await self.server.enrolment.writer.administer { $0.completeJoin(ofController: name) }
+        }
         let outcome: RequestOutcome
         do {
             outcome = try await self.shared.cluster.administer(change.command)
@@ -107,6 +120,15 @@ struct ServerAdmin: AdminSource {
         case .refused(let reason): throw AdminError(409, reason)
         case .conflict: throw AdminError(409, "the cluster changed meanwhile: try again")
         }
+    }
+
+    func rotateSecret(force: Bool) async throws -> ActionResult {
+        guard !self.isSingle else { throw AdminError.notSupported("this is a single server, which has no cluster secret") }
+        return try await self.server.enrolment.rotation.rotate(force: force)
+    }
+
+    func clusterSettings() -> any AdminClusterSettings {
+        SettingsAdmin(writer: self.server.enrolment.writer, shared: self.shared)
     }
 
     func enrolment() -> any AdminEnrolment { EnrolmentAdmin(service: self.server.enrolment, shared: self.shared) }

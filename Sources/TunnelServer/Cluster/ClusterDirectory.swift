@@ -273,7 +273,7 @@ final class ClusterDirectory: Sendable {
         case .memberForgotten(let name): self.set(name, nil)
         case .leadershipChanged(let leadership): self.state.withLock { $0.leadership = leadership }
         case .answered(let id, let outcome): self.state.withLock { $0.requests.removeValue(forKey: id) }?(outcome)
-        case .send, .challenge, .spread, .recordsChanged: break
+        case .send, .challenge, .spread, .recordsChanged, .committed, .awaitsSettings, .secretRejected: break
         }
     }
 

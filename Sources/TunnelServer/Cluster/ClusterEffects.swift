@@ -8,7 +8,7 @@ import TunnelWire
 final class ClusterEffects: Sendable {
     private let engine: any ClusterEngine
     private let directory: ClusterDirectory
-    private let enrolment: EnrolmentStore
+    private let rotation: SecretRotation
     private let loops: PerLoop<ServerLoop>
     private let hooks: LeaderHooks
     private let electionTimeout: Duration
@@ -19,13 +19,13 @@ final class ClusterEffects: Sendable {
 
     /// - Parameter onClusterID: called when the cluster's id becomes known.
     init(
-        engine: any ClusterEngine, directory: ClusterDirectory, enrolment: EnrolmentStore, loops: PerLoop<ServerLoop>,
+        engine: any ClusterEngine, directory: ClusterDirectory, rotation: SecretRotation, loops: PerLoop<ServerLoop>,
         hooks: LeaderHooks,
         electionTimeout: Duration, control: any EventLoop, logger: Logger, onClusterID: @escaping @Sendable (WireID) -> Void
     ) {
         self.engine = engine
         self.directory = directory
-        self.enrolment = enrolment
+        self.rotation = rotation
         self.loops = loops
         self.hooks = hooks
         self.electionTimeout = electionTimeout
@@ -42,13 +42,10 @@ final class ClusterEffects: Sendable {
         case .unbind(let port, let token): self.unbind(port, token)
         case .challenge(let client, let instance):
             self.loops.home(of: client).post { $0.sessions.challenge(client, instance: instance) }
-        case .recordsChanged(let changes):
-            for (worker, tokenID) in self.enrolment.apply(changes) {
-                self.loops.home(of: worker).post { $0.sessions.revoke(worker, tokenID: tokenID) }
-            }
+        case .secretRejected(let server, let address): self.rotation.fetch(from: server, at: address)
         case .spread(let count, let server): self.spread(count, to: server)
         case .send(let message, let server): self.loops.all[0].post { $0.relay.send(message, to: server) }
-        case .memberForgotten, .entryChanged, .portsChanged, .answered: break
+        case .memberForgotten, .entryChanged, .portsChanged, .answered, .recordsChanged, .committed, .awaitsSettings: break
         }
     }
 

@@ -47,13 +47,13 @@ struct ClusterPlan {
         } else {
             marker.remove()
         }
-        let ranges = settings.exposures.ports?.map { UInt16(clamping: $0.first)...UInt16(clamping: $0.last) }
+        let cluster = AppliedSettings().updated(from: stored?.state.records ?? [:]).settings
         return ClusterPlan(
             configuration: ClusterConfiguration(
                 name: settings.name, id: id, instance: instance, addresses: settings.clusterAddresses,
                 peers: settings.cluster?.peers.map(\.peerAddress) ?? [], isAlone: settings.cluster == nil,
                 electionTimeout: settings.cluster?.electionTimeout ?? .milliseconds(100),
-                ports: ranges ?? AccessPolicy.defaultPickedPorts, software: software, engine: settings.engine,
+                ports: AccessPolicy(settings, cluster: cluster).dynamicPorts, software: software, engine: settings.engine,
                 mutation: Mutation(Faults.isOn(.twoLeaders) ? .leadAlone : nil)),
             stored: stored, file: file, etcd: etcd, reservations: reservations, hasLeftStandalone: hasLeftStandalone)
     }

@@ -18,20 +18,19 @@ final class ServerCluster: Sendable {
     private let reservations: ReservationWriter
     private let rules: Live<ServerRules>
     private let directory: ClusterDirectory
-    private let loops: PerLoop<ServerLoop>
     private let logger: Logger
     private let etcd: Mutex<EtcdAccess?>
 
     init(
         _ engine: ClusterService, plan: ClusterPlan, shared: SharedState, loops: PerLoop<ServerLoop>, links: LinkServer,
-        announcer: Announcer
+        announcer: Announcer, access: AccessEnforcer, rotation: SecretRotation
     ) {
         let (settings, directory, logger) = (shared.settings.current, shared.directory, shared.logger)
         let hooks = LeaderHooks(
             onLeader: settings.cluster?.onLeader ?? [], onFollower: settings.cluster?.onFollower ?? [], server: settings.name,
             logger: logger)
         let effects = ClusterEffects(
-            engine: engine, directory: directory, enrolment: shared.enrolment, loops: loops, hooks: hooks,
+            engine: engine, directory: directory, rotation: rotation, loops: loops, hooks: hooks,
             electionTimeout: plan.configuration.electionTimeout,
             control: engine.eventLoop, logger: logger
         ) { [proof = shared.proof] cluster in
@@ -44,7 +43,7 @@ final class ServerCluster: Sendable {
         let writer = ReservationWriter(file: ReservationFile(directory: settings.stateDirectory), logger: logger) {
             directory.reservations
         }
-        engine.onUpdate { effects.apply($0) }
+        engine.onUpdate { for update in access.apply($0) { effects.apply(update) } }
         directory.setListeners(
             ClusterDirectory.Listeners(
                 client: { client in loops.home(of: client).post { $0.sessions.ownersChanged(client) } },
@@ -58,7 +57,7 @@ final class ServerCluster: Sendable {
         for (client, record) in plan.reservations { directory.merge(record, of: client) }
         self.etcd = Mutex(plan.etcd)
         (self.engine, self.hooks, self.effects, self.reservations) = (engine, hooks, effects, writer)
-        (self.rules, self.directory, self.loops, self.logger) = (shared.rules, directory, loops, logger)
+        (self.rules, self.directory, self.logger) = (shared.rules, directory, logger)
     }
 
     /// The mapped ports that are on disk are known when this returns.
@@ -91,7 +90,7 @@ final class ServerCluster: Sendable {
         }
     }
 
-    /// Dials the configured peers and checks the mapped ports against the rules. Called at the start and after each reload.
+    /// Dials the configured peers. Called at the start and after each reload.
     func configure(_ settings: ServerSettings) {
         self.engine.configure(engine: settings.engine)
         self.engine.configure(peers: settings.cluster?.peers.map(\.peerAddress) ?? [], others: settings.otherPeers)
@@ -101,7 +100,6 @@ final class ServerCluster: Sendable {
             guard let warning = self.directory.leadership.flatMap({ settings.engineWarning(running: $0.engine) }) else { return }
             self.logger.warning("\(warning)")
         }
-        self.loops.post { $0.ports.reviewAll() }
         if self.rules.current.policy.hasUnboundedPorts {
             self.logger.warning(
                 "no range of mapped ports is set: a client may take any free port from 1024 up",

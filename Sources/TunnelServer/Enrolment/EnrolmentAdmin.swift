@@ -17,29 +17,31 @@ struct EnrolmentAdmin: AdminEnrolment {
         let workers = records.names(of: .worker).compactMap { name in
             records.worker(name).map { EnrolmentList.Worker(name: name, token: $0.key.tokenID, since: $0.since) }
         }
-        let open = records.names(of: .invitation).compactMap(records.invitation).filter { $0.isOpen(at: now) }
-        return EnrolmentList(workers: workers, invitations: open.map(InvitationRow.init))
+        let usable = records.invitations.filter { records.isUsable($0, at: now) && self.service.honours($0) }
+        return EnrolmentList(workers: workers, invitations: usable.map(InvitationRow.init))
     }
 
     func invite(_ request: InviteRequest) async throws -> InviteResult {
         let (terms, uses) = try Self.terms(of: request)
-        if terms.role == .controller {
-            do { _ = try self.service.controllerDetails() } catch { throw AdminError(409, "\(error)") }
-        } else if terms.names.isExact,
+        if terms.role == .worker, terms.names.isExact,
             case .refused(let reason) = self.shared.rules.current.policy.mayConnect(client: "\(terms.names)")
         {
             throw AdminError(409, reason)
         }
+        var rng = SystemRandomNumberGenerator()
+        let key = AuthenticationKey(Token.generate(using: &rng), for: .invitation)
+        var draft = InvitationRecord(terms: terms, key: key, usesLeft: uses, replaces: request.replace ?? false)
+        if terms.role == .controller { draft.issuer = try self.issuer(of: key) }
+        let record = draft
         let addresses = ((terms.role == .controller ? self.shared.peerAddresses : []) + self.shared.clientAddresses).distinct
         guard !addresses.isEmpty else {
             throw AdminError(
                 409, "this server does not know the address that other machines dial: set server.advertise and reload")
         }
-        var rng = SystemRandomNumberGenerator()
-        let key = AuthenticationKey(Token.generate(using: &rng), for: .invitation)
-        let record = InvitationRecord(terms: terms, key: key, usesLeft: uses, replaces: request.replace ?? false)
         let dryRun = request.dryRun ?? false
-        try await self.commit(dryRun: dryRun) { transaction throws(EnrolmentError) in try transaction.invite(record) }
+        try await self.service.writer.administer(dryRun: dryRun) { transaction throws(EnrolmentError) in
+            try transaction.invite(record)
+        }
         if dryRun { return InviteResult(string: "", invitation: InvitationRow(record)) }
         self.shared.logger.notice(
             "invitation was created",
@@ -49,6 +51,18 @@ struct EnrolmentAdmin: AdminEnrolment {
             isKubernetes: self.shared.settings.current.kubernetes != nil,
             hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork == true, addresses: addresses)
         return InviteResult(string: invitation.text, invitation: InvitationRow(record))
+    }
+
+    private func issuer(of invitation: AuthenticationKey) throws -> InvitationRecord.Issuer {
+        do {
+            let (secret, settings) = (try self.service.clusterSecret(), self.shared.settings.current)
+            _ = try self.service.controllerDetails(secret: secret, settings)
+            return InvitationRecord.Issuer(
+                settings.name, of: invitation, secret: AuthenticationKey(secret, for: .clusterSecret),
+                policy: PolicyDigest(settings))
+        } catch {
+            throw AdminError(409, "\(error)")
+        }
     }
 
     private static func terms(of request: InviteRequest) throws -> (InvitationTerms, uses: UInt32) {
@@ -76,7 +90,15 @@ struct EnrolmentAdmin: AdminEnrolment {
         guard let name = try? NamePattern(text).description else {
             throw AdminError(400, "\"\(PrintableText.clean(text, limit: 80))\" is not a valid name")
         }
-        let (isWorker, invitations) = try await self.commit(dryRun: dryRun) { $0.revoke(name) }
+        var (isWorker, invitations, isComplete) = (false, 0, false)
+        while !isComplete {
+            let part = try await self.service.writer.administer(dryRun: dryRun) {
+                dryRun ? $0.previewRevocation(of: name) : $0.revoke(name)
+            }
+            (isWorker, invitations) = (isWorker || part.isWorker, invitations + part.invitations)
+            // This server's copy may have lacked an invitation, which it has now that its own write is committed.
+            isComplete = dryRun || part.isComplete && !part.isWorker && part.invitations == 0
+        }
         guard isWorker || invitations > 0 else {
             throw AdminError.notFound(
                 "\(name) is neither an enrolled worker nor an open invitation (see gotunnelctl enrolment list); "
@@ -89,7 +111,21 @@ struct EnrolmentAdmin: AdminEnrolment {
         let worker = isWorker ? ["the worker \(name) \(one) revoked"] : []
         let cancelled =
             invitations == 1 ? "1 open invitation \(one) cancelled" : "\(invitations) open invitations \(several) cancelled"
-        return ActionResult(messages: worker + (invitations > 0 ? [cancelled] : []))
+        let confirmation = dryRun ? nil : await Confirmation.collect(from: self.shared.cluster)
+        return ActionResult(
+            messages: worker + (invitations > 0 ? [cancelled] : [])
+                + (confirmation?.messages(consequence: "may still accept \(name)") ?? [])
+                + (isWorker ? self.waysBack(for: name) : []))
+    }
+
+    /// The open invitations with which a revoked worker could join again.
+    private func waysBack(for name: String) -> [String] {
+        let open = self.shared.enrolment.records.invitations.filter {
+            $0.terms.role == .worker && $0.isOpen(at: .now()) && !$0.terms.names.isExact && $0.terms.names.matches(name)
+        }
+        return Set(open.map(\.terms.names.description)).sorted().prefix(10).map {
+            "an open invitation for \($0) also admits \(name): to cancel it, run gotunnelctl revoke '\($0)'"
+        }
     }
 
     func export() -> EnrolmentBackup {
@@ -97,13 +133,14 @@ struct EnrolmentAdmin: AdminEnrolment {
         return EnrolmentBackup(
             workers: records.names(of: .worker).compactMap { name in
                 records.worker(name).map { .init(name: name, token: $0.key.tokenID, key: Data($0.key.reveal()), since: $0.since) }
-            })
+            }, settings: StoredSettings(in: records).flatMap { $0.text.isEmpty ? nil : $0.text },
+            cluster: self.shared.directory.leadership?.cluster?.description)
     }
 
     func restore(_ backup: EnrolmentBackup) async throws -> ActionResult {
         let workers = try backup.workers.map { worker in
             guard Names.processName(worker.name) == worker.name, Token.isID(worker.token),
-                worker.key.count == AuthenticationKey.length, worker.since.milliseconds >= 0
+                worker.key.count == AuthenticationKey.length, (0..<1 << 48).contains(worker.since.milliseconds)
             else {
                 throw AdminError(
                     400, "the entry of \(PrintableText.clean(worker.name, limit: 80)) is invalid; nothing was imported")
@@ -113,25 +150,27 @@ struct EnrolmentAdmin: AdminEnrolment {
                 MachineRecord(key: AuthenticationKey(tokenID: worker.token, revealed: Array(worker.key)), since: worker.since)
             )
         }
+        // First, so that no worker is admitted without its policy.
+        let settings = try await self.restore(settings: backup.settings)
         var count = 0
         for start in stride(from: 0, to: workers.count, by: RecordLimits.transaction) {
-            count += try await self.commit { transaction throws(EnrolmentError) in
+            count += try await self.service.writer.administer { transaction throws(EnrolmentError) in
                 var count = 0
                 for (name, record) in workers[start...].prefix(RecordLimits.transaction)
                 where try transaction.restore(name, record) { count += 1 }
                 return count
             }
         }
-        return ActionResult("workers imported: \(count); already enrolled and left unchanged: \(workers.count - count)")
+        return ActionResult(
+            messages: ["workers imported: \(count); already enrolled and left unchanged: \(workers.count - count)"] + settings)
     }
 
-    private func commit<Value: Sendable>(
-        dryRun: Bool = false, _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
-    ) async throws -> Value {
-        do { return dryRun ? try self.service.writer.preview(operation) : try await self.service.writer.commit(operation) } catch
-        {
-            throw AdminError(error.kind == .refused ? 409 : 503, error.description)
-        }
+    private func restore(settings text: String?) async throws -> [String] {
+        let admin = SettingsAdmin(writer: self.service.writer, shared: self.shared)
+        let current = admin.show()
+        guard let text, text != current.text else { return [] }
+        guard current.text.isEmpty else { return ["the cluster has other settings than the backup, and keeps them"] }
+        return try await admin.apply(SettingsDocument(revision: current.revision, text: text)).messages
     }
 }
 

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Daemon
 import Enrolment
 import Foundation
@@ -5,26 +6,44 @@ import Identity
 import Logging
 import NIOCore
 import Settings
+import Support
 import TunnelTransport
 import TunnelWire
 
 /// Answers the machines that join and leave.
 final class EnrolmentService: EnrolmentHost {
     let writer: EnrolmentWriter
+    let rotation: SecretRotation
     private let shared: SharedState
+    private let credentials: Live<ServerCredentials>
+    /// The cluster secret that was configured at the start.
+    private let originalSecret: Token?
     private let configEnvironment: ConfigEnvironment
 
     private static let kubeconfigLimit = 32 << 10
+    private static let policyLimit = 16 << 10
 
-    init(_ shared: SharedState, _ configEnvironment: ConfigEnvironment) {
+    init(
+        _ shared: SharedState, _ configEnvironment: ConfigEnvironment, access: AccessEnforcer, turns: ReloadQueue, key: PeerKey?,
+        voter: Voter
+    ) {
         self.writer = EnrolmentWriter(engine: shared.cluster, store: shared.enrolment, directory: shared.directory)
+        self.rotation = SecretRotation(shared, access: access, writer: self.writer, turns: turns, key: key, voter: voter)
+        self.credentials = access.credentials
+        self.originalSecret = access.credentials.current.configuredSecrets.first
         self.shared = shared
         self.configEnvironment = configEnvironment
     }
 
-    func key(for dialer: Hello) -> AuthenticationKey? { self.shared.enrolment.key(for: dialer) }
+    func key(for dialer: Hello) -> AuthenticationKey? {
+        guard dialer.role == .server else { return self.shared.enrolment.key(for: dialer) }
+        return dialer.isRequestLink && dialer.tokenID == PeerKey.tokenID ? self.rotation.key(sharedWith: dialer.name) : nil
+    }
 
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws(RequestRefusal) -> LinkResponse {
+        if request.kind == .getSecrets || request.kind == .putSecrets {
+            do { return try await self.rotation.respond(to: request, from: peer) } catch { throw RequestRefusal("\(error)") }
+        }
         let metadata: Logger.Metadata = ["client": "\(peer.hello.name)", "address": "\(peer.address)"]
         do {
             guard request.kind == .join else {
@@ -56,36 +75,74 @@ final class EnrolmentService: EnrolmentHost {
             throw EnrolmentError(.refused, reason)
         }
         // First, so that a failure here does not use up the invitation.
+        let controller = isWorker ? nil : try await self.controllerDetails(for: invitation, peer.hello)
         let answer = JoinAnswer(
             server: self.shared.name, addresses: self.shared.clientAddresses.map(\.text),
             isKubernetes: self.shared.settings.current.kubernetes != nil,
             apiserver: self.shared.routing.watcher?.withView {
                 $0.clusterInfo.objects.values.compactMap(\.endpoint).first?.description
             },
-            controller: isWorker ? nil : try self.controllerDetails())
+            controller: controller)
         _ = try await self.writer.commit { transaction throws(EnrolmentError) in
             try transaction.join(name, invitation: key, credential: credential)
         }
         return answer
     }
 
+    /// The cluster secret that a joining controller gets. Throws if there is none.
+    func clusterSecret() throws -> Token {
+        guard let secret = self.credentials.current.clusterSecrets.first else {
+            throw EnrolmentError(
+                .refused, "\(self.shared.name) has no server.cluster.secret_file, which a joining controller needs")
+        }
+        return secret
+    }
+
+    /// False for a controller's invitation that was issued under another cluster secret.
+    func honours(_ invitation: InvitationRecord, secret: Token? = nil) -> Bool {
+        guard invitation.terms.role == .controller, let secret = secret ?? (try? self.clusterSecret()) else { return true }
+        let isOriginal = self.originalSecret?.hasSameSecret(as: secret) == true
+        return invitation.yields(AuthenticationKey(secret, for: .clusterSecret), isOriginal: isOriginal)
+    }
+
+    private func controllerDetails(for invitation: InvitationRecord, _ joiner: Hello) async throws -> JoinAnswer.Controller {
+        let (secret, settings, reports) = (
+            try self.clusterSecret(), self.shared.settings.current, await self.shared.cluster.view().reports
+        )
+        guard self.honours(invitation, secret: secret) else {
+            throw EnrolmentError(
+                .refused, "the cluster secret has changed since the invitation: get a new one with gotunnelctl invite")
+        }
+        guard invitation.issuer.map({ $0.policy(given: reports) == PolicyDigest(settings) }) ?? true else {
+            throw EnrolmentError(
+                .unanswered, "\(settings.name) has another policy than the inviting controller, which has to be up")
+        }
+        guard joiner.supportsReports || settings.clients == nil && self.shared.clusterSettings.current.revision == 0 else {
+            throw EnrolmentError(
+                .refused, "\(joiner.name) runs a version before 0.3.0, which would ignore the policy: upgrade it first")
+        }
+        return try self.controllerDetails(secret: secret, settings)
+    }
+
     /// Throws if this server cannot admit controllers.
-    func controllerDetails() throws -> JoinAnswer.Controller {
-        let settings = self.shared.settings.current
-        guard let secret = settings.cluster?.secrets.first else {
-            throw EnrolmentError(.refused, "\(settings.name) has no server.cluster.secret_file, which a joining controller needs")
+    func controllerDetails(secret: Token, _ settings: ServerSettings) throws -> JoinAnswer.Controller {
+        let policy = SharedSettings(policyOf: settings).policyLines().joined(separator: "\n")
+        guard policy.utf8.count <= Self.policyLimit else {
+            throw EnrolmentError(
+                .refused, "server.clients is too large to pass on: move it to the cluster with gotunnelctl settings edit")
         }
         let kubeconfig = try settings.kubernetes.map {
             try self.configEnvironment.files.read($0.kubeconfig, limit: Self.kubeconfigLimit)
         }
         let ownServices = settings.services.filter { settings.kubernetes == nil || $0.name != ServiceSettings.apiserverName }
         let toCopy = [
-            ("server.services", !ownServices.isEmpty), ("server.clients", settings.clients != nil),
+            ("server.services", !ownServices.isEmpty),
             ("server.tokens", !settings.tokens.isEmpty), ("server.tls.client_ca", settings.tls?.clientCA != nil),
         ]
         var controller = JoinAnswer.Controller(
-            clusterSecret: try secret.read(in: self.configEnvironment).reveal(), peers: self.shared.peerAddresses.map(\.text),
+            clusterSecret: secret.reveal(), peers: self.shared.peerAddresses.map(\.text),
             kubeconfig: kubeconfig.map { String(decoding: $0.bytes, as: UTF8.self) }, settingsToCopy: toCopy.filter(\.1).map(\.0))
+        controller.policy = policy
         controller.clusterCIDRs = settings.kubernetes?.clusterCIDRs.map(\.description)
         if self.shared.directory.leadership?.engine == .etcd, let etcd = settings.cluster?.etcd {
             controller.etcd = try EtcdProfile(etcd, in: self.configEnvironment)
@@ -102,15 +159,23 @@ final class EnrolmentService: EnrolmentHost {
         try await self.writer.commit { $0.leave(name, credential: key) }
     }
 
-    /// Makes this server a voter if it has joined by invitation, once. Runs until it is cancelled.
-    func completeOwnJoin() async {
+    /// Makes this server a voter if it has joined by invitation, once, and publishes its key. Runs until it is cancelled.
+    func maintainOwnRecords() async {
         let (name, store) = (self.shared.name, self.shared.enrolment)
         for await _ in store.changes.stream {
-            while store.contains(RecordKind.controller.key(name)) {
-                if self.shared.directory.leadership?.role != .learner {
-                    try? await self.writer.commit { $0.completeJoin(ofController: name) }
-                } else if (try? await self.shared.cluster.administer(.addVoter(name))) == .done {
-                    self.shared.logger.notice("this server has become a voter")
+            while true {
+                let (isJoining, key) = (store.contains(RecordKind.controller.key(name)), self.rotation.unpublishedKey)
+                guard isJoining || key != nil else { break }
+                let leadership = self.shared.directory.leadership
+                if leadership?.role == .learner {
+                    if isJoining, (try? await self.shared.cluster.administer(.addVoter(name))) == .done {
+                        self.shared.logger.notice("this server has become a voter")
+                    }
+                } else if leadership?.leader != nil {
+                    try? await self.writer.commit { transaction in
+                        if isJoining { transaction.completeJoin(ofController: name) }
+                        if let key { transaction.publish(key, of: name) }
+                    }
                 }
                 guard (try? await Task.sleep(for: .milliseconds(200))) != nil else { return }
             }

@@ -7,9 +7,11 @@ import TunnelWire
 
 /// This server's copy of the cluster's records, which authentication reads without waiting for anything. Shared by all threads.
 final class EnrolmentStore: Sendable {
-    /// Yields after each change.
+    /// Yields after each commit of the cluster.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-    private let state = Mutex(Records())
+    private let state: Mutex<Records>
+
+    init(_ records: Records) { self.state = Mutex(records) }
 
     var records: Records { self.state.withLock { $0 } }
 
@@ -25,17 +27,5 @@ final class EnrolmentStore: Sendable {
         }
     }
 
-    /// - Returns: the credentials that are no longer valid.
-    func apply(_ changes: RecordChanges) -> [(worker: String, tokenID: String)] {
-        defer { self.changes.continuation.yield() }
-        return self.state.withLock { records in
-            changes.compactMap { key, value in
-                defer { records[key] = value }
-                guard let name = RecordKind.worker.name(in: key), let old = records.worker(name),
-                    old.key != MachineRecord(value)?.key
-                else { return nil }
-                return (name, old.key.tokenID)
-            }
-        }
-    }
+    func replace(with records: Records) { self.state.withLock { $0 = records } }
 }

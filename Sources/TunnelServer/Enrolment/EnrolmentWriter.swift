@@ -1,3 +1,4 @@
+import AdminModel
 import ClusterAPI
 import Enrolment
 import Support
@@ -38,9 +39,21 @@ final class EnrolmentWriter: Sendable {
         return try await (task?.value ?? .failure(Self.busy)).get()
     }
 
+    /// `commit` for the admin API, with its errors.
+    func administer<Value: Sendable>(
+        dryRun: Bool = false, _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+    ) async throws -> Value {
+        do {
+            return dryRun ? try self.preview(operation) : try await self.commit(operation)
+        } catch {
+            throw AdminError(error.kind == .refused ? 409 : 503, error.description)
+        }
+    }
+
     /// Runs `operation` on this server's copy of the records, and discards its writes.
-    func preview<Value>(_ operation: (inout EnrolmentTransaction) throws(EnrolmentError) -> Value) throws(EnrolmentError) -> Value
-    {
+    private func preview<Value>(
+        _ operation: (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+    ) throws(EnrolmentError) -> Value {
         var transaction = self.begin()
         return try operation(&transaction)
     }
@@ -73,7 +86,7 @@ final class EnrolmentWriter: Sendable {
 
     /// A follower gets the leader's answer just before it learns of the commit. Whatever the caller does next must see the change.
     private func awaitCopy(of writes: [RecordWrite]) async {
-        for _ in 0..<100 {
+        for _ in 0..<400 {
             let records = self.store.records
             if writes.allSatisfy({ $0.value == $0.expected || records[$0.key] != $0.expected }) { return }
             try? await Task.sleep(for: .milliseconds(5))

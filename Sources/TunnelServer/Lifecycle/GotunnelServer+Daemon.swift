@@ -60,6 +60,9 @@ extension GotunnelServer: DaemonService {
         shared.podInterception?.observe(metrics.registry)
         shared.services.observe(metrics.registry)
         shared.missing.observe(metrics.registry, routing: shared.routing, directory: shared.directory)
+        let differences = GaugeFamily(
+            "gotunnel_peer_policy_differs", help: "1 for a linked peer whose own file has another policy than this server's.",
+            in: metrics.registry)
         let counted = Mutex(0)
         metrics.registry.onScrape {
             counted.withLock { counted in
@@ -67,6 +70,7 @@ extension GotunnelServer: DaemonService {
                 cluster.set(ClusterMetrics.Values(statistics))
                 cluster.leaderChanges.increment(by: statistics.leaderChanges - counted)
                 counted = statistics.leaderChanges
+                differences.set(statistics.policyDifferences.map { ([("peer", $0)], 1) })
             }
             metrics.clients.set(shared.admission.clients)
             metrics.memory.set(shared.budget.held)

@@ -22,6 +22,7 @@ package final class GotunnelServer: Service {
     let interception: ServerInterception
     let drainController: DrainController
     let reloader: Reloader
+    let access: AccessEnforcer
     let enrolment: EnrolmentService
     let startedAt = Timestamp.now()
     private let announcer: Announcer
@@ -55,16 +56,18 @@ package final class GotunnelServer: Service {
             settings, installation: party.installation, instance: instance, software: party.software,
             etcd: try EtcdAccess.load(settings.cluster, in: configEnvironment), using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
-        let proof = PeerProof(party: party, tls: credentials.peerTLS, credential: credentials.peer)
+        let proof = PeerProof(party: party, tls: credentials.peerTLS, credentials: credentials.peer)
         let engine = try await ClusterService(
             plan.configuration, stored: plan.stored, file: plan.file, proof: proof, logger: logger)
         let shared = SharedState(
-            settings, cluster: engine, routing: routing, proof: proof, inherited: inheritedState, logger: logger)
+            settings, tokens: credentials.ring, records: plan.stored?.state.records ?? [:], cluster: engine, routing: routing,
+            proof: proof, inherited: inheritedState, logger: logger)
         let server = try await GotunnelServer(
             loaded.path, configEnvironment, credentials, plan, engine: engine, shared: shared, egress: egress, lock: lock,
             threads: threads)
         credentials.announce(logger)
         plan.announce(logger)
+        if shared.clusterSettings.current.revision > 0 { shared.clusterSettings.current.announce(logger) }
         if let handoff = inheritedState?.handoff {
             await ServerThaw(handoff: handoff, rules: shared.rules.current, loops: server.loops, logger: logger).run()
         }
@@ -77,7 +80,11 @@ package final class GotunnelServer: Service {
     ) async throws {
         let (settings, group) = (shared.settings.current, MultiThreadedEventLoopGroup(numberOfThreads: threads))
         let loops = try await ServerLoop.make(on: group, shared)
-        self.enrolment = EnrolmentService(shared, configEnvironment)
+        let key = credentials.clusterSecrets.isEmpty ? nil : try PeerKey.loadOrCreate(directory: settings.stateDirectory)
+        let turns = ReloadQueue()
+        self.access = AccessEnforcer(shared, credentials: credentials, loops: loops, control: engine.eventLoop)
+        self.enrolment = EnrolmentService(
+            shared, configEnvironment, access: self.access, turns: turns, key: key, voter: plan.configuration.voter)
         let links = LinkServer(
             party: shared.proof.party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
             loops: loops.all.map(\.eventLoop), hosts: await loops.bound { $0.sessions },
@@ -85,16 +92,19 @@ package final class GotunnelServer: Service {
             metrics: shared.metrics, peers: PeerAcceptor(control: engine.controlHost, hosts: await loops.bound { $0.relay }),
             enrolment: self.enrolment)
         await loops.map { $0.dispatcher.links = links }
+        self.access.onCredentials { [weak links] in links?.replace($0) }
         links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
         self.announcer = Announcer(
             settings: shared.settings, admission: shared.admission, services: shared.services, servers: shared.servers,
             directory: shared.directory, loops: loops)
-        self.cluster = ServerCluster(engine, plan: plan, shared: shared, loops: loops, links: links, announcer: self.announcer)
+        self.cluster = ServerCluster(
+            engine, plan: plan, shared: shared, loops: loops, links: links, announcer: self.announcer, access: self.access,
+            rotation: self.enrolment.rotation)
         self.drainController = DrainController(
             settings: shared.settings, admission: shared.admission, cluster: engine, directory: shared.directory,
             announcer: self.announcer, loops: loops, logger: shared.logger)
         self.reloader = Reloader(
-            path: path, configEnvironment: configEnvironment, credentials: credentials, shared: shared, loops: loops,
+            path: path, configEnvironment: configEnvironment, shared: shared, access: self.access, turns: turns,
             links: links,
             egress: egress, cluster: self.cluster, announcer: self.announcer)
         self.listener = LinkListener(links, settings: shared.settings)
@@ -107,7 +117,7 @@ package final class GotunnelServer: Service {
         try await self.start()
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }
-        let ownJoin = Task { await self.enrolment.completeOwnJoin() }
+        let ownJoin = Task { await self.enrolment.maintainOwnRecords() }
         self.shared.services.onChange { [weak announcer] in announcer?.publishServices() }
         self.announcer.publishServices()
         try? await gracefulShutdown()
@@ -127,7 +137,7 @@ package final class GotunnelServer: Service {
         try await self.cluster.start(settings)
         self.announcer.publishServer()
         // The configuration may forbid what the previous process allowed.
-        if inherited?.handoff != nil { await self.reloader.enforceRules() }
+        await self.access.use(settings, self.access.credentials.current)
         do {
             try await self.egress.start(
                 hosts: await self.loops.bound { $0.egress }, inherited: inherited?.sockets, group: self.group,
@@ -136,7 +146,6 @@ package final class GotunnelServer: Service {
             // Exiting would lose the connections that were taken over.
             logger.error("egress is not listening; fix the cause and restart the server", metadata: ["reason": "\(error)"])
         }
-        settings.prefetchTargets(on: self.group.next())
         try await self.listener.start(at: settings.address, inherited: inherited?.sockets, group: self.group)
         logger.notice(
             "server is listening",
@@ -174,7 +183,7 @@ package final class GotunnelServer: Service {
     /// Why no new session or stream would be accepted; nil if one would.
     var readinessProblem: String? {
         if !self.listener.isListening { return "not listening yet" }
-        return self.shared.admission.isDraining ? "draining" : nil
+        return self.shared.admission.obstacle
     }
 }
 

@@ -17,28 +17,27 @@ final class Reloader: Sendable {
     private let path: String
     private let configEnvironment: ConfigEnvironment
     private let shared: SharedState
-    private let loops: PerLoop<ServerLoop>
+    private let access: AccessEnforcer
     private let links: LinkServer
     private let egress: EgressListeners
     private let cluster: ServerCluster
     private let announcer: Announcer
-    private let tokens: Live<TokenRing>
-    private let turns = ReloadQueue()
+    private let turns: ReloadQueue
 
     init(
-        path: String, configEnvironment: ConfigEnvironment, credentials: ServerCredentials, shared: SharedState,
-        loops: PerLoop<ServerLoop>, links: LinkServer, egress: EgressListeners, cluster: ServerCluster, announcer: Announcer
+        path: String, configEnvironment: ConfigEnvironment, shared: SharedState, access: AccessEnforcer, turns: ReloadQueue,
+        links: LinkServer, egress: EgressListeners, cluster: ServerCluster, announcer: Announcer
     ) {
-        self.certificates = CertificateWatch(credentials.expiries, logger: shared.logger)
+        self.certificates = CertificateWatch(access.credentials.current.expiries, logger: shared.logger)
         self.path = path
         self.configEnvironment = configEnvironment
         self.shared = shared
-        self.loops = loops
+        self.access = access
         self.links = links
         self.egress = egress
         self.cluster = cluster
         self.announcer = announcer
-        self.tokens = Live(credentials.ring)
+        self.turns = turns
     }
 
     /// Returns one line for each change.
@@ -56,58 +55,21 @@ final class Reloader: Sendable {
         self.egress.useCertificates(of: try EgressListeners(settings, self.configEnvironment))
 
         // Nothing throws from here on.
-        self.shared.settings.replace(with: settings)
-        change.addContents(of: credentials.links.changedKeys(since: self.links.replace(credentials.links)))
+        change.addContents(of: credentials.links.changedKeys(since: self.access.credentials.current.links))
+        let ended = await self.access.use(settings, credentials)
         self.links.setHandshakeLimit(settings.limits.handshakes)
         self.shared.budget.setLimit(settings.limits.memoryBudget)
-        self.shared.rules.replace(with: ServerRules(settings))
-        self.shared.services.replace(settings.services)
         LogSetup.setLevel(settings.log.level.loggerLevel)
         self.certificates.replace(credentials.expiries)
-        let replaced = Set(self.tokens.current.removedIDs(by: credentials.ring))
-        self.tokens.replace(with: credentials.ring)
-        self.shared.proof.replace(tls: credentials.peerTLS, credential: credentials.peer)
         if self.cluster.use(etcd, settings) { change.addContents(of: ["server.cluster.etcd"]) }
         self.cluster.configure(settings)
         self.links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
         self.announcer.publishServer()
         self.announcer.announceServers()
-        await self.enforceRules(replacing: replaced)
-        settings.prefetchTargets(on: self.loops.all[0].eventLoop)
-        let lines = loaded.notices.map(\.rendered) + (await self.endRevokedSessions(by: credentials.trust)) + change.lines
+        let revoked = ended == 0 ? [] : ["server.tls: sessions ended because their certificate is no longer accepted: \(ended)"]
+        let lines = loaded.notices.map(\.rendered) + revoked + change.lines
         for line in lines { self.shared.logger.notice("configuration reloaded", metadata: ["change": "\(line)"]) }
         return lines
-    }
-
-    /// Ends the sessions and streams that the current rules forbid.
-    /// - Parameter replaced: the ids of tokens whose secret has changed.
-    func enforceRules(replacing replaced: Set<String> = []) async {
-        let (tokens, enrolment) = (self.tokens.current, self.shared.enrolment)
-        await self.loops.map { loop in
-            loop.applyRules { id, client in
-                enrolment.worker(client)?.key.tokenID == id
-                    || !replaced.contains(id) && tokens.stillPermits(tokenID: id, client: client)
-            }
-        }
-    }
-
-    /// Ends the sessions whose certificate `trust` does not accept. The signatures are checked off the event loops.
-    /// - Returns: one line for the reload's report, if any session was ended.
-    private func endRevokedSessions(by trust: CertificateTrust?) async -> [String] {
-        guard let trust else { return [] }
-        let version = trust.version
-        let outdated = await self.loops.map { loop in loop.sessions.all.compactMap(\.certificate).filter { $0.trust != version } }
-        var ended = 0
-        for certificate in outdated.joined() {
-            guard let refusal = await trust.refusal(of: certificate) else { continue }
-            ended += await self.loops.map { loop in
-                // The client may have come back with another certificate meanwhile.
-                let sessions = loop.sessions.all(named: certificate.identity.name).filter { $0.certificate == certificate }
-                for session in sessions { session.driver.end(.closedHere(.forbidden, refusal.description)) }
-                return sessions.count
-            }.reduce(0, +)
-        }
-        return ended == 0 ? [] : ["server.tls: sessions ended because their certificate is no longer accepted: \(ended)"]
     }
 }
 

@@ -28,6 +28,7 @@ package enum StartupCheck {
         let installation = id.flatMap { WireID(bytes: $0.bytes) } ?? WireID.random(using: &rng)
         _ = try ClusterFile(directory: settings.stateDirectory, name: settings.name, installation: installation)
             .load(mayBeRenamed: settings.cluster == nil)
+        _ = try PeerKey.load(directory: settings.stateDirectory)
         _ = try ReservationFile(directory: settings.stateDirectory).load()
     }
 }

@@ -4,17 +4,19 @@ import Settings
 import Support
 
 extension AccessPolicy {
-    init(_ settings: ServerSettings) {
-        let entries = settings.clients?.map { policy in
-            AccessPolicy.Entry(
-                clients: policy.pattern,
-                services: policy.services,
-                exposures: policy.exposures,
-                ports: policy.ports?.map { $0.wireRange })
-        }
+    init(_ settings: ServerSettings, cluster: SharedSettings) {
         self.init(
-            entries: entries, ports: settings.exposures.ports?.map { $0.wireRange },
-            protectedPorts: settings.protectedPorts(localHosts: Settings.Host.ofThisMachine))
+            entries: settings.clients?.map(Entry.init), ports: settings.exposures.ports?.map(\.wireRange),
+            cluster: Layer(entries: cluster.clients?.map(Entry.init), ports: cluster.ports?.map(\.wireRange)),
+            protectedPorts: settings.addingServices(of: cluster).protectedPorts(localHosts: Settings.Host.ofThisMachine))
+    }
+}
+
+extension AccessPolicy.Entry {
+    fileprivate init(_ policy: ClientPolicy) {
+        self.init(
+            clients: policy.pattern, services: policy.services, exposures: policy.exposures, ports: policy.ports?.map(\.wireRange)
+        )
     }
 }
 

@@ -6,16 +6,22 @@ import Support
 struct BindPolicy: Sendable {
     /// For exposures that ask for none.
     let defaultAddress: String
-    private let allowed: Set<String>
+    /// The lists that are set, with their keys. Each must allow an address.
+    private let lists: [(addresses: Set<String>, key: String)]
 
-    init(_ settings: MappedPortSettings) {
+    private static let ownKey = "server.exposures.allow_bind"
+
+    /// - Parameter cluster: `exposures.allow_bind` of the cluster settings.
+    init(_ settings: MappedPortSettings, cluster: [IPAddress]? = nil) {
         self.defaultAddress = settings.bind.description
-        self.allowed = Set(([settings.bind] + settings.allowBind).map(\.description))
+        let lists = [(settings.allowBind, Self.ownKey), (cluster, "exposures.allow_bind in the cluster settings")]
+        self.lists = lists.compactMap { list, key in list.map { (Set($0.map(\.description)), key) } }
     }
 
     func access(to address: String?) -> AccessDecision {
-        guard let address, !self.allowed.contains(address) else { return .allowed }
-        return .refused(
-            "bind address \(PrintableText.clean(address, limit: 45)) is not allowed: add it to server.exposures.allow_bind")
+        guard let address, address != self.defaultAddress,
+            let key = self.lists.isEmpty ? Self.ownKey : self.lists.first(where: { !$0.addresses.contains(address) })?.key
+        else { return .allowed }
+        return .refused("bind address \(PrintableText.clean(address, limit: 45)) is not allowed: add it to \(key)")
     }
 }

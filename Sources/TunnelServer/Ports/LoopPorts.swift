@@ -141,11 +141,14 @@ final class LoopPorts {
 
     // MARK: Binding
 
-    /// Checked again here: the server that granted the port may run an earlier version, or have other local programs.
+    /// Checked again here: the server that granted the port may have another policy, or other local programs.
     private func access(_ port: ListenPort, _ wanted: PortListener) -> AccessDecision {
-        let rules = self.rules.current
-        let access = rules.policy.mayListen(on: port.number, client: wanted.holder.client)
-        return access.isAllowed ? rules.bind.access(to: wanted.bind) : access
+        let (rules, holder) = (self.rules.current, wanted.holder)
+        let access = rules.policy.mayListen(on: port.number, client: holder.client)
+        guard access.isAllowed else { return access }
+        let isDynamic = [self.directory.assignedPort(of: holder), self.directory.carriedPort(of: holder)].contains(port.number)
+        return rules.access(
+            to: holder.exposure, port: isDynamic ? .picked : .fixed(port.number), bind: wanted.bind, of: holder.client)
     }
 
     private func bind(_ port: ListenPort, for wanted: PortListener) {

@@ -31,9 +31,10 @@ final class Registration {
         var installation: WireID
         var instance: WireID
         var address: String
+        var credential: ClientCredential?
     }
 
-    let peer: Client
+    private(set) var peer: Client
     let since: UInt64
     unowned let driver: SessionDriver
     let rules: Live<ServerRules>
@@ -117,10 +118,9 @@ final class Registration {
     }
 
     private func prohibition(of exposure: String, _ declaration: ExposureDeclaration?) -> String? {
-        let (rules, port) = (self.rules.current, declaration?.requestedPort ?? RequestedPort.none)
-        if case .refused(let reason) = rules.policy.mayExpose(name: exposure, port: port, client: self.client) { return reason }
-        if case .refused(let reason) = rules.bind.access(to: declaration?.listener.bind) { return reason }
-        return nil
+        let port = declaration?.requestedPort ?? RequestedPort.none
+        let access = self.rules.current.access(to: exposure, port: port, bind: declaration?.listener.bind, of: self.client)
+        return if case .refused(let reason) = access { reason } else { nil }
     }
 
     func close() {
@@ -230,7 +230,11 @@ final class Registration {
             client: self.client,
             ClientRecord(
                 installation: self.peer.installation, instance: self.peer.instance, address: self.peer.address,
-                since: self.since, exposures: exposures))
+                since: self.since, exposures: exposures, credential: self.peer.credential))
+    }
+
+    func setCredential(_ credential: ClientCredential) {
+        if exchange(&self.peer.credential, with: credential) != credential { self.publish() }
     }
 
     /// Answers the client once binding has succeeded or failed for every port.

@@ -12,6 +12,8 @@ final class PeerInbound: GossipReceiver {
     let driver: SessionDriver
     /// When the handshake of its last link began.
     var linkedSince = NIODeadline.uptimeNanoseconds(0)
+    /// What authenticated that link; nil after a handoff until there is one.
+    var credential: PeerCredential?
     var onOpen: (StreamID, Open) -> Void = { _, _ in }
     var onMessage: (ByteBuffer) -> Void = { _ in }
     var onLateHeartbeat: () -> Void = {}

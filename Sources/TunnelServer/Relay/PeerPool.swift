@@ -1,3 +1,4 @@
+import ClusterEmbedded
 import Logging
 import NIOCore
 import TunnelTransport
@@ -17,6 +18,7 @@ final class PeerPool {
     }
 
     private let make: (ServerName, any PeerSessionOwner) -> PeerSession
+    private let proof: PeerProof
     private let logger: Logger
     private var peers: [ServerName: PeerOutbound] = [:]
     /// Taken over in a handoff, and kept although the membership does not list them yet.
@@ -24,7 +26,8 @@ final class PeerPool {
     var events: Events?
 
     /// - Parameter make: makes the data session to a server.
-    init(logger: Logger, make: @escaping (ServerName, any PeerSessionOwner) -> PeerSession) {
+    init(proof: PeerProof, logger: Logger, make: @escaping (ServerName, any PeerSessionOwner) -> PeerSession) {
+        self.proof = proof
         self.logger = logger
         self.make = make
     }
@@ -63,6 +66,17 @@ final class PeerPool {
     }
 
     var drivers: [SessionDriver] { self.peers.values.compactMap { $0.session?.driver } }
+
+    var sessions: [(ServerName, SessionDriver)] {
+        self.peers.compactMap { name, peer in peer.session?.driver.map { (name, $0) } }
+    }
+
+    /// Dials anew where the credential of a link is no longer accepted.
+    func reviewLinks() {
+        for session in self.peers.values.compactMap(\.session) where session.credential.map(self.proof.accepts) == false {
+            session.relink()
+        }
+    }
 
     /// Drops the message if there is no session.
     func send(_ message: ByteBuffer, to name: ServerName) { _ = self.peers[name]?.session?.send(message) }
@@ -121,7 +135,11 @@ private final class PeerOutbound: PeerSessionOwner {
         self.pool?.events?.began(self.name)
     }
 
-    func peerSessionLinked(_ session: PeerSession) { self.pool?.events?.linked(self.name) }
+    func peerSessionLinked(_ session: PeerSession) {
+        self.pool?.events?.linked(self.name)
+        // The credentials may have changed during the handshake.
+        self.pool?.reviewLinks()
+    }
 
     func peerSession(_ session: PeerSession, lostLink cause: LinkLoss) { self.pool?.events?.lost(self.name) }
 

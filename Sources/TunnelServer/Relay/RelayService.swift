@@ -1,4 +1,5 @@
 import ClusterAPI
+import ClusterEmbedded
 import Identity
 import NIOCore
 import TunnelSession
@@ -15,6 +16,7 @@ final class RelayService: PeerHost {
     private let instance: WireID
     private let rules: Live<ServerRules>
     private let cluster: any ClusterEngine
+    private let proof: PeerProof
     private let directory: ClusterDirectory
     private let dispatcher: StreamDispatcher
     private let environment: TransportEnvironment
@@ -25,13 +27,15 @@ final class RelayService: PeerHost {
     ///   - instance: of this server.
     ///   - routes: told what happens to the outbound sessions, which are their paths through other servers.
     init(
-        loop: Int, instance: WireID, rules: Live<ServerRules>, cluster: any ClusterEngine, directory: ClusterDirectory,
+        loop: Int, instance: WireID, rules: Live<ServerRules>, cluster: any ClusterEngine, proof: PeerProof,
+        directory: ClusterDirectory,
         outbound: PeerPool, routes: ClientRoutes, dispatcher: StreamDispatcher, environment: TransportEnvironment
     ) {
         self.loop = loop
         self.instance = instance
         self.rules = rules
         self.cluster = cluster
+        self.proof = proof
         self.directory = directory
         self.outbound = outbound
         self.dispatcher = dispatcher
@@ -58,6 +62,9 @@ final class RelayService: PeerHost {
 
     func session(for peer: AuthenticatedPeer) -> SessionDecision {
         if self.isFrozen { return .refuse(.handoff) }
+        guard self.proof.accepts(peer.peerCredential) else {
+            return .refuse(Close(.busy, "the accepted credentials changed during the handshake"))
+        }
         if let resume = peer.hello.resume { return self.resume(resume, peer) }
         // Several loops of a server may dial this one, so only the sessions of its earlier instances are replaced.
         let replaced = self.inbound.values.filter { $0.server == peer.hello.name && $0.instance != peer.hello.instance }
@@ -68,7 +75,7 @@ final class RelayService: PeerHost {
             id: WireID.random(using: &rng), server: peer.hello.name, instance: peer.hello.instance,
             secret: SessionSecret.generate(using: &rng),
             driver: SessionDriver(side: .acceptor, configuration: self.rules.current.peerSession, environment: self.environment))
-        session.linkedSince = peer.since
+        (session.linkedSince, session.credential) = (peer.since, peer.peerCredential)
         self.add(session)
         return .begin(session.driver, id: session.id, secret: session.secret)
     }
@@ -79,7 +86,7 @@ final class RelayService: PeerHost {
             session.server == peer.hello.name, peer.provesSession(session.secret)
         else { return .refuse(.unknownSession) }
         guard peer.since >= session.linkedSince else { return .refuse(.overtaken) }
-        session.linkedSince = peer.since
+        (session.linkedSince, session.credential) = (peer.since, peer.peerCredential)
         session.driver.detachLink()
         return .resume(session.driver, id: session.id, secret: session.secret)
     }
@@ -115,16 +122,42 @@ final class RelayService: PeerHost {
         }
     }
 
-    // MARK: Lifecycle
+    // MARK: Access
 
-    /// Resets the relayed streams to services that a reload has removed.
-    func resetStreams(toServicesOtherThan offered: Set<String>) {
-        for session in self.inbound.values {
-            session.driver.resetStreams(.withdrawn) { destination, _ in
-                if case .service(let service) = destination { !offered.contains(service) } else { false }
+    /// Drops the links whose credential is no longer accepted. A server that has the new one resumes its session with all streams.
+    func reviewLinks() {
+        for session in self.inbound.values where session.credential.map(self.proof.accepts) == false {
+            session.driver.detachLink()
+        }
+        self.outbound.reviewLinks()
+    }
+
+    /// Resets the relayed streams that begin or end here and that this server would no longer allow.
+    func reviewStreams(offered: Set<String>, _ access: ClientAccess, _ filter: RegistryFilter) {
+        for (server, driver) in self.inbound.values.map({ ($0.server, $0.driver) }) + self.outbound.sessions {
+            driver.withdrawStreams { open, isOpenedHere in
+                switch (open.destination, isOpenedHere) {
+                case (.service(let service), false):
+                    !offered.contains(service) || !access.access(to: service, relayed: open).isAllowed
+                case (.exposure(let client, let name), true):
+                    filter.isDenied(client, at: server) || !self.allows(name, of: client, at: server, access.rules)
+                case (.address(let host, _), true): open.client.map { filter.isDenied(host: host, of: $0, at: server) } ?? false
+                // The client's session is on this server, and is reviewed there.
+                default: false
+                }
             }
         }
     }
+
+    private func allows(_ exposure: String, of client: String, at server: ServerName, _ rules: ServerRules) -> Bool {
+        let record = self.directory.holders(of: client).first { $0.server == server }?.record.exposures.first {
+            $0.name == exposure
+        }
+        let port: RequestedPort = if case .fixed(let number, _)? = record?.port { .fixed(number) } else { .none }
+        return rules.access(to: exposure, port: port, bind: record?.listener.bind, of: client).isAllowed
+    }
+
+    // MARK: Lifecycle
 
     func freeze(into frozen: inout FrozenLoop) {
         self.isFrozen = true

@@ -37,25 +37,22 @@ extension RouteClaims {
     }
 }
 
-/// Which of a client's claims `server.clients` allows.
+/// Which of a client's claims `clients` allows, in the server's own file and in the cluster settings.
 struct ClaimPolicy: Sendable {
     struct Refused: Sendable, Equatable {
         var destination: String
         var reason: String
     }
 
-    private struct Entry {
-        var clients: NamePattern
-        var routes: [CIDR]
-        var names: [NamePattern]
+    /// The sections that exist, most specific pattern first. Each must allow a claim.
+    private let sections: [(policies: [ClientPolicy], isCluster: Bool)]
+
+    init(_ policies: [ClientPolicy]?, cluster: [ClientPolicy]? = nil) {
+        self.sections = [(policies, false), (cluster, true)].compactMap { policies, isCluster in policies.map { ($0, isCluster) }
+        }
     }
 
-    /// The most specific first, as in `AccessPolicy`.
-    private let entries: [Entry]
-
-    init(_ policies: [ClientPolicy]) {
-        self.entries = policies.map { Entry(clients: $0.pattern, routes: $0.routes, names: $0.addresses) }
-    }
+    var isEmpty: Bool { self.sections.isEmpty }
 
     func review(_ claims: RouteClaims, of client: String, isBoundToName: Bool) -> (allowed: RouteClaims, refused: [Refused]) {
         var allowed: [String] = []
@@ -64,16 +61,12 @@ struct ClaimPolicy: Sendable {
             let reason = "a shared token does not prove a node's name: use a certificate, or a token with clients: [\(client)]"
             refused.append(Refused(destination: client, reason: reason))
         }
-        let entry = self.entries.first { $0.clients.matches(client) }
-        let key = "server.clients.\"\(entry?.clients.description ?? client)\""
         for destination in claims.destinations {
             let reason: String? =
                 switch Claim(destination) {
                 case .name(client)?: nil
-                case .name(let name)?:
-                    entry?.names.contains { $0.matches(name) } == true ? nil : "not allowed: add it to \(key).addresses"
-                case .range(let range)?:
-                    entry?.routes.contains { $0.contains(range) } == true ? nil : "not allowed: add it to \(key).routes"
+                case .name(let name)?: self.refusal(of: client, key: "addresses") { $0.addresses.contains { $0.matches(name) } }
+                case .range(let range)?: self.refusal(of: client, key: "routes") { $0.routes.contains { $0.contains(range) } }
                 case nil: "not a valid name, address or CIDR range"
                 }
             if let reason {
@@ -83,6 +76,16 @@ struct ClaimPolicy: Sendable {
             }
         }
         return (RouteClaims(isNode: claims.isNode && isBoundToName, destinations: allowed), refused)
+    }
+
+    private func refusal(of client: String, key: String, unless allows: (ClientPolicy) -> Bool) -> String? {
+        for section in self.isEmpty ? [(policies: [], isCluster: false)] : self.sections {
+            let policy = section.policies.first { $0.pattern.matches(client) }
+            guard policy.map(allows) != true else { continue }
+            let path = "clients.\"\(policy?.pattern.description ?? client)\".\(key)"
+            return "not allowed: add it to " + (section.isCluster ? "\(path) in the cluster settings" : "server.\(path)")
+        }
+        return nil
     }
 }
 

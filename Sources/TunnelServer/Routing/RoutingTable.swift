@@ -11,6 +11,7 @@ final class RoutingTable: Sendable {
         var claims = ClaimTable()
         var tunnelled: Set<String>
         var turn = 0
+        var onTunnelled: @Sendable (String) -> Void = { _ in }
     }
 
     /// Nil without `server.kubernetes`.
@@ -50,9 +51,15 @@ final class RoutingTable: Sendable {
             state.claims.set(claims, of: client, at: server)
             return self.watcher != nil && claims?.isNode == true && state.tunnelled.insert(client).inserted
         }
-        if isNew { self.logger.notice("node is reached through its client from now on", metadata: ["client": "\(client)"]) }
+        if isNew {
+            self.logger.notice("node is reached through its client from now on", metadata: ["client": "\(client)"])
+            self.state.withLock { $0.onTunnelled }(client)
+        }
         if isNew || claims == nil { self.changes.continuation.yield() }
     }
+
+    /// `handler` is called when a Node is first reached through its client.
+    func onTunnelled(_ handler: @escaping @Sendable (String) -> Void) { self.state.withLock { $0.onTunnelled = handler } }
 
     var isLoading: Bool { self.watcher?.withView { !$0.isSynced } ?? false }
 

@@ -10,7 +10,8 @@ final class SessionRouting {
     private let rules: Live<ServerRules>
     private let table: RoutingTable
     private let directory: ClusterDirectory
-    private var isBoundToName: Bool
+    /// Whether the client's credential is bound to names. A change takes effect with `applyRules`.
+    var isBoundToName: Bool
     private var claimed = RouteClaims()
     /// The claims of a backup have no effect.
     var holdsName = false {
@@ -47,7 +48,6 @@ final class SessionRouting {
     }
 
     func resumed(by peer: AuthenticatedPeer) {
-        self.isBoundToName = peer.isBoundToName
         // It may have been downgraded in place.
         (self.isListening, self.healthyElsewhere) = (false, [])
         self.claim(peer.hello.supportsRouting ? self.claimed : RouteClaims())

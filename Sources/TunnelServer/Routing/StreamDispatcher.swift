@@ -32,7 +32,7 @@ final class StreamDispatcher {
 
     /// Takes the links that peers forward. It is made after the event loops.
     weak var links: LinkServer?
-    private let rules: Live<ServerRules>
+    private let source: AccessSource
     private let services: ServiceRegistry
     private let directory: ClusterDirectory
     private let sessions: PerLoop<SessionTable>
@@ -44,10 +44,10 @@ final class StreamDispatcher {
 
     /// - Parameter isAfterHandoff: the process has taken over open sessions and has yet to learn what the other servers offer.
     init(
-        rules: Live<ServerRules>, services: ServiceRegistry, directory: ClusterDirectory, sessions: PerLoop<SessionTable>,
+        access: AccessSource, services: ServiceRegistry, directory: ClusterDirectory, sessions: PerLoop<SessionTable>,
         peers: PeerPool, pods: PodTable?, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
     ) {
-        self.rules = rules
+        self.source = access
         self.services = services
         self.directory = directory
         self.sessions = sessions
@@ -55,7 +55,7 @@ final class StreamDispatcher {
         self.refusals = refusals
         self.environment = environment
         self.pods = PodDispatcher.Dependencies(
-            table: pods, rules: rules, directory: directory, sessions: sessions, peers: peers, refusals: refusals)
+            table: pods, rules: access.rules, directory: directory, sessions: sessions, peers: peers, refusals: refusals)
         self.learningUntil = environment.now + (isAfterHandoff ? .seconds(2) : .zero)
     }
 
@@ -120,7 +120,7 @@ final class StreamDispatcher {
         }
         if let refusal = target.portProtocol.refusal(of: request.open) { return self.refuse(request, refusal) }
         guard self.mayAttempt(request) else { return }
-        let (services, rules) = (self.services, self.rules.current)
+        let (services, rules) = (self.services, self.source.rules.current)
         guard let lease = services.connections.lease(target.address, for: request.asker, limit: rules.streamsPerTarget) else {
             let reason =
                 "\(request.asker) has used up its share of the connections to \(target.address) (server.limits.streams_per_target)"
@@ -151,7 +151,7 @@ final class StreamDispatcher {
         guard let peer = self.peers.driver(server) else { return self.relay(request, to: servers.dropFirst(), after: failure) }
         guard self.mayAttempt(request) else { return }
         var relayed = request.open
-        relayed.isRelayed = true
+        (relayed.isRelayed, relayed.client) = (true, request.asker)
         Relay.join(request.id, of: request.driver, to: Relay.FarSession(peer), as: relayed) { [weak self] refusal in
             self?.relay(request, to: servers.dropFirst(), after: refusal)
         }
@@ -185,7 +185,11 @@ final class StreamDispatcher {
 
 extension StreamDispatcher: RoutingFacts {
     func access(to service: String, for client: String) -> AccessDecision {
-        self.rules.current.policy.mayUse(service: service, client: client)
+        self.source.rules.current.policy.mayUse(service: service, client: client)
+    }
+
+    func access(to service: String, relayed open: Open) -> AccessDecision {
+        self.source.current.access(to: service, relayed: open)
     }
 
     func health(of service: String) -> StreamRouter.ServiceHealth { self.services.health(of: service) }

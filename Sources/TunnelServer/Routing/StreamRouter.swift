@@ -4,6 +4,7 @@ import TunnelWire
 /// What `StreamRouter` decides by. Each is asked only when it matters, because the real answers take a lock.
 protocol RoutingFacts {
     func access(to service: String, for client: String) -> AccessDecision
+    func access(to service: String, relayed open: Open) -> AccessDecision
     func health(of service: String) -> StreamRouter.ServiceHealth
     /// The other servers that can be asked and say that the service is healthy there, or that it is not.
     func peers(offering service: String, healthy: Bool) -> [ServerName]
@@ -48,8 +49,12 @@ enum StreamRouter {
         // Exposures and addresses travel only towards clients.
         case (.client, _): return .refuse(Refusal(.forbidden, "a client may open services only"))
         case (.peer, _) where !open.isRelayed: return .refuse(Refusal(.forbidden, "a server may open relayed streams only"))
-        // A stream is relayed once and never again, so it cannot go round in circles.
-        case (.peer, .service(let service)): return self.route(to: service, mayRelay: false, facts)
+        case (.peer, .service(let service)):
+            if case .refused(let reason) = facts.access(to: service, relayed: open) {
+                return .refuse(Refusal(.forbidden, reason))
+            }
+            // A stream is relayed once and never again, so it cannot go round in circles.
+            return self.route(to: service, mayRelay: false, facts)
         case (.peer, .exposure(let client, _)): return .relayToClient(client)
         case (.peer, .link): return .acceptLink
         // A server never dials an address for another one.

@@ -1,13 +1,24 @@
 import Synchronization
 
-/// Whether the server takes another client: the drain flag and the count behind `limits.clients`. Shared by all event loops.
+/// Whether the server takes another client: the drain flag, the cluster settings and the count behind `limits.clients`. Shared by all event loops.
 final class Admission: Sendable {
     private let count = Atomic<Int>(0)
     private let draining = Atomic<Bool>(false)
+    private let settings = Mutex<(isAwaited: Bool, problem: String?)>((false, nil))
 
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }
 
     func setDraining(_ isDraining: Bool) { self.draining.store(isDraining, ordering: .relaxed) }
+
+    func setAwaitsSettings(_ isWaiting: Bool) { self.settings.withLock { $0.isAwaited = isWaiting } }
+
+    func setSettingsProblem(_ problem: String?) { self.settings.withLock { $0.problem = problem } }
+
+    /// Why no client is admitted at present, however few there are; nil if they are.
+    var obstacle: String? {
+        if self.isDraining { return "draining" }
+        return self.settings.withLock { $0.isAwaited ? "waiting for the cluster's settings" : $0.problem }
+    }
 
     /// The clients that have a session.
     var clients: Int { self.count.load(ordering: .relaxed) }

@@ -10,7 +10,7 @@ import TunnelWire
 final class ClientSession: SessionDelegate {
     /// What all sessions of an event loop work with.
     struct Dependencies {
-        let rules: Live<ServerRules>
+        let access: AccessSource
         let services: ServiceRegistry
         let servers: ServerList
         let routing: RoutingTable
@@ -20,6 +20,8 @@ final class ClientSession: SessionDelegate {
         let logger: Logger
         /// Answers a client's OPEN.
         let serve: (StreamID, SessionDriver, Open, _ client: String) -> Void
+
+        var rules: Live<ServerRules> { self.access.rules }
     }
 
     let id: WireID
@@ -32,6 +34,10 @@ final class ClientSession: SessionDelegate {
     let since: Timestamp
     /// Nil with a certificate.
     private(set) var tokenID: String?
+    /// Of that token; nil after a handoff until the client has proved it to this process.
+    private var key: AuthenticationKey?
+    /// Nil if a handoff has brought a session that is about to be ended.
+    private var credential: ClientCredential?
     /// Nil with a token, and after a handoff until the client has presented it to this process.
     private(set) var certificate: VerifiedCertificate?
     private(set) var address: String
@@ -75,17 +81,18 @@ final class ClientSession: SessionDelegate {
     }
 
     convenience init(
-        id: WireID, peer: AuthenticatedPeer, secret: SessionSecret, driver: SessionDriver, _ dependencies: Dependencies
+        id: WireID, peer: AuthenticatedPeer, credential: ClientCredential, secret: SessionSecret, driver: SessionDriver,
+        _ dependencies: Dependencies
     ) {
         let hello = peer.hello
         self.init(
             id: id,
             client: Registration.Client(
                 name: hello.name, installation: hello.installation, instance: hello.instance, address: peer.address),
-            software: hello.software, since: WallClock.milliseconds, isBoundToName: peer.isBoundToName, secret: secret,
+            software: hello.software, since: WallClock.milliseconds, isBoundToName: credential != .shared, secret: secret,
             driver: driver,
             dependencies)
-        self.linked(by: peer)
+        self.linked(by: peer, credential)
     }
 
     /// Continues a session of the previous process.
@@ -97,6 +104,7 @@ final class ClientSession: SessionDelegate {
             software: frozen.software, since: frozen.since, isBoundToName: frozen.isNode ?? false, secret: secret, driver: driver,
             dependencies)
         self.tokenID = frozen.tokenID
+        self.credential = try? dependencies.access.current.admit(frozen.name, tokenID: frozen.tokenID, key: nil).get()
         self.awaitedUntil = driver.environment.now + Self.resumeTimeout
         self.routing.claim(RouteClaims(isNode: frozen.isNode ?? false, destinations: frozen.routes ?? []))
         self.register = frozen.version.map { Register(version: $0, exposures: frozen.exposures.map(\.declaration)) }
@@ -134,8 +142,8 @@ final class ClientSession: SessionDelegate {
     }
 
     /// A new link carries the session. It may use another token, so that rotating tokens keeps sessions.
-    func resumed(by peer: AuthenticatedPeer) {
-        self.linked(by: peer)
+    func resumed(by peer: AuthenticatedPeer, _ credential: ClientCredential) {
+        self.linked(by: peer, credential)
         self.awaitedUntil = nil
         self.routing.resumed(by: peer)
         self.route?.localLinked()
@@ -143,11 +151,26 @@ final class ClientSession: SessionDelegate {
         if let reason = self.backupReason { self.driver.send(.backup(Backup(reason: reason))) }
     }
 
-    private func linked(by peer: AuthenticatedPeer) {
+    private func linked(by peer: AuthenticatedPeer, _ credential: ClientCredential) {
         self.address = peer.address
         self.linkedSince = peer.since
-        self.tokenID = peer.token?.id
-        self.certificate = peer.certificate
+        (self.tokenID, self.key, self.certificate) = (peer.token?.id, peer.token?.key, peer.certificate)
+        self.use(credential)
+    }
+
+    private func use(_ credential: ClientCredential) {
+        self.credential = credential
+        self.routing.isBoundToName = credential != .shared
+        self.registration?.setCredential(credential)
+    }
+
+    /// Ends the session if it would no longer be admitted, and returns whether it goes on.
+    func reviewCredential(_ access: ClientAccess) -> Bool {
+        switch access.admit(self.name, tokenID: self.tokenID, key: self.key, earlier: self.credential) {
+        case .success(let credential): self.use(credential)
+        case .failure(let denial): self.driver.end(.closedHere(.forbidden, denial.reason))
+        }
+        return !self.driver.isEnded
     }
 
     func announceServices() {
@@ -165,7 +188,7 @@ final class ClientSession: SessionDelegate {
     /// Asks the client to use another server for its new streams.
     func move(to server: String) { self.driver.send(.move(Move(server: server))) }
 
-    /// Resets the streams, and withdraws the exposures and routes, that a reload has forbidden.
+    /// Resets the streams, and withdraws the exposures and routes, that the rules no longer allow.
     func rulesChanged() {
         let policy = self.dependencies.rules.current.policy
         let offered = Set(self.dependencies.services.snapshot.map(\.settings.name))
@@ -229,7 +252,8 @@ final class ClientSession: SessionDelegate {
     private func beginRegistration(since: UInt64) -> Registration {
         let registration = Registration(
             of: Registration.Client(
-                name: self.name, installation: self.installation, instance: self.instance, address: self.address),
+                name: self.name, installation: self.installation, instance: self.instance, address: self.address,
+                credential: self.credential),
             since: since, driver: self.driver, rules: self.dependencies.rules, directory: self.dependencies.directory,
             ports: self.dependencies.ports, logger: self.dependencies.logger)
         self.registration = registration
@@ -267,6 +291,8 @@ final class ClientSession: SessionDelegate {
         guard !open.isPod || self.routing.allowed.isNode else {
             return session.refuse(id, Refusal(.forbidden, "only the client of a Kubernetes node may open pod streams"))
         }
+        var open = open
+        open.credential = self.credential
         self.dependencies.serve(id, session, open, self.name)
     }
 
@@ -293,9 +319,4 @@ final class ClientSession: SessionDelegate {
         self.onEnd(self, end)
         self.dependencies.logger.info("client session ended", metadata: self.logMetadata.merging(["reason": "\(end)"]) { $1 })
     }
-}
-
-extension AuthenticatedPeer {
-    /// Whether its credential proves its name: a certificate does, and so does a token that lists its clients.
-    var isBoundToName: Bool { self.token?.isShared != true }
 }

@@ -13,7 +13,6 @@ final class SessionTable: LinkHost {
     private(set) var isFrozen = false
     private let instance: WireID
     private let admission: Admission
-    private let enrolment: EnrolmentStore
     private let missing: MissingClients
     private let refusals: RefusalLog
     private let dependencies: ClientSession.Dependencies
@@ -26,13 +25,12 @@ final class SessionTable: LinkHost {
 
     /// - Parameter instance: of this server.
     init(
-        instance: WireID, admission: Admission, enrolment: EnrolmentStore, missing: MissingClients, refusals: RefusalLog,
+        instance: WireID, admission: Admission, missing: MissingClients, refusals: RefusalLog,
         environment: TransportEnvironment,
         _ dependencies: ClientSession.Dependencies
     ) {
         self.instance = instance
         self.admission = admission
-        self.enrolment = enrolment
         self.missing = missing
         self.refusals = refusals
         self.environment = environment
@@ -62,18 +60,17 @@ final class SessionTable: LinkHost {
     func session(for peer: AuthenticatedPeer) -> SessionDecision {
         let hello = peer.hello
         if self.isFrozen { return .refuse(.handoff) }
-        if !peer.isBoundToName, self.dependencies.routing.isTunnelled(hello.name) {
-            let reason = "\(hello.name) is a Kubernetes node: use a certificate, or a token with clients: [\(hello.name)]"
-            return .refuse(Close(.forbidden, reason))
+        switch self.dependencies.access.current.admit(hello.name, tokenID: peer.token?.id, key: peer.token?.key) {
+        case .failure(let denial): return .refuse(Close(.forbidden, denial.reason))
+        case .success(let credential):
+            return hello.resume.map { self.resume($0, peer, credential) } ?? self.newSession(for: peer, credential)
         }
-        if !peer.isBoundToName, self.enrolment.worker(hello.name) != nil {
-            return .refuse(Close(.forbidden, "\(hello.name) is an enrolled worker: a shared token cannot use its name"))
-        }
-        if let resume = hello.resume { return self.resume(resume, peer) }
+    }
+
+    private func newSession(for peer: AuthenticatedPeer, _ credential: ClientCredential) -> SessionDecision {
+        let hello = peer.hello
         if self.admission.isDraining { return .refuse(Close(.busy, "this server is draining")) }
-        if case .refused(let reason) = self.rules.policy.mayConnect(client: hello.name) {
-            return .refuse(Close(.forbidden, reason))
-        }
+        if let obstacle = self.admission.obstacle { return .refuse(Close(.busy, "this server is not ready: \(obstacle)")) }
         let sessions = self.all(named: hello.name)
         if let old = sessions.first(where: { $0.installation == hello.installation }) {
             guard peer.since >= old.linkedSince else { return .refuse(.overtaken) }
@@ -93,17 +90,18 @@ final class SessionTable: LinkHost {
         guard self.admit() else {
             return .refuse(Close(.busy, "this server has reached its client limit (server.limits.clients)"))
         }
-        return self.begin(peer)
+        return self.begin(peer, credential)
     }
 
     /// Takes a slot for one more session; false if `limits.clients` is reached.
     func admit() -> Bool { self.admission.admit(limit: self.rules.maximumClients) }
 
-    private func begin(_ peer: AuthenticatedPeer) -> SessionDecision {
+    private func begin(_ peer: AuthenticatedPeer, _ credential: ClientCredential) -> SessionDecision {
         var rng = SystemRandomNumberGenerator()
         let driver = SessionDriver(side: .acceptor, configuration: self.rules.session, environment: self.environment)
         let session = ClientSession(
-            id: WireID.random(using: &rng), peer: peer, secret: SessionSecret.generate(using: &rng), driver: driver,
+            id: WireID.random(using: &rng), peer: peer, credential: credential, secret: SessionSecret.generate(using: &rng),
+            driver: driver,
             self.dependencies)
         self.dependencies.logger.info("client connected", metadata: session.logMetadata)
         self.track(session)
@@ -115,14 +113,14 @@ final class SessionTable: LinkHost {
         return .begin(driver, id: session.id, secret: session.secret)
     }
 
-    private func resume(_ request: ResumeRequest, _ peer: AuthenticatedPeer) -> SessionDecision {
+    private func resume(_ request: ResumeRequest, _ peer: AuthenticatedPeer, _ credential: ClientCredential) -> SessionDecision {
         guard request.server == self.instance else { return .refuse(.otherInstance) }
         guard let session = self.byID[request.session], session.instance == peer.hello.instance, session.name == peer.hello.name,
             peer.provesSession(session.secret)
         else { return .refuse(.unknownSession) }
         guard peer.since >= session.linkedSince else { return .refuse(.overtaken) }
         session.driver.detachLink()
-        session.resumed(by: peer)
+        session.resumed(by: peer, credential)
         self.names.review(session.name, linking: session)
         self.dependencies.logger.info("client resumed its session", metadata: session.logMetadata)
         return .resume(session.driver, id: session.id, secret: session.secret)
@@ -172,24 +170,12 @@ final class SessionTable: LinkHost {
         }
     }
 
-    /// Ends the sessions of a worker whose credential the cluster has revoked or replaced.
-    func revoke(_ worker: String, tokenID: String) {
-        let reason = "the credential of \(worker) was revoked: join again with a new invitation"
-        for session in self.all(named: worker) where session.tokenID == tokenID {
-            session.driver.end(.closedHere(.forbidden, reason))
-        }
-    }
-
-    /// Ends the sessions that a reload has forbidden, and applies the new rules to the others.
-    func applyRules(stillPermits: (_ tokenID: String, _ client: String) -> Bool) {
-        for session in self.all {
-            if let token = session.tokenID, !stillPermits(token, session.name) {
-                session.driver.end(.closedHere(.forbidden, "the token of this session was removed"))
-            } else if case .refused(let reason) = self.rules.policy.mayConnect(client: session.name) {
-                session.driver.end(.closedHere(.forbidden, reason))
-            } else {
-                session.rulesChanged()
-            }
+    /// Ends the sessions that would no longer be admitted.
+    /// - Parameter clients: nil for all, whose streams, exposures and routes are then checked too.
+    func reviewAccess(of clients: [String]?) {
+        let access = self.dependencies.access.current
+        for session in clients?.flatMap(self.all(named:)) ?? self.all where session.reviewCredential(access) && clients == nil {
+            session.rulesChanged()
         }
     }
 
@@ -240,13 +226,5 @@ final class SessionTable: LinkHost {
         // The previous process may have been draining; this one is not.
         driver.undrain()
         driver.resumeAfterThaw()
-    }
-}
-
-extension AccessPolicy {
-    /// Whether a client of this name may have a session at all.
-    func mayConnect(client name: String) -> AccessDecision {
-        guard let entries = self.entries, !entries.contains(where: { $0.clients.matches(name) }) else { return .allowed }
-        return .refused("no pattern under server.clients matches the client name \(name): add one for it")
     }
 }

@@ -128,7 +128,10 @@ extension FrozenConnection {
         var connection = FrozenConnection(
             id: id, open: try Open(readingWithoutClient: &entry), isOpenedHere: flags.contains(.isOpenedHere),
             isOpen: flags.contains(.isOpen), age: age)
-        guard flags.contains(.hasSocket) else { return (connection, 0, 0) }
+        guard flags.contains(.hasSocket) else {
+            try connection.open.readOptions(from: &entry)
+            return (connection, 0, 0)
+        }
         var numbers: [UInt64] = []
         for _ in 0..<4 { numbers.append(try entry.readWire(UInt64.self, "connection entry")) }
         let unsent = Int(try entry.readWire(UInt32.self, "unsent bytes"))
@@ -137,6 +140,7 @@ extension FrozenConnection {
             descriptor: -1, cookie: numbers[0], unsent: ByteBuffer(), unread: ByteBuffer(), sawEnd: flags.contains(.sawEnd),
             isOutputClosed: flags.contains(.isOutputClosed), finishWhenDrained: flags.contains(.finishWhenDrained),
             bytesRead: numbers[2], bytesWritten: numbers[3], pair: numbers[1], isPairReset: flags.contains(.isPairReset))
+        try connection.open.readOptions(from: &entry)
         return (connection, unsent, unread)
     }
 }

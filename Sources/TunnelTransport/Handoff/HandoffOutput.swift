@@ -145,6 +145,7 @@ extension FrozenConnection {
             entry.writeInteger(UInt32(socket.unsent.readableBytes))
             entry.writeInteger(UInt32(socket.unread.readableBytes))
         }
+        self.open.writeClientOptions(into: &entry)
         payload.writeInteger(UInt16(entry.readableBytes))
         payload.writeBuffer(&entry)
     }

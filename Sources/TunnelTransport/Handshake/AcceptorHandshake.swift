@@ -139,7 +139,9 @@ struct AcceptorHandshake {
             switch dialer.role {
             case .client:
                 self.enrolment?.key(for: dialer).map(TokenCandidate.init) ?? self.authenticator.tokens.lookup(dialer.tokenID)
-            case .server: self.authenticator.peers?.secrets.lookup(dialer.tokenID)
+            case .server:
+                self.enrolment?.key(for: dialer).map(TokenCandidate.init)
+                    ?? self.authenticator.peers?.secrets.lookup(dialer.tokenID)
             }
         guard let link = HandshakeProof(proof.link), let token = candidate?.verify(link, over: transcript) else {
             throw .authentication("wrong or unknown token from \(self.who(dialer))")

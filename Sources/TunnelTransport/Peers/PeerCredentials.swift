@@ -65,3 +65,15 @@ package enum PeerCheck {
     private static func short(_ name: String) -> String { PrintableText.clean(name, limit: 28) }
     private static func id(_ cluster: String) -> String { PrintableText.clean(cluster, limit: 32) }
 }
+
+/// What a link between two servers was authenticated with. The link lasts only as long as that is still accepted.
+package enum PeerCredential: Equatable, Sendable {
+    case secret(AuthenticationKey)
+    /// A certificate that this trust has verified.
+    case certificate(CertificateTrust.Version?)
+}
+
+extension AuthenticatedPeer {
+    /// For a dialer that is a server.
+    package var peerCredential: PeerCredential { self.token.map { .secret($0.key) } ?? .certificate(self.certificate?.trust) }
+}

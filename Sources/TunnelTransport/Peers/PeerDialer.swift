@@ -12,6 +12,8 @@ package struct PeerDialer {
     private let connectTimeout: TimeAmount
     private let handshakeLimit: TimeAmount
     private let localAddress: SocketAddress?
+    /// The trust of `tls`, if the credential is a certificate.
+    private var trust: CertificateTrust.Version?
 
     /// - Parameters:
     ///   - party: this server's current identity.
@@ -30,6 +32,20 @@ package struct PeerDialer {
         self.connectTimeout = connectTimeout
         self.handshakeLimit = handshakeLimit
         self.localAddress = localAddress
+    }
+
+    package init(eventLoop: any EventLoop, tls: TLSContext, party: LocalParty, as credential: PeerCredential) {
+        switch credential {
+        case .secret(let key): self.init(eventLoop: eventLoop, tls: tls, party: party, credential: .token(key))
+        case .certificate(let trust):
+            self.init(eventLoop: eventLoop, tls: tls, party: party, credential: .certificate)
+            self.trust = trust
+        }
+    }
+
+    /// What authenticates the links of this dialer, in both directions.
+    package var peerCredential: PeerCredential {
+        if case .token(let key) = self.credential { .secret(key) } else { .certificate(self.trust) }
     }
 
     /// Dials a control link. Call on the event loop, where `completion` is called once; it must start or close the link.

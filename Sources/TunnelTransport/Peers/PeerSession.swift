@@ -65,6 +65,8 @@ package final class PeerSession {
     package weak var owner: (any PeerSessionOwner)?
     /// The last authenticated peer; nil until there is one.
     package private(set) var peer: Hello?
+    /// What authenticated the last link.
+    package private(set) var credential: PeerCredential?
     /// The peer announced a restart, so a refused connection does not mean it is gone, and the resume window is longer.
     package var isRestarting = false {
         didSet {
@@ -160,6 +162,13 @@ package final class PeerSession {
         self.after(self.redial.wait(using: &self.rng))
     }
 
+    /// Drops the link, and resumes the session over a new one with the current credentials.
+    package func relink() {
+        guard let driver = self.driver, driver.isAttached else { return }
+        driver.detachLink()
+        self.session(driver, lostLink: .broken("its credential is no longer accepted"))
+    }
+
     /// Ends the session with `close` and stops dialling. The owner is not notified.
     package func stop(_ close: Close) {
         self.isStopped = true
@@ -179,7 +188,8 @@ package final class PeerSession {
         let resumed = self.isReplacementWanted ? nil : self.driver
         self.isReplacementWanted = false
         let address = self.setup.address()
-        self.setup.dialer().session(
+        let dialer = self.setup.dialer()
+        dialer.session(
             host: address.host, port: address.port, loop: self.setup.loop, ticket: resumed == nil ? nil : self.ticket,
             received: resumed?.received ?? 0, vet: { [weak self] in self?.meet($0) ?? nil }
         ) { [self] result in
@@ -188,6 +198,7 @@ package final class PeerSession {
             switch result {
             case .failure(let error): self.failed(error, resuming: resumed)
             case .success(let dialed):
+                self.credential = dialer.peerCredential
                 if let resumed { self.resume(resumed, dialed) } else { self.begin(dialed) }
             }
         }

@@ -352,6 +352,12 @@ package final class SessionDriver {
         self.resetStreams(affected.keys.sorted(), code)
     }
 
+    /// Resets the streams that a policy no longer allows, selected by their OPEN.
+    package func withdrawStreams(where isAffected: (Open, _ isOpenedHere: Bool) -> Bool) {
+        self.finishSockets()
+        self.resetStreams(self.locals.filter { isAffected($1.open, $1.isOpenedHere) }.keys.sorted(), .withdrawn)
+    }
+
     func resetStreams(_ ids: [StreamID], _ code: ResetCode) {
         for id in ids {
             guard let stream = self.locals.removeValue(forKey: id) else { continue }

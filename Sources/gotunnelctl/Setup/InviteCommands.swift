@@ -79,7 +79,10 @@ struct Invite: AsyncParsableCommand {
 struct Revoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Revoke a worker's token, or cancel an invitation.",
-        discussion: "Run it on any controller; it needs a quorum. Every server ends the worker's connections and refuses it.")
+        discussion: """
+            Run it on any controller; it needs a quorum. Every server ends the worker's connections and refuses it. The output \
+            names the servers that have not confirmed that.
+            """)
 
     private struct Summary: Encodable {
         let dryRun: Bool

@@ -120,6 +120,8 @@ private struct Joining {
         let inherited = existing.proxy == .environment ? client.usedProxy.map { ProxySettings.url($0) } : nil
         var record = record(addresses: answer.controller?.peers ?? answer.addresses, kubernetes: answer.isKubernetes)
         record.apiserverHost = answer.apiserver.flatMap(HostPort.init)?.host.description
+        let policy = answer.controller?.inheritedPolicy
+        record.policy = policy == .initial ? nil : policy?.policyLines().joined(separator: "\n")
         record.podNetwork = record.kubernetes ? assumed.podNetwork : nil
         if let ranges = answer.controller?.clusterCIDRs, !ranges.isEmpty, record.podNetwork != nil {
             record.podNetwork = .init(clusterCIDRs: ranges)

@@ -73,6 +73,16 @@ extension Integration.Cluster {
             }
         }
 
+        @Test(.needsMounting) func aChangeThatAFullDiskPreventsNamesIt() async throws {
+            try await Self.withSmallDisk(servers: 1) { group, disk in
+                try await group.start(group.servers)
+                try await group.agreement(voters: group.servers)
+                try disk.fill()
+                let result = try await group.servers[0].admin.ctl("invite", "w1")
+                #expect(result.end == .exit(75) && result.errors.contains("No space left on device"), "\(result)")
+            }
+        }
+
         /// Runs `body` with a cluster, not yet started, whose last server keeps its state on a small disk.
         private static func withSmallDisk(servers: Int, _ body: (ServerGroup, SmallDisk) async throws -> Void) async throws {
             let setup = GroupSetup(servers: servers, hasExposure: true, hasPicked: true, isCluster: true, links: min(2, servers))

@@ -58,6 +58,23 @@ extension Integration.Engines {
             }
         }
 
+        @Test(arguments: Topology.Engine.allCases) func settingsAndRotation(_ engine: Topology.Engine) async throws {
+            try await ServerGroup.with(GroupSetup(engine: engine)) { group in
+                try await group.agreement()
+                // More than one transaction holds.
+                let text = "clients:\n" + (0..<1_000).map { "  w\($0): {services: []}\n" }.joined() + "  \"*\": {}\n"
+                let file = try group.folder.write("settings.yaml", text)
+                let names = group.servers.map(\.name).joined(separator: ", ")
+                #expect(
+                    try await group.servers[0].admin.ctl("settings", "apply", file).output.hasSuffix("confirmed by \(names)\n"))
+                let rotated = try await group.servers[1].admin.ctl("cluster", "rotate-secret")
+                #expect(rotated.output == "the cluster secret is replaced on \(names)\n", "\(rotated)")
+                try await group.crashAndRestartServers()
+                try await group.agreement(within: ServerGroup.engineTimeout)
+                for server in group.servers { #expect(try await server.admin.ctl("settings", "show").output.hasSuffix(text)) }
+            }
+        }
+
         @Test(arguments: Topology.Engine.allCases) func enrolment(_ engine: Topology.Engine) async throws {
             try await ServerGroup.with(GroupSetup(engine: engine)) { group in
                 let leader = try await group.agreement().leader

@@ -21,7 +21,13 @@ extension Integration {
 
                 await deployment.kill(c3.name)
                 #expect(try await c1.server.ctl("revoke", "w1", "--dry-run").output == "the worker w1 would be revoked\n")
-                #expect(try await c1.server.ctl("revoke", "w1").output == "the worker w1 is revoked\n")
+                #expect(
+                    try await c1.server.ctl("revoke", "w1").output == """
+                        the worker w1 is revoked
+                        confirmed by c1, c2
+                        not confirmed by c3: it is not linked, and may still accept w1
+
+                        """)
                 for controller in [c1, c2] {
                     try await eventually("\(controller.name) to drop w1") { try await !controller.serves("w1") }
                 }

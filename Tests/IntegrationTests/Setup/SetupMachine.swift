@@ -48,10 +48,13 @@ struct SetupMachine: Sendable {
     /// Runs a command, starts the daemon, and repeats the command, which then waits until the daemon works.
     @discardableResult
     func setUp(_ arguments: [String]) async throws -> JSON {
-        let command = try #require(try await self.json(arguments)["start_command"].text)
+        try await self.start(#require(try await self.json(arguments)["start_command"].text))
+        return try await self.json(arguments)
+    }
+
+    func start(_ command: String) async throws {
         self.deployment.define(self.name, command: ["sh", "-c", "exec \(command)"])
         try await self.start()
-        return try await self.json(arguments)
     }
 
     func start() async throws {

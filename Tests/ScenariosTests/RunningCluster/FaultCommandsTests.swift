@@ -108,7 +108,8 @@ struct FaultCommandsTests {
         arguments: [
             FaultAction.killWithDisk, .reboot, .reset, .ring, .flap(.seconds(1)), .loss(0.1), .rate(1_000),
             .delay(.milliseconds(5)),
-            .starve(0.1), .exhaustFiles(1), .fillDisk, .clock(2), .hang("loop"), .rotateToken, .replaceVoter, .dropFleet,
+            .starve(0.1), .exhaustFiles(1), .fillDisk, .clock(2), .hang("loop"), .rotateToken, .changeAccess, .replaceVoter,
+            .dropFleet,
         ])
     func refused(_ action: FaultAction) {
         let error = #expect(throws: TestError.self) { try self.faults.steps(self.fault(action, ["one"])) }

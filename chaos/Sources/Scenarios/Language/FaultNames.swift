@@ -25,6 +25,7 @@ extension FaultAction {
         case .clock: "clock"
         case .hang: "hang"
         case .rotateToken: "rotate_token"
+        case .changeAccess: "change_access"
         case .replaceVoter: "replace_voter"
         case .dropFleet: "drop_fleet"
         }
@@ -36,7 +37,7 @@ extension FaultAction {
         case .kill, .killWithDisk, .stop, .restart, .upgrade, .drain, .reboot, .cut, .cutOneWay, .flap, .starve, .exhaustFiles,
             .fillDisk, .clock, .hang, .replaceVoter:
             true
-        case .move, .reset, .ring, .loss, .rate, .delay, .rotateToken, .dropFleet, .cutFromEtcd: false
+        case .move, .reset, .ring, .loss, .rate, .delay, .rotateToken, .changeAccess, .dropFleet, .cutFromEtcd: false
         }
     }
 

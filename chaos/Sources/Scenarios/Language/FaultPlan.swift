@@ -86,6 +86,8 @@ package enum FaultAction: Sendable, Equatable {
     case hang(String)
     /// Servers accept both tokens, clients switch to the new one, then the old one is removed.
     case rotateToken
+    /// The settings, a worker's credential and the membership change, and no server that knows of a change may act against it.
+    case changeAccess
     /// A voter is killed for good and a spare server joins the voter set.
     case replaceVoter
     /// All clients of the fleet lose their links at once.

@@ -18,7 +18,7 @@ enum FaultReader {
     /// The actions without parameters.
     private static let simple: [FaultAction] = [
         .kill, .killWithDisk, .stop, .restart, .upgrade, .drain, .move, .reboot, .reset, .cut, .cutOneWay, .ring, .fillDisk,
-        .rotateToken, .replaceVoter, .dropFleet, .cutFromEtcd,
+        .rotateToken, .changeAccess, .replaceVoter, .dropFleet, .cutFromEtcd,
     ]
     private static let parameterized = ["flap", "loss", "rate", "delay", "starve", "exhaust_files", "clock", "hang"]
 

@@ -129,7 +129,7 @@ extension FaultAction {
     var roles: Set<Role> {
         switch self {
         case .drain, .fillDisk, .replaceVoter, .ring, .cutFromEtcd: [.server]
-        case .move, .reboot: [.client]
+        case .move, .reboot, .changeAccess: [.client]
         case .upgrade, .hang, .clock, .killWithDisk: [.server, .client]
         case .kill, .stop: Set(Role.allCases)
         default: [.server, .client, .apiserver]
@@ -139,7 +139,7 @@ extension FaultAction {
     /// Whether it lasts until it is undone.
     var hasEnd: Bool {
         switch self {
-        case .restart, .upgrade, .move, .reset, .rotateToken, .replaceVoter: false
+        case .restart, .upgrade, .move, .reset, .rotateToken, .changeAccess, .replaceVoter: false
         default: true
         }
     }

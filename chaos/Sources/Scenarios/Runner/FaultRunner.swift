@@ -139,5 +139,7 @@ final class FaultRunner: Sendable {
 
 extension FaultAction {
     /// Whether the effect starts with the operator's first step rather than when the injection returns.
-    fileprivate var takesEffectAtOnce: Bool { [.drain, .move, .rotateToken, .replaceVoter, .dropFleet].contains(self) }
+    fileprivate var takesEffectAtOnce: Bool {
+        [.drain, .move, .rotateToken, .changeAccess, .replaceVoter, .dropFleet].contains(self)
+    }
 }

@@ -40,6 +40,7 @@ struct FaultCommands: Sendable {
         case .killWithDisk: reason = "it would destroy state; use kill"
         case .replaceVoter: reason = "it would change the cluster permanently; use gotunnelctl cluster"
         case .rotateToken: reason = "it would change secrets; rotate tokens as the operations guide describes"
+        case .changeAccess: reason = "it would change the settings, the voters and the cluster secret"
         case .reboot: reason = "it would power off a host; use kill"
         case .ring, .flap, .reset: reason = "use cut or cut_one_way"
         case .loss, .rate, .delay: reason = "it would slow down everything else on the host; use cut or cut_one_way"

@@ -108,6 +108,7 @@ struct TestClusterExecutor: FaultExecutor {
             try await self.deployment.restart(victim)
             try await self.waitUntilBack(victim)
         case .upgrade: try await self.deployment.upgrade(victim)
+        case .changeAccess: try await AccessChanges(self.deployment, servers: self.operations.servers, beside: victim).run()
         case .move: try await self.operations.move(victim)
         case .replaceVoter: try await self.operations.replaceVoter(victim)
         default: throw FaultError.inconclusive("\(action.name) does not apply to a single process")

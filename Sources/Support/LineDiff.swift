@@ -1,6 +1,6 @@
-enum LineDiff {
+package enum LineDiff {
     /// The changed lines, marked `-` and `+`. Empty if the texts are equal.
-    static func lines(from old: String, to new: String) -> [String] {
+    package static func lines(from old: String, to new: String) -> [String] {
         let split = { (text: String) in text.split(separator: "\n", omittingEmptySubsequences: false) }
         let (old, new) = (split(old), split(new))
         var (removed, inserted) = (Set<Int>(), Set<Int>())

@@ -1,0 +1,57 @@
+/// The admin API of the cluster settings. A change needs a quorum, and throws 503 without one.
+package protocol AdminClusterSettings: Sendable {
+    /// This server's copy.
+    func show() throws -> SettingsDocument
+    /// Throws 422 if the text is invalid, and 409 unless `document.revision` is the current one.
+    func apply(_ document: SettingsDocument) async throws -> ActionResult
+}
+
+/// `GET /v1/settings`, and the body of `POST /v1/settings`.
+package struct SettingsDocument: Codable, Sendable, Equatable {
+    /// Bytes of JSON that a change may have.
+    package static let sizeLimit = 2 << 20
+
+    /// Counts the changes; in a change, the revision that it replaces.
+    package var revision: UInt64
+    /// YAML.
+    package var text: String
+
+    package init(revision: UInt64, text: String) { (self.revision, self.text) = (revision, text) }
+
+    private static let revisionPrefix = "# gotunnel settings, revision "
+    private static let example = """
+        # services:
+        #   web: {targets: ["127.0.0.1:80"]}
+        # clients:
+        #   "worker-*": {services: [web], exposures: [ssh]}
+        # exposures: {ports: ["20000-20999"], allow_bind: []}
+
+        """
+
+    /// The text below a comment with the revision; an example if there is none.
+    package var fileText: String { "\(Self.revisionPrefix)\(self.revision)\n\(self.text.isEmpty ? Self.example : self.text)" }
+
+    /// From `fileText` after an editor has saved it, or from any other file.
+    package init(fileText: String, defaultRevision: UInt64) {
+        var lines = fileText.trimmingPrefix("\u{feff}").split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        let isHeader = lines.first?.hasPrefix(Self.revisionPrefix) == true
+        let revision =
+            isHeader ? UInt64(lines.removeFirst().dropFirst(Self.revisionPrefix.count).filter { !$0.isWhitespace }) : nil
+        while lines.last?.allSatisfy(\.isWhitespace) == true { lines.removeLast() }
+        let text = lines.map { "\($0)\n" }.joined()
+        self.init(revision: revision ?? defaultRevision, text: text == Self.example ? "" : text)
+    }
+}
+
+/// A server whose own file allows clients something else than the file of the server that was asked.
+package struct PolicyDifference: Codable, Sendable, Equatable {
+    package var server: String
+    /// The configuration keys that differ.
+    package var keys: [String]
+
+    package init(server: String, keys: [String]) { (self.server, self.keys) = (server, keys) }
+
+    package var description: String {
+        "the file of \(self.server) differs from this server's in \(self.keys.joined(separator: ", "))"
+    }
+}

@@ -1,0 +1,62 @@
+import Foundation
+import Support
+
+/// The enrolled workers with their keys, which are secrets, and the cluster settings.
+package struct EnrolmentBackup: Codable, Sendable, Equatable {
+    package struct Worker: Codable, Sendable, Equatable {
+        package var name: String
+        package var token: String
+        package var key: Data
+        package var since: Timestamp
+
+        package init(name: String, token: String, key: Data, since: Timestamp) {
+            self.name = name
+            self.token = token
+            self.key = key
+            self.since = since
+        }
+    }
+
+    /// Bytes of JSON that an import accepts.
+    package static let sizeLimit = 32 << 20
+    /// JSON values and keys that an import accepts: enough for more workers than a cluster can store. The decoder needs memory for
+    /// each, however short it is.
+    private static let valueLimit = 1_000_000
+
+    package var workers: [Worker]
+    /// The text of the cluster settings.
+    package var settings: String?
+    /// The id of the cluster; nil for a single server, and from version 0.2.0.
+    package var cluster: String?
+
+    package init(workers: [Worker], settings: String? = nil, cluster: String? = nil) {
+        (self.workers, self.settings, self.cluster) = (workers, settings, cluster)
+    }
+
+    /// Nil if it is not a backup. Accepts a byte order mark.
+    package init?(parsing bytes: [UInt8]) {
+        guard bytes.count <= Self.sizeLimit, Self.isWithinValueLimit(bytes),
+            let backup = try? AdminJSON.decode(EnrolmentBackup.self, from: bytes)
+        else { return nil }
+        self = backup
+    }
+
+    /// Counts the characters that begin a value. Those within strings count too: a backup has few.
+    private static func isWithinValueLimit(_ bytes: [UInt8]) -> Bool {
+        var counts = [Int](repeating: 0, count: 256)
+        for byte in bytes { counts[Int(byte)] += 1 }
+        return ",:[{".utf8.reduce(0) { $0 + counts[Int($1)] } <= Self.valueLimit
+    }
+
+    /// Why this backup should not take the place of an earlier one; nil if it may.
+    package func objection(toReplacing old: EnrolmentBackup) -> String? {
+        guard !old.workers.isEmpty else { return nil }
+        let held = "it holds \(old.workers.count == 1 ? "1 worker" : "\(old.workers.count) workers")"
+        if self.workers.isEmpty { return "\(held), and this server knows none" }
+        let names = Set(self.workers.map(\.name))
+        guard old.cluster != nil, old.cluster != self.cluster, !old.workers.allSatisfy({ names.contains($0.name) }) else {
+            return nil
+        }
+        return "\(held) of another cluster"
+    }
+}

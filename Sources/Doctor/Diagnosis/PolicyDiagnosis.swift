@@ -1,0 +1,32 @@
+import AdminModel
+
+/// The check `policy`: whether the servers allow clients the same.
+enum PolicyDiagnosis {
+    static func findings(_ daemon: DaemonFacts) -> [Finding] {
+        guard let status = daemon.server else { return [Finding(.policy, .skipped, daemon.absence)] }
+        let invalid = status.settingsProblem.map {
+            Finding(.policy, .fault, $0, remedy: "upgrade this server, or correct them with gotunnelctl settings edit")
+        }
+        let differences = (status.policyDifferences ?? []).map {
+            Finding(
+                .policy, .warning, about: $0.server, $0.description,
+                remedy: "make the files agree and reload, or move these keys to the cluster with gotunnelctl settings edit")
+        }
+        let unknown = (status.policyUnknown ?? []).map {
+            Finding(
+                .policy, .warning, about: $0,
+                "it runs a version before 0.3.0, which ignores the cluster settings and does not report its policy",
+                remedy: "upgrade it")
+        }
+        let absent = status.peers.filter { $0.state != .alive && $0.state != .left }.map(\.name)
+        let agreement =
+            if status.peers.isEmpty {
+                Finding(.policy, .ok, "there is no other server")
+            } else if absent.isEmpty {
+                Finding(.policy, .ok, "the files of all servers agree")
+            } else {
+                Finding(.policy, .skipped, "cannot compare with \(absent.joined(separator: ", ")); the linked servers agree")
+            }
+        return ([invalid].compactMap(\.self) + differences + unknown).limited().orIfEmpty(agreement)
+    }
+}

@@ -1,0 +1,22 @@
+import NIOCore
+import NIOSSL
+import Settings
+
+extension Kubeconfig {
+    package static func load(path: String, files: any FileAccess) throws(Invalid) -> Kubeconfig {
+        try Self.load(path: path, files: files) { (try? NIOSSLContext(configuration: $0.tls())) != nil }
+    }
+
+    func tls() throws -> TLSConfiguration {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.minimumTLSVersion = .tlsv12
+        // Short, because process exit waits for it.
+        tls.shutdownTimeout = .milliseconds(200)
+        if let authority { tls.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(authority)) }
+        if let certificate, let key {
+            tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(certificate).map { .certificate($0) }
+            tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Array(key.reveal().utf8), format: .pem))
+        }
+        return tls
+    }
+}

@@ -1,0 +1,40 @@
+extension SharedSettings {
+    /// Bytes of text that the cluster stores.
+    package static let sizeLimit = 256 << 10
+
+    /// Validates the keys as in a server's file. They may stand under `server:`, as they do there. Variables are not expanded,
+    /// because each server has another environment.
+    /// - Parameter name: stands for the text in messages.
+    package init(parsing text: String, name: String) throws(SettingsError) {
+        let report = Report(file: name)
+        if text.utf8.count > Self.sizeLimit {
+            report.problem(1, nil, "it is larger than \(Self.sizeLimit >> 10) KiB", "use patterns such as worker-* under clients")
+        } else {
+            Lookalike.check(text, report: report)
+        }
+        self.init()
+        let isEmpty = text.split(whereSeparator: \.isNewline).allSatisfy {
+            $0.first { !$0.isWhitespace }.map { $0 == "#" } ?? true
+        }
+        if report.count == 0, !isEmpty, let root = ConfigDocument.parse(text, report: report),
+            let top = Section(root, path: "", line: 1, report: report)
+        {
+            self.decode(top.keys == ["server"] ? top.section("server") ?? top : top)
+        }
+        try report.throwProblems()
+    }
+
+    private mutating func decode(_ section: Section) {
+        let context = DecodingContext(
+            role: .server, configEnvironment: .current(environment: [:]), readsFiles: false, isForeign: false, isCheck: false)
+        let decoder = ServerDecoder(section, context)
+        self.services = section.section("services").map(decoder.services) ?? []
+        self.clients = section.section("clients").map(decoder.policies)
+        if let exposures = section.section("exposures") {
+            self.ports = exposures.list("ports", .portRange)?.map(\.value)
+            self.allowBind = exposures.list("allow_bind", .ipAddress)?.map(\.value)
+            exposures.finish()
+        }
+        section.finish()
+    }
+}

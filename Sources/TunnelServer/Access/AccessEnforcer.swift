@@ -1,0 +1,128 @@
+import ClusterAPI
+import Enrolment
+import Identity
+import Logging
+import NIOCore
+import Settings
+import Synchronization
+import TunnelTransport
+import TunnelWire
+
+/// Every change of credentials, policy or membership takes effect here: the new rules are published first, so that nothing new
+/// is admitted against them, and then every link, session, stream and port is checked again.
+///
+/// Changes are applied on the control plane's event loop, one after the other.
+final class AccessEnforcer: Sendable {
+    let credentials: Live<ServerCredentials>
+    private let shared: SharedState
+    private let loops: PerLoop<ServerLoop>
+    private let replaceLinkCredentials = Mutex<@Sendable (LinkCredentials) -> Void> { _ in }
+    private let control: any EventLoop
+    private let filter = Mutex(RegistryFilter())
+
+    init(_ shared: SharedState, credentials: ServerCredentials, loops: PerLoop<ServerLoop>, control: any EventLoop) {
+        self.credentials = Live(credentials)
+        (self.shared, self.loops, self.control) = (shared, loops, control)
+        shared.routing.onTunnelled { [weak self] name in control.execute { [self] in self?.review([name]) } }
+    }
+
+    /// `handler` gives new credentials to the listener, which is made after this object.
+    func onCredentials(_ handler: @escaping @Sendable (LinkCredentials) -> Void) {
+        self.replaceLinkCredentials.withLock { $0 = handler }
+    }
+
+    // MARK: Changes
+
+    /// Returns when everything that they forbid has ended, also what a previous process had allowed.
+    /// - Returns: the number of sessions that ended because of their certificate.
+    @discardableResult
+    func use(_ settings: ServerSettings, _ credentials: ServerCredentials) async -> Int {
+        _ = try? await self.control.submit {
+            self.shared.settings.replace(with: settings)
+            self.credentials.replace(with: credentials)
+            // Before the handshake knows a new token, or `ClientAccess` would take it for a removed one.
+            self.replaceRules()
+            self.replaceLinkCredentials.withLock { $0 }(credentials.links)
+            self.shared.proof.replace(tls: credentials.peerTLS, credentials: credentials.peer)
+            self.shared.cluster.post(.credentialsChanged)
+            self.review(nil)
+        }.get()
+        return await self.endSessions(rejectedBy: credentials.trust)
+    }
+
+    /// Called on the control plane's event loop.
+    /// - Returns: the updates for the rest of the server.
+    func apply(_ update: ClusterUpdate) -> [ClusterUpdate] {
+        switch update {
+        case .entryChanged(let owner, let key, let record):
+            let access = self.shared.access.current
+            return self.filter.withLock { $0.set(record, for: key, of: owner, access) }
+        case .recordsChanged(let changes): self.recordsChanged(changes)
+        case .committed(let index):
+            self.shared.enrolment.changes.continuation.yield()
+            // Queued behind the reviews that the changes have caused.
+            let reviewed = self.loops.all.map { $0.eventLoop.submit {} }
+            EventLoopFuture.andAllComplete(reviewed, on: self.control).whenComplete { _ in
+                self.shared.cluster.post(.enforced(index))
+            }
+        case .awaitsSettings(let isWaiting): self.shared.admission.setAwaitsSettings(isWaiting)
+        default: return [update]
+        }
+        return []
+    }
+
+    private func recordsChanged(_ changes: RecordChanges) {
+        var records = self.shared.enrolment.records
+        let hasNewSettings = changes[StoredSettings.headKey].map { $0 != records[StoredSettings.headKey] } ?? false
+        records.apply(changes)
+        // Before the workers' keys, which a new server gets in the same update.
+        if hasNewSettings {
+            self.shared.clusterSettings.replace(with: self.shared.clusterSettings.current.updated(from: records))
+            self.replaceRules()
+            self.shared.clusterSettings.current.announce(self.shared.logger)
+        }
+        self.shared.enrolment.replace(with: records)
+        let workers = changes.keys.compactMap(RecordKind.worker.name)
+        if hasNewSettings || !workers.isEmpty { self.review(hasNewSettings ? nil : workers) }
+    }
+
+    private func replaceRules() {
+        let (own, cluster) = (self.shared.settings.current, self.shared.clusterSettings.current)
+        let rules = ServerRules(own, cluster: cluster.settings, tokens: self.credentials.current.ring)
+        self.shared.rules.replace(with: rules)
+        let merged = own.addingServices(of: cluster.settings)
+        self.shared.services.replace(merged.services)
+        merged.prefetchTargets(on: self.loops.all[0].eventLoop)
+        self.shared.admission.setSettingsProblem(cluster.problem)
+        self.shared.cluster.post(
+            .rules(PolicyDigest(own), hasSettings: cluster.revision > 0, dynamicPorts: rules.policy.dynamicPorts))
+    }
+
+    // MARK: Reviews
+
+    /// - Parameter clients: the names that a change concerns; nil for all.
+    private func review(_ clients: [String]?) {
+        let access = self.shared.access.current
+        let (updates, filter) = self.filter.withLock { ($0.review(clients, access), $0) }
+        for update in updates { self.shared.directory.apply(update) }
+        self.loops.post { $0.review(clients, filter) }
+    }
+
+    /// The signatures are checked off the event loops.
+    private func endSessions(rejectedBy trust: CertificateTrust?) async -> Int {
+        let outdated = await self.loops.map { loop in
+            loop.sessions.all.compactMap(\.certificate).filter { $0.trust != trust?.version }
+        }
+        var ended = 0
+        for certificate in outdated.joined() {
+            guard let refusal = await trust?.refusal(of: certificate) else { continue }
+            ended += await self.loops.map { loop in
+                // The client may have come back with another certificate meanwhile.
+                let sessions = loop.sessions.all(named: certificate.identity.name).filter { $0.certificate == certificate }
+                for session in sessions { session.driver.end(.closedHere(.forbidden, refusal.description)) }
+                return sessions.count
+            }.reduce(0, +)
+        }
+        return ended
+    }
+}

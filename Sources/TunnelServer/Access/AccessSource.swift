@@ -1,0 +1,10 @@
+/// The current inputs of `ClientAccess`. Shared by all threads.
+struct AccessSource: Sendable {
+    let rules: Live<ServerRules>
+    let enrolment: EnrolmentStore
+    let routing: RoutingTable
+
+    var current: ClientAccess {
+        ClientAccess(rules: self.rules.current, records: self.enrolment.records, isTunnelled: self.routing.isTunnelled)
+    }
+}

@@ -1,0 +1,48 @@
+import ClusterAPI
+import TunnelWire
+
+/// Which servers have put the latest change into effect.
+struct Confirmation: Equatable {
+    private(set) var confirmed: [ServerName] = []
+    /// The others, each with the reason.
+    private(set) var missing: [ServerName: String] = [:]
+    /// A missing server may still confirm within moments.
+    private(set) var isPending = false
+
+    private static let timeout = Duration.seconds(3)
+
+    init(of index: CommitIndex, in view: ClusterView) {
+        let present = view.members.filter { $0.state != .dead && $0.state != .left }.map(\.name)
+        for name in Set(present + (view.leadership?.voters.voters.map(\.name) ?? [])).sorted() {
+            if let report = view.reports[name], report.enforced >= index {
+                self.confirmed.append(name)
+            } else if view.linked[name] == false {
+                self.missing[name] = "it runs a version before 0.3.0"
+            } else if view.linked[name] == nil, view.reports[name] == nil {
+                self.missing[name] = "it is not linked"
+            } else {
+                (self.missing[name], self.isPending) = ("it has not received the change", true)
+            }
+        }
+    }
+
+    /// Waits a few seconds for the servers to put into effect all that this one has.
+    static func collect(from engine: any ClusterEngine) async -> Confirmation {
+        let (index, deadline) = (await engine.view().committed, ContinuousClock.now + Self.timeout)
+        while true {
+            let confirmation = Confirmation(of: index, in: await engine.view())
+            guard confirmation.isPending, ContinuousClock.now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil
+            else { return confirmation }
+        }
+    }
+
+    /// For the operator. Empty for a single server.
+    /// - Parameter consequence: what a server that lacks the change may do.
+    func messages(consequence: String) -> [String] {
+        guard self.confirmed.count > 1 || !self.missing.isEmpty else { return [] }
+        let missing = self.missing.sorted { $0.key < $1.key }.map {
+            "not confirmed by \($0.key): \($0.value), and \(consequence)"
+        }
+        return (self.confirmed.isEmpty ? [] : ["confirmed by \(self.confirmed.joined(separator: ", "))"]) + missing
+    }
+}

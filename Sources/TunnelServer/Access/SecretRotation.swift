@@ -1,0 +1,193 @@
+import AdminModel
+import ClusterAPI
+import Daemon
+import Enrolment
+import Identity
+import Logging
+import NIOCore
+import Synchronization
+import TunnelTransport
+import TunnelWire
+
+/// `gotunnelctl cluster rotate-secret`, on the server that runs it and on the others.
+///
+/// A removed server knows the old secret and can read the records, so the new secret is sent only over request links that the two
+/// servers' own keys authenticate. The server that rotates pushes each step to the voters; one that was down fetches the last.
+final class SecretRotation: Sendable {
+    private let shared: SharedState
+    private let access: AccessEnforcer
+    private let writer: EnrolmentWriter
+    /// Shared with reloads, which replace the credentials too.
+    private let turns: ReloadQueue
+    /// Nil unless this server's peers are authenticated by a cluster secret.
+    private let key: PeerKey?
+    private let voter: Voter
+    private let isRotating = Atomic(false)
+    private let fetching = Mutex<(isBusy: Bool, lastRefusal: String?)>((false, nil))
+
+    private static let timeout = Duration.seconds(5)
+
+    init(_ shared: SharedState, access: AccessEnforcer, writer: EnrolmentWriter, turns: ReloadQueue, key: PeerKey?, voter: Voter)
+    {
+        (self.shared, self.access, self.writer) = (shared, access, writer)
+        (self.turns, self.key, self.voter) = (turns, key, voter)
+    }
+
+    // MARK: Keys
+
+    /// What this server has to add to the records; nil if nothing. It never writes the first record, which would end the
+    /// compatibility with version 0.1.0.
+    var unpublishedKey: ServerKeyRecord? {
+        let records = self.shared.enrolment.records
+        guard let key = self.key, !records.isEmpty, self.shared.directory.leadership?.voters.contains(self.voter) == true else {
+            return nil
+        }
+        let record = ServerKeyRecord(id: self.voter.id, publicKey: key.publicKey)
+        return records.serverKey(self.voter.name) == record ? nil : record
+    }
+
+    /// What authenticates a request link with this voter; nil for any other server.
+    func key(sharedWith name: ServerName) -> AuthenticationKey? {
+        guard let record = self.shared.enrolment.records.serverKey(name),
+            self.shared.directory.leadership?.voters.contains(Voter(name: name, id: record.id)) == true
+        else { return nil }
+        return self.key?.authenticationKey(with: record.publicKey)
+    }
+
+    // MARK: Rotating
+
+    func rotate(force: Bool) async throws -> ActionResult {
+        guard self.key != nil else {
+            throw AdminError(409, "the servers authenticate each other with certificates, not with a secret")
+        }
+        guard !self.isRotating.exchange(true, ordering: .acquiring) else {
+            throw AdminError(503, "a rotation is already in progress")
+        }
+        defer { self.isRotating.store(false, ordering: .releasing) }
+        _ = try await self.plan(force: force)
+        let known = self.access.credentials.current.rotated?.current.generation ?? 0
+        let generation = try await self.writer.administer { $0.beginRotation(after: known) }
+        let plan = try await self.planWithKeys(force: force)
+        let members = Set(plan.recipients.map(\.name) + plan.keyless)
+        while try await !self.writer.administer({ $0.forgetControllers(except: members) }) {}
+        // The voters need each other's keys, and the removal of whoever is locked out.
+        _ = await Confirmation.collect(from: self.shared.cluster)
+        var rng = SystemRandomNumberGenerator()
+        let steps = RotationStep.steps(
+            replacing: self.access.credentials.current.clusterSecrets, with: Token.generate(using: &rng), generation: generation,
+            recipients: plan.recipients.map(\.publicKey))
+        for step in steps {
+            // Lets the control links be dialled anew before the old ones are closed.
+            if step.step == steps.count { try await Task.sleep(for: .seconds(1)) }
+            try await self.push(step, to: plan.recipients)
+        }
+        self.shared.logger.notice("cluster secret was rotated", metadata: ["generation": "\(generation)"])
+        return ActionResult(messages: plan.messages(on: self.voter.name))
+    }
+
+    private func plan(force: Bool) async throws -> RotationPlan {
+        let plan = RotationPlan(
+            on: self.voter.name, await self.shared.cluster.view(), self.shared.enrolment.records, force: force)
+        if let obstacle = plan.obstacle { throw AdminError(409, obstacle) }
+        return plan
+    }
+
+    private func planWithKeys(force: Bool) async throws -> RotationPlan {
+        let deadline = ContinuousClock.now + Self.timeout
+        while true {
+            let plan = try await self.plan(force: force)
+            guard let name = plan.awaited.first else { return plan }
+            guard ContinuousClock.now < deadline else {
+                throw AdminError(503, "\(name) has not published its key: see its log, then repeat the command")
+            }
+            try await Task.sleep(for: .milliseconds(50))
+        }
+    }
+
+    private func push(_ step: RotationStep, to recipients: [RotationPlan.Recipient]) async throws {
+        var current = self.voter.name
+        do {
+            try await self.adopt(step)
+            for recipient in recipients {
+                guard let address = recipient.address else { continue }
+                current = recipient.name
+                let request = LinkRequest(.putSecrets, body: ByteBuffer(bytes: step.encoded))
+                // With the key from the plan: the records may have been changed since by a server that is being locked out.
+                _ = try await self.send(request, key: self.key?.authenticationKey(with: recipient.publicKey), to: address)
+            }
+        } catch {
+            throw AdminError(
+                503, "the rotation stopped at \(current) (\(error)), and the old secret may still work: repeat the command")
+        }
+    }
+
+    private func send(_ request: LinkRequest, key: AuthenticationKey?, to address: PeerAddress) async throws -> ByteBuffer {
+        guard let key else { throw RequestRefusal("its key is unknown") }
+        let link = RequestLink(
+            name: self.voter.name, role: .server, credential: .token(key), tls: self.access.credentials.current.peerTLS)
+        return try await link.send(request, host: address.host, port: Int(address.port), timeout: Self.timeout).body
+    }
+
+    // MARK: Following
+
+    /// Stores the step, and returns when the links that it forbids are closed.
+    private func adopt(_ step: RotationStep) async throws {
+        _ = try await self.turns.run { [self] in
+            let (settings, old) = (self.shared.settings.current, self.access.credentials.current)
+            // It may have been fetched a moment before it is pushed.
+            if step == old.rotated?.current { return [] }
+            guard step.isLater(than: old.rotated?.current) else { throw RequestRefusal("a later rotation has begun") }
+            let rotated = RotatedSecrets(step, replacing: old.configuredSecrets, after: old.rotated)
+            let credentials = try old.using(rotated)
+            try rotated.save(directory: settings.stateDirectory)
+            await self.access.use(settings, credentials)
+            self.shared.logger.notice(
+                "cluster secret changed", metadata: ["generation": "\(step.generation)", "step": "\(step.step)"])
+            return []
+        }
+    }
+
+    func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws -> LinkResponse {
+        let name = peer.hello.name
+        guard peer.hello.role == .server, let key = peer.token?.key, key == self.key(sharedWith: name),
+            let publicKey = self.shared.enrolment.records.serverKey(name)?.publicKey
+        else { throw RequestRefusal("only a voter may ask this, with its own key") }
+        guard request.kind == .getSecrets else {
+            guard let step = RotationStep(decoding: Array(request.body.readableBytesView)) else {
+                throw RequestRefusal("invalid secrets")
+            }
+            try await self.adopt(step)
+            return LinkResponse()
+        }
+        let credentials = self.access.credentials.current
+        // A secret from the configuration is never handed out: the operator may have changed it to lock this very server out.
+        guard let rotated = credentials.rotated, rotated.isInEffect(for: credentials.configuredSecrets),
+            rotated.current.isFor(publicKey: publicKey)
+        else { throw RequestRefusal("\(self.voter.name) has no rotated secret for \(name)") }
+        return LinkResponse(body: ByteBuffer(bytes: rotated.current.encoded))
+    }
+
+    /// A peer has rejected the cluster secret, so this server may have missed a rotation.
+    func fetch(from name: ServerName, at address: PeerAddress) {
+        guard let key = self.key(sharedWith: name), !self.fetching.withLock({ exchange(&$0.isBusy, with: true) }) else { return }
+        Task {
+            defer { self.fetching.withLock { $0.isBusy = false } }
+            do {
+                let body = try await self.send(LinkRequest(.getSecrets), key: key, to: address)
+                // The peer may be the one that is behind.
+                guard let step = RotationStep(decoding: Array(body.readableBytesView)),
+                    step.isLater(than: self.access.credentials.current.rotated?.current)
+                else { return }
+                try await self.adopt(step)
+            } catch {
+                guard self.fetching.withLock({ exchange(&$0.lastRefusal, with: "\(error)") }) != "\(error)" else { return }
+                self.shared.logger.warning(
+                    "peer has another cluster secret, and does not hand it out",
+                    metadata: [
+                        "peer": "\(name)", "reason": "\(error)",
+                        "mend": "configure the same secret; if this server was removed, join again with a new invitation",
+                    ])
+            }
+        }
+    }
+}

@@ -1,0 +1,44 @@
+import AdminModel
+import ClusterAPI
+import Enrolment
+import Settings
+
+/// The operator's side of the cluster settings.
+struct SettingsAdmin: AdminClusterSettings {
+    let writer: EnrolmentWriter
+    let shared: SharedState
+
+    func show() -> SettingsDocument {
+        let records = self.shared.enrolment.records
+        return SettingsDocument(revision: StoredSettings.revision(in: records), text: StoredSettings(in: records)?.text ?? "")
+    }
+
+    func apply(_ document: SettingsDocument) async throws -> ActionResult {
+        let settings: SharedSettings
+        do { settings = try SharedSettings(parsing: document.text, name: "settings") } catch { throw AdminError(422, "\(error)") }
+        let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
+        let before = self.shared.enrolment.records
+        while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}
+        self.shared.logger.notice("cluster settings were changed", metadata: ["revision": "\(upload.revision)"])
+        let confirmation = await Confirmation.collect(from: self.shared.cluster)
+        // If this fails, the next change deletes them.
+        while (try? await self.writer.commit { $0.deleteSettingsChunks(of: before) }) == false {}
+        return ActionResult(
+            messages: ["the settings are stored as revision \(upload.revision)"]
+                + confirmation.messages(consequence: "does not apply them") + self.overlaps(with: settings))
+    }
+
+    /// Says where this server's own file takes away from the new settings, which would otherwise seem to have no effect.
+    private func overlaps(with cluster: SharedSettings) -> [String] {
+        let own = self.shared.settings.current
+        let services = cluster.services.filter { service in own.services.contains { $0.name == service.name && $0 != service } }
+        let (file, stored) = (SharedSettings(policyOf: own), cluster)
+        let keys = [
+            ("clients", file.clients != nil && stored.clients != nil && file.clients != stored.clients),
+            ("exposures.ports", file.ports != nil && stored.ports != nil && file.ports != stored.ports),
+            ("exposures.allow_bind", file.allowBind != nil && stored.allowBind != nil && file.allowBind != stored.allowBind),
+        ]
+        return services.map { "note: the file of \(own.name) also defines the service \($0.name), which wins there" }
+            + keys.filter(\.1).map { "note: the file of \(own.name) also sets server.\($0.0), and both must allow" }
+    }
+}

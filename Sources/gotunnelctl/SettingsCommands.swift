@@ -1,0 +1,93 @@
+import AdminClient
+import AdminModel
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import Identity
+import Settings
+import Support
+
+/// `gotunnelctl settings`.
+struct SettingsCommands: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "settings", abstract: "Show and change the settings that all servers share.",
+        discussion: """
+            The cluster stores services, clients, exposures.ports and exposures.allow_bind. A server's own file still counts: \
+            its services win, and both policies must allow.
+            """,
+        subcommands: [Show.self, Edit.self, Apply.self])
+
+    struct Show: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Print the cluster settings.", discussion: "Works without a quorum.")
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var output: Output
+
+        func run() async throws {
+            if output.json { return Console.write(try await connection.client.raw("/v1/settings")) }
+            Console.write(try await connection.client.settings().fileText)
+        }
+    }
+
+    struct Edit: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Change the cluster settings in $VISUAL or $EDITOR.",
+            discussion: "If they are invalid, or someone else has changed them meanwhile, your text is kept in a file.")
+
+        @OptionGroup var connection: Connection
+
+        func run() async throws {
+            let current = try await connection.client.settings()
+            let environment = ProcessInfo.processInfo.environment
+            let path =
+                "\(environment["TMPDIR"] ?? "/tmp")/gotunnel-settings-\(String(UInt64.random(in: 1 ... .max), radix: 36)).yaml"
+            try StateFile.write(Array(current.fileText.utf8), to: path, mode: 0o600)
+            do {
+                try Editor.edit(path, environment: environment)
+                try await SettingsCommands.apply(file: path, over: current, isDryRun: false, connection.client)
+            } catch {
+                Console.remark("Your text is in \(path). When it is ready: gotunnelctl settings apply \(path)")
+                throw error
+            }
+            unlink(path)
+        }
+    }
+
+    struct Apply: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Replace the cluster settings with a file.",
+            discussion: """
+                Shows the difference, and names the servers that have not confirmed it. A file that begins with the revision \
+                line of settings show is refused if the settings have changed since.
+                """)
+
+        @Argument(help: "A YAML file.", completion: .file())
+        var file: String
+
+        @Flag(help: "Check the file and show the difference, and change nothing.")
+        var dryRun = false
+
+        @OptionGroup var connection: Connection
+
+        func run() async throws {
+            try await SettingsCommands.apply(file: file, over: connection.client.settings(), isDryRun: dryRun, connection.client)
+        }
+    }
+
+    private static func apply(file: String, over current: SettingsDocument, isDryRun: Bool, _ admin: AdminClient) async throws {
+        let text = try SettingsLoader.text(of: file, in: ConfigSource.configEnvironment)
+        _ = try SharedSettings(parsing: text, name: file)
+        let new = SettingsDocument(fileText: text, defaultRevision: current.revision)
+        guard new.text != current.text else { return Console.write("nothing changed\n") }
+        guard new.revision == current.revision else {
+            throw Failure(
+                "\(PrintableText.clean(file)) is based on revision \(new.revision), but the settings are now at \(current.revision): "
+                    + "merge it with gotunnelctl settings show, or delete its revision line to overwrite them", exitCode: 69)
+        }
+        for line in LineDiff.lines(from: current.text, to: new.text) {
+            Console.write(PrintableText.clean(line, limit: 1_000) + "\n")
+        }
+        if !isDryRun { report(try await admin.apply(new)) }
+    }
+}

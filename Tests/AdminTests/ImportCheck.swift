@@ -1,0 +1,1 @@
+../../Fuzz/Sources/ImportChecks/ImportCheck.swift

@@ -1,0 +1,1 @@
+../../Fuzz/Sources/EtcdChecks/EtcdCheck.swift

@@ -1,0 +1,1 @@
+../../Fuzz/Sources/EnrolmentChecks/InvitationCheck.swift

@@ -1,0 +1,1 @@
+../../Fuzz/Sources/KubernetesChecks/KubernetesCheck.swift
