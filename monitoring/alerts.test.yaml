@@ -26,6 +26,16 @@ tests:
             exp_annotations: {summary: "The leader keeps changing"}
   - interval: 1m
     input_series:
+      - {series: 'gotunnel_peer_policy_differs{job="a",instance="c1",peer="c2"}', values: _x5 1x20}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: GotunnelPolicyDiffers}
+      - eval_time: 15m
+        alertname: GotunnelPolicyDiffers
+        exp_alerts:
+          - exp_labels: {job: a, instance: c1, peer: c2, severity: warning}
+            exp_annotations: {summary: "c1 and c2 have different policies in their own files"}
+  - interval: 1m
+    input_series:
       - {series: 'gotunnel_cluster_members{job="a",instance="c1",state="dead"}', values: 0x9 1x20}
       - {series: 'gotunnel_cluster_members{job="a",instance="c1",state="alive"}', values: 3x9 2x20}
     alert_rule_test:

@@ -12,6 +12,11 @@ groups:
         expr: max by (job) (increase(gotunnel_leader_changes_total[10m])) > 5
         labels: {severity: warning}
         annotations: {summary: "The leader keeps changing"}
+      - alert: GotunnelPolicyDiffers
+        expr: gotunnel_peer_policy_differs == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} and {{ $labels.peer }} have different policies in their own files"}
       - alert: GotunnelServerDown
         expr: max by (job) (gotunnel_cluster_members{state="dead"}) > 0
         for: 2m
