@@ -24,6 +24,7 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
@@ -41,7 +42,19 @@ let package = Package(
         library(
             "ClusterCore",
             ["ClusterAPI", "Support", "TunnelWire", nio, .product(name: "DequeModule", package: "swift-collections")]),
+        // Of these modules only the decoders are linked in.
+        library("Identity", [.product(name: "Crypto", package: "swift-crypto")]),
+        library("Enrolment", ["ClusterAPI", "Identity", "Support", "TunnelWire", nio]),
+        library("AdminModel", ["Support"]),
+        library("Kubernetes", ["Settings", .product(name: "Yams", package: "Yams")]),
+        .target(
+            name: "ClusterEtcd", dependencies: ["ClusterAPI", "ClusterCore", "TunnelWire", nio],
+            swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]),
         library("FuzzEntry", []),
+        library("EnrolmentChecks", ["Enrolment", "Identity"]),
+        library("ImportChecks", ["AdminModel"]),
+        library("KubernetesChecks", ["Kubernetes"]),
+        library("EtcdChecks", ["ClusterCore", "ClusterEtcd", nio]),
         library("WireChecks", ["ClusterAPI", "ClusterCore", "TunnelWire", nio]),
         library("SessionChecks", ["Support", "TunnelSession", "TunnelWire", nio]),
         library("SettingsChecks", ["Settings"]),
@@ -57,4 +70,9 @@ let package = Package(
         fuzzTarget("FlowFuzz", checks: "SessionChecks"),
         fuzzTarget("HandoffFuzz", checks: "SessionChecks"),
         fuzzTarget("ConfigFuzz", checks: "SettingsChecks"),
+        fuzzTarget("EgressFuzz", checks: "WireChecks"),
+        fuzzTarget("InvitationFuzz", checks: "EnrolmentChecks"),
+        fuzzTarget("ImportFuzz", checks: "ImportChecks"),
+        fuzzTarget("KubernetesFuzz", checks: "KubernetesChecks"),
+        fuzzTarget("EtcdFuzz", checks: "EtcdChecks"),
     ])

@@ -1,0 +1,1 @@
+../../../Sources/AdminModel/AdminJSON.swift

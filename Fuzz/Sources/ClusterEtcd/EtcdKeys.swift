@@ -1,0 +1,1 @@
+../../../Sources/ClusterEtcd/EtcdKeys.swift

@@ -1,0 +1,1 @@
+../../../Sources/ClusterEtcd/EtcdMirror.swift

@@ -1,0 +1,1 @@
+../../../Sources/Enrolment/ByteBuffer+Enrolment.swift

@@ -1,0 +1,1 @@
+../../../Sources/Enrolment/Invitation.swift

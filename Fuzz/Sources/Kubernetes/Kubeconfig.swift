@@ -1,0 +1,1 @@
+../../../Sources/Kubernetes/API/Kubeconfig.swift
