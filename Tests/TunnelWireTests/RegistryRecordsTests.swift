@@ -99,7 +99,7 @@ import TunnelWire
         let owner = String(repeating: "o", count: 253).inLabels()
         let entry = RegistryEntry(key: RegistryKey(.client, owner), version: 1, record: .client(record))
         #expect(entry.sendableSize == entry.size)
-        #expect(entry.size <= RegistryLimits.entry && entry.size == entry.encoded().count)
+        #expect(entry.size <= RegistryLimits.entry && entry.size == entry.encoded().count + 1)
         var buffer = ByteBuffer()
         let part = RegistryDelta.Part(owner: owner, generation: 1, base: 0, upTo: 1, asOf: 1, collected: 0, entries: [entry])
         RegistryMessage.delta(RegistryDelta(parts: [part])).write(into: &buffer)
@@ -171,6 +171,19 @@ import TunnelWire
         var buffer = ByteBuffer()
         message.write(into: &buffer)
         return (try? RegistryMessage(reading: &buffer)) == message
+    }
+
+    @Test func aClientWithACredentialIsSentAndReadBack() throws {
+        let id = WireID(high: 1, low: 2)
+        let client = ClientRecord(
+            installation: id, instance: id, address: "a:1", since: 1, exposures: [], credential: .enrolled(tokenID: "0123abcd"))
+        let entry = RegistryEntry(key: RegistryKey(.client, "w1"), version: 1, record: .client(client))
+        #expect(entry.sendableSize == entry.size)
+        let part = RegistryDelta.Part(owner: "c1", generation: 1, base: 0, upTo: 1, asOf: 1, collected: 0, entries: [entry])
+        let message = ClusterMessage.registry(.delta(RegistryDelta(parts: [part])))
+        var buffer = ByteBuffer()
+        message.write(into: &buffer)
+        #expect(try ClusterMessage(reading: &buffer) == message)
     }
 }
 

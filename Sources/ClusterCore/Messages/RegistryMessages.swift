@@ -112,6 +112,8 @@ package struct RegistryEntry: Equatable, Sendable {
         // Enough for most, so that it does not grow step by step.
         var buffer = ByteBufferAllocator().buffer(capacity: 512)
         self.write(into: &buffer)
+        // It stands at the end of the delta, but takes room there.
+        if case .client(let client)? = self.record { ClientCredential.write(client.credential, into: &buffer) }
         return buffer.readableBytes
     }
 
@@ -120,9 +122,12 @@ package struct RegistryEntry: Equatable, Sendable {
         guard self.record.map({ $0.kind == self.key.kind }) ?? true else { return nil }
         var buffer = ByteBuffer()
         self.write(into: &buffer)
-        let size = buffer.readableBytes
-        guard size <= RegistryLimits.entry, (try? RegistryEntry(reading: &buffer)) == self else { return nil }
-        return size
+        guard buffer.readableBytes <= RegistryLimits.entry, var decoded = try? RegistryEntry(reading: &buffer) else { return nil }
+        if case .client(var client)? = decoded.record, case .client(let own)? = self.record {
+            client.credential = own.credential
+            decoded.record = .client(client)
+        }
+        return decoded == self ? self.size : nil
     }
 
     fileprivate func write(into buffer: inout ByteBuffer) {
