@@ -96,7 +96,7 @@ import TunnelWire
         try self.invite("w1", 2, replaces: true)
         let first = self.commit { $0.revoke("w1") }
         #expect(first.isWorker && first.invitations == 1)
-        #expect(self.join("w1") == "the invitation has already been used")
+        #expect(self.join("w1") == "the invitation has been revoked")
         #expect(self.join("w1", by: 2) == "the invitation has been revoked")
         #expect(self.commit { $0.revoke("w1") } == EnrolmentTransaction.Revocation())
     }

@@ -25,10 +25,15 @@ import Testing
     }
 
     @Test(arguments: [
-        "", "now", "2025-01-31", "2025-01-31T09:05:07+01:00", "2025-13-31T09:05:07Z", "2025-01-31T24:05:07Z",
+        "", "now", "2025-01-31", "2025-01-31T09:05:07+1", "2025-13-31T09:05:07Z", "2025-01-31T24:05:07Z",
         "2025-01-31T09:05:07.Z",
         "2025-01-31T09:05:0xZ", "2025-01-31 09:05:07Z", "20250131T090507Z000000Z", "+025-01-31T09:05:07Z",
     ]) func nonsenseIsNotATime(text: String) {
         #expect(Timestamp(text) == nil)
+    }
+
+    @Test func anOffsetIsApplied() {
+        let (offset, utc): (Timestamp?, Timestamp?) = (Timestamp("2025-01-31T09:05:07+01:00"), Timestamp("2025-01-31T08:05:07Z"))
+        #expect(offset != nil && offset == utc)
     }
 }

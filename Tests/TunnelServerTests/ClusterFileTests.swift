@@ -113,8 +113,8 @@ import TunnelWire
     }
 
     @Test func anotherVersionIsRefused() throws {
-        try self.replace(Data("gotunnel cluster state 3\nwhatever this version writes, it is long enough to be one".utf8))
-        #expect(self.problem()?.contains("was written by another version (format 3)") == true)
+        try self.replace(Data("gotunnel cluster state 4\nwhatever this version writes, it is long enough to be one".utf8))
+        #expect(self.problem()?.contains("was written by another version (format 4)") == true)
         try self.replace(Data("something else".utf8))
         #expect(self.problem()?.contains("has an invalid header") == true)
     }

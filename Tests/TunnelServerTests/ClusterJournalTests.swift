@@ -30,9 +30,8 @@ import TunnelWire
 
     private func change(_ number: Int, size: Int? = 60) throws {
         self.state.term += 1
-        self.state.state.records?["worker/w\(number)"] = size.map {
-            Array(repeating: UInt8(truncatingIfNeeded: self.state.term), count: $0)
-        }
+        let value = size.map { Array(repeating: UInt8(truncatingIfNeeded: self.state.term), count: $0) }
+        self.state.state.records?["worker/w\(number)"] = value
         try self.writer.write(self.state)
     }
 

@@ -32,8 +32,8 @@ extension Integration.Cluster {
                 bytes[bytes.count / 2] ^= 1
                 return bytes
             },
-            Case(testDescription: "newer", says: "was written by another version (format 3)") { bytes in
-                Array("gotunnel cluster state 3\n".utf8) + bytes.drop { $0 != 10 }.dropFirst()
+            Case(testDescription: "newer", says: "was written by another version (format 4)") { bytes in
+                Array("gotunnel cluster state 4\n".utf8) + bytes.drop { $0 != 10 }.dropFirst()
             },
         ]
 

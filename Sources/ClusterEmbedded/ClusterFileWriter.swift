@@ -1,0 +1,48 @@
+import ClusterAPI
+import ClusterCore
+import Identity
+import NIOCore
+import TunnelWire
+
+/// Writes the successive states of one server to its `ClusterFile`, each as a snapshot or as an entry of the journal.
+package struct ClusterFileWriter: Sendable {
+    private struct Journal {
+        var state: StoredState
+        var snapshotLength: Int
+        var length: Int
+    }
+
+    /// Bytes of records up to which every write is a snapshot, which version 0.2.0 can read.
+    package static let journalThreshold = 32 << 10
+
+    private let file: ClusterFile
+    private let id: WireID
+    /// Nil unless the file has format 3.
+    private var journal: Journal?
+
+    package init(file: ClusterFile, id: WireID) { (self.file, self.id) = (file, id) }
+
+    /// The state is on disk when this returns.
+    package mutating func write(_ state: StoredState) throws(IdentityProblem) {
+        // After a failure the file's contents are unknown, so the next write is a snapshot.
+        let journal = exchange(&self.journal, with: nil)
+        guard let records = state.state.records, records.byteCount > Self.journalThreshold else {
+            return try self.file.write(state, id: self.id)
+        }
+        // A snapshot whenever the journal has outgrown the last one at most doubles the bytes written.
+        guard let journal, journal.length < 2 * journal.snapshotLength else {
+            let length = try self.file.startJournal(state, id: self.id)
+            self.journal = Journal(state: state, snapshotLength: length, length: length)
+            return
+        }
+        let entry = ClusterJournal.entry(from: journal.state.state.records ?? [:], to: state)
+        try self.file.append(entry, at: journal.length)
+        self.journal = Journal(state: state, snapshotLength: journal.snapshotLength, length: journal.length + entry.count)
+    }
+
+    /// Replaces a journal with a snapshot, so that version 0.2.0 can be started next.
+    package mutating func compact() throws(IdentityProblem) {
+        guard let journal = exchange(&self.journal, with: nil) else { return }
+        try self.file.write(journal.state, id: self.id)
+    }
+}
