@@ -194,8 +194,8 @@ let package = Package(
             "gotunnelctl",
             [
                 "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity",
-                "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire",
-                "ArgumentParser", "Logging",
+                "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelTransport",
+                "TunnelWire", "ArgumentParser", "Logging", "NIOCore",
             ]),
 
         // The test harness.

@@ -37,6 +37,7 @@ package enum StatusText {
         ]
         var text = (lines + process(status.process)).joined(separator: "\n") + "\n"
         if let reason = status.backup { text += "backup: \(PrintableText.clean(reason))\n" }
+        for problem in status.problems ?? [] { text += "WARNING: \(PrintableText.clean(problem, limit: 1_000))\n" }
         if status.stateInMemory == true { text += "state in memory: state_dir is on a read-only file system\n" }
         if !status.links.isEmpty { text += "\n" + Tables.links(status.links).render(width: width) }
         if !status.forwards.isEmpty { text += "\n" + Tables.forwards(status.forwards).render(width: width) }

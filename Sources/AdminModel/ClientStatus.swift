@@ -22,10 +22,14 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var backup: String?
     /// True if `state_dir` is on a read-only file system; left out otherwise.
     package var stateInMemory: Bool?
+    /// The process's instance, 32 hex digits, as the servers list it.
+    package var instance: String?
+    /// The parts that have not started, each with its key and the reason, while the client keeps trying; left out otherwise.
+    package var problems: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
-        case backup, stateInMemory
+        case backup, stateInMemory, instance, problems
     }
 
     package init(

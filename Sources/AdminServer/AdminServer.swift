@@ -18,13 +18,17 @@ package struct AdminServer: Service {
 
     private let responder: @Sendable (AdminListener) -> RouterResponder<BasicRequestContext>
     private let listeners: [AdminListener]
+    private var late: @Sendable () async -> AdminListener? = { nil }
     private let limits: AdminLimits
     private let logger: Logger
 
-    /// - Parameter password: asked for on TCP only.
+    /// - Parameters:
+    ///   - late: waits for a further listener, which could not be bound at the start.
+    ///   - password: asked for on TCP only.
     package init(
         source: any AdminSource, lifecycle: (any AdminLifecycle)? = nil, registry: MetricsRegistry,
-        events: RecentEvents = RecentEvents(), listeners: [AdminListener], password: Password? = nil,
+        events: RecentEvents = RecentEvents(), listeners: [AdminListener],
+        late: @escaping @Sendable () async -> AdminListener? = { nil }, password: Password? = nil,
         limits: AdminLimits = AdminLimits(), logger: Logger
     ) {
         self.responder = { listener in
@@ -38,6 +42,7 @@ package struct AdminServer: Service {
             return routes.responder()
         }
         self.listeners = listeners
+        self.late = late
         self.limits = limits
         self.logger = logger
     }
@@ -56,6 +61,9 @@ package struct AdminServer: Service {
         await withDiscardingTaskGroup { tasks in
             for listener in listeners {
                 tasks.addTask { await serve(listener, on: group) }
+            }
+            tasks.addTask {
+                if let listener = await cancelWhenGracefulShutdown(late) { await serve(listener, on: group) }
             }
             // A service that returns shuts down its whole group, so keep running even without a listener.
             tasks.addTask { try? await gracefulShutdown() }

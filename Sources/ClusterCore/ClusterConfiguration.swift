@@ -14,6 +14,8 @@ package struct ClusterConfiguration: Sendable {
     package var peers: [PeerAddress]
     /// The server has no way to authenticate a peer, so it remains a cluster of one.
     package var isAlone: Bool
+    /// False if a server that is its own only peer must wait for its former cluster, or for an operator's bootstrap.
+    package var mayBootstrapAlone: Bool = true
     package var electionTimeout: Duration
     /// The range of dynamic ports at the start.
     package var ports: [ClosedRange<UInt16>]
@@ -54,6 +56,9 @@ package struct ClusterConfiguration: Sendable {
     /// The configured peers, all of which must agree to the bootstrap. A server that is not among them never bootstraps a cluster
     /// by itself.
     var bootstrapPeers: Electorate.BootstrapPeers {
+        guard self.mayBootstrapAlone || !self.peers.allSatisfy(self.addresses.contains) else {
+            return Electorate.BootstrapPeers(count: .max, digest: 2)
+        }
         guard !self.peers.isEmpty else { return Electorate.BootstrapPeers(count: 1, digest: 1) }
         guard self.peers.contains(where: self.addresses.contains) else {
             return Electorate.BootstrapPeers(count: .max, digest: 2)

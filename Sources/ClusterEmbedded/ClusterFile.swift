@@ -37,6 +37,16 @@ package struct ClusterFile: Sendable {
         self.installation = installation
     }
 
+    /// The installation id that the file in this directory names, unverified: `load` checks it.
+    package static func installation(in directory: String) -> [UInt8]? {
+        guard let file = try? StateFile.read("\(directory)/cluster.state", as: .secret(), maximumSize: Self.maximumSize) else {
+            return nil
+        }
+        // In format 3, the snapshot comes later.
+        let start = ["1", "2"].compactMap { file.bytes.prefix(256).firstRange(of: "\(Self.magic)\($0)\n".utf8)?.upperBound }.min()
+        return start.map { Array(file.bytes[$0...].prefix(16)) }.flatMap { $0.count == 16 ? $0 : nil }
+    }
+
     /// The state of the previous run; nil if there is none.
     ///
     /// - Parameter mayBeRenamed: accept a file written under another name, which is safe for a server without peers.

@@ -45,15 +45,11 @@ package final class ClusterService: ClusterEngine {
     /// The port assignments that are on disk have been reported when this returns.
     package func start() async throws { try await self.eventLoop.submit { self.runtime.value.start() }.get() }
 
-    /// - Parameters:
-    ///   - peers: as configured; they bootstrap the cluster if there is none yet.
-    ///   - others: those of them that are not this server, and are dialled.
-    package func configure(peers: [PeerAddress], others: [PeerAddress]) {
-        self.run { runtime in
-            runtime.links.configure(others)
-            runtime.handle(.configured(peers: peers))
-        }
-    }
+    /// - Parameter peers: as configured; they bootstrap the cluster if there is none yet.
+    package func configure(peers: [PeerAddress]) { self.run { $0.handle(.configured(peers: peers)) } }
+
+    /// Sets the addresses that are dialled besides those of the members.
+    package func dial(_ addresses: [PeerAddress]) { self.run { $0.links.configure(addresses) } }
 
     package func configure(engine: EngineKind) { self.run { $0.handle(.configuredEngine(engine)) } }
 

@@ -135,15 +135,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             let metrics = TunnelMetrics(registry: registry)
             metrics.observeProcess()
             let daemon = try await self.make(loaded, configEnvironment, inheritedState, logger)
-            // Bound last, so that a daemon that fails to start leaves no socket. After a handoff, a failure here is not worth
-            // dropping the inherited connections.
-            let sockets = try AdminSockets(
-                loaded.settings.admin, inherited: inheritedState.sockets, runsReadOnly: Settings.runsReadOnly, logger: logger
-            ) { error in
-                guard inheritedState.handoff != nil else { throw error }
-                logger.error(
-                    "admin API cannot listen; fix the cause and restart the service", metadata: ["reason": "\(error)"])
-            }
+            let sockets = try Self.adminSockets(loaded.settings.admin, of: daemon, inheritedState, logger)
             inheritedState.handoff?.finish(logger)
             daemon.observe(metrics)
             daemon.certificates.observe(metrics)
@@ -151,6 +143,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             let upgrades = UpgradeCoordinator(setup, supervisor: supervisor, journal: journal, logger: logger)
             let admin = AdminServer(
                 source: daemon.admin, lifecycle: upgrades, registry: registry, events: events, listeners: sockets.listeners,
+                late: { await sockets.late?.open() },
                 password: loaded.settings.admin.password.map { source in
                     { @Sendable in try source.read(in: configEnvironment).reveal() }
                 },
@@ -169,6 +162,20 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             // Send RST on exit, so that truncated data is not mistaken for EOF.
             OpenDescriptors.resetAll()
             return self.report(error)
+        }
+    }
+
+    /// Bound last, so that a daemon that fails to start leaves no socket. After a handoff, a failure here is not worth dropping the
+    /// inherited connections.
+    private static func adminSockets(
+        _ settings: AdminSettings, of daemon: any DaemonService, _ state: InheritedState, _ logger: Logger
+    ) throws -> AdminSockets {
+        try AdminSockets(
+            settings, inherited: state.sockets, runsReadOnly: Settings.runsReadOnly, logger: logger,
+            addressProblem: daemon.adminAddressProblem
+        ) { error in
+            guard state.handoff != nil else { throw error }
+            logger.error("admin API cannot listen; fix the cause and restart the service", metadata: ["reason": "\(error)"])
         }
     }
 

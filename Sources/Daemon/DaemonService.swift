@@ -14,6 +14,8 @@ package protocol DaemonService: Service {
     /// The TCP addresses of the active configuration, and the keys of those that a socket unit overrides.
     var heldAddresses: [String] { get }
     var phase: DaemonPhase { get }
+    /// Takes the reason why `admin.addr` does not listen, or nil once it does. Nil if the daemon must not start without it.
+    var adminAddressProblem: (@Sendable (String?) -> Void)? { get }
     /// A one-line summary for `systemctl status`.
     func statusLine() async -> String
     /// The components that the watchdog checks for hangs.
@@ -35,6 +37,10 @@ package protocol DaemonService: Service {
     #endif
     /// Sets the gauges that are cheaper read than kept, at each scrape.
     func observe(_ metrics: TunnelMetrics)
+}
+
+extension DaemonService {
+    package var adminAddressProblem: (@Sendable (String?) -> Void)? { nil }
 }
 
 /// The part of a daemon's settings that its program needs itself.

@@ -75,8 +75,10 @@ package struct Examination: Sendable {
         // An unreadable password file is reported with the configuration. Even then, the proxy is not bypassed.
         var policy = (try? settings.proxy.policy(in: self.environment)) ?? .direct
         if policy == .direct, case .url(let url, _) = settings.proxy { policy = .required(url) }
+        let learned = GotunnelClient.learnedAddresses(stateDirectory: settings.stateDirectory)
+        let targets = ServerTargets.of(client: settings, status: daemon.client, learned: learned)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
-            .facts(of: ServerTargets.of(client: settings, status: daemon.client), policy: policy)
+            .facts(of: targets, policy: policy)
         async let worker = self.worker(settings.kubernetes, daemon)
 
         var findings = [DaemonDiagnosis.daemon(daemon)]

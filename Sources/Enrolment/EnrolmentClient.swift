@@ -32,10 +32,15 @@ package struct EnrolmentClient: Sendable {
 
     /// Exchanges the invitation for `credential`, a new token that the caller has already stored: with the same one the call can
     /// be repeated. Only the key derived from it is sent, and only after the server has proved that it knows the invitation.
-    package func join(_ invitation: Invitation, name: String, credential: Token) async throws(EnrolmentError) -> JoinAnswer {
+    /// - Parameter further: addresses to try after those of the invitation.
+    package func join(
+        _ invitation: Invitation, name: String, credential: Token, further: [PeerAddress] = []
+    ) async throws(EnrolmentError) -> JoinAnswer {
         let request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
         let link = self.link(name: name, key: invitation.key)
-        let body = try await Self.send(request, over: link, to: invitation.addresses) { Self.explain(invitation, unknownTo: $0) }
+        let body = try await Self.send(request, over: link, to: invitation.addresses + further) {
+            Self.explain(invitation, unknownTo: $0)
+        }
         guard let answer = try? JSONDecoder().decode(JoinAnswer.self, from: Data(body.readableBytesView)) else {
             throw EnrolmentError(.unanswered, "the server's answer is invalid: run the same version on both machines")
         }
@@ -50,13 +55,33 @@ package struct EnrolmentClient: Sendable {
         }
     }
 
+    /// The processes that are linked under this worker's name. Servers before 0.3.0 do not answer.
+    package func sessions(
+        name: String, credential: Token, addresses: [PeerAddress]
+    ) async throws(EnrolmentError) -> [WorkerSession] {
+        let link = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
+        let body = try await Self.send(LinkRequest(.listSessions), over: link, to: addresses) { _ in
+            "the servers no longer accept the token of \(name)"
+        }
+        return (try? JSONDecoder().decode([WorkerSession].self, from: Data(body.readableBytesView))) ?? []
+    }
+
+    /// Throws unless the server at this address knows the worker's credential.
+    package func probe(name: String, credential: Token, address: PeerAddress) async throws(EnrolmentError) {
+        let link = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
+        _ = try await Self.send(LinkRequest(.probe), over: link, to: [address]) { _ in
+            "the server at \(address.text) does not accept the token of \(name): it is of another cluster, or the token was revoked"
+        }
+    }
+
     /// Tries one address after the other: a server may be down, cut off from its leader, or not yet know the key.
     /// - Parameter explain: says why this server does not know the key.
     private static func send(
         _ request: LinkRequest, over link: RequestLink, to addresses: [PeerAddress], explain: (Hello?) -> String
     ) async throws(EnrolmentError) -> ByteBuffer {
         var (unanswered, unknown, unreachable): (String?, String?, [String]) = (nil, nil, [])
-        for address in addresses.compactMap({ HostPort.server($0.text) }) {
+        var seen = Set<PeerAddress>()
+        for address in addresses.filter({ seen.insert($0).inserted }).compactMap({ HostPort.server($0.text) }) {
             var link = link
             link.front = address.front
             do {

@@ -21,28 +21,30 @@ package struct InstallationID: Sendable, Hashable, CustomStringConvertible {
     /// In the state directory: 32 hex digits and a newline, mode 0600.
     package static let fileName = "installation-id"
 
-    /// Reads the id of this installation, or creates it on the first start.
-    ///
-    /// A corrupt file is an error, because a new id would lose the names and ports of the old one.
+    /// Reads the id of this installation, or creates it on the first start. A damaged file, as after a power cut, is replaced: a
+    /// new id delays the return of a client's name and ports, but a daemon that does not start strands its machine.
+    /// - Parameter recovering: the id according to other state, which is preferred to a new one.
     package static func loadOrCreate(
-        directory: String, using generator: inout some RandomNumberGenerator
+        directory: String, recovering: @autoclosure () -> [UInt8]? = nil, using generator: inout some RandomNumberGenerator,
+        onDamage: (String) -> Void = { _ in }
     ) throws(IdentityProblem) -> InstallationID {
         if let id = try Self.load(directory: directory) { return id }
-        let id = InstallationID.generate(using: &generator)
+        let isDamaged = StateFile.exists("\(directory)/\(fileName)")
+        if isDamaged { onDamage("\(directory)/\(fileName) is not 32 hex digits") }
+        let id = (isDamaged ? recovering() : nil).map(InstallationID.init(bytes:)) ?? InstallationID.generate(using: &generator)
         try StateFile.makeDirectory(directory)
         try StateFile.write(Array("\(id)\n".utf8), to: "\(directory)/\(fileName)", mode: 0o600)
         return id
     }
 
-    /// The id of this installation; nil before its first start.
+    /// The id of this installation; nil before its first start, and if the file is damaged.
     package static func load(directory: String) throws(IdentityProblem) -> InstallationID? {
-        let path = "\(directory)/\(fileName)"
-        guard let text = try StateFile.read(path)?.text else { return nil }
-        guard let id = InstallationID(hex: text.hasSuffix("\n") ? text.dropLast() : text[...]) else {
-            throw IdentityProblem(
-                .damaged, at: path, "is not an installation id (32 hex digits)",
-                hint: "restore it, or remove it to start as a new installation without the old one's names and ports")
-        }
-        return id
+        guard let text = try StateFile.read("\(directory)/\(fileName)")?.text else { return nil }
+        return InstallationID(hex: text.filter { !$0.isWhitespace })
+    }
+
+    /// Whether there is a file that `loadOrCreate` would replace.
+    package static func isDamaged(directory: String) throws(IdentityProblem) -> Bool {
+        try Self.load(directory: directory) == nil && StateFile.exists("\(directory)/\(fileName)")
     }
 }

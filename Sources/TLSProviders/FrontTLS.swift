@@ -3,19 +3,31 @@ import NIOCore
 import NIOSSL
 import NIOTLS
 import Settings
+import Synchronization
 import TLSAPI
 
 /// TLS with a WebSocket front. This is ordinary HTTPS, so it uses swift-nio-ssl with any `tls.provider`, and allows TLS 1.2.
 enum FrontTLS {
-    /// Loaded on first use, because parsing the system's CAs takes time and memory.
-    private static let context = try? Self.makeContext()
+    /// The context is made on first use, because parsing the system's CAs takes time and memory.
+    private static let state = Mutex<(added: FrontAuthorities, context: NIOSSLContext?)>((FrontAuthorities(), nil))
 
-    /// OpenSSL's variables, which swift-nio-ssl does not read.
+    /// OpenSSL's variable, which swift-nio-ssl does not read.
     private static var configuredRoots: String? {
-        ["SSL_CERT_FILE", "SSL_CERT_DIR"].compactMap { ProcessInfo.processInfo.environment[$0] }.first { !$0.isEmpty }
+        ProcessInfo.processInfo.environment["SSL_CERT_FILE"].flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    private static func makeContext() throws -> NIOSSLContext {
+    static func trust(_ added: FrontAuthorities) {
+        Self.state.withLock { if $0.added != added { $0 = (added, nil) } }
+    }
+
+    private static var context: NIOSSLContext? {
+        Self.state.withLock { state in
+            if state.context == nil { state.context = try? Self.makeContext(adding: state.added) }
+            return state.context
+        }
+    }
+
+    private static func makeContext(adding added: FrontAuthorities) throws -> NIOSSLContext {
         var configuration = TLSConfiguration.makeClientConfiguration()
         // swift-nio-ssl would also accept a certificate for the socket's remote address, which DNS or a proxy chooses.
         configuration.certificateVerification = .noHostnameVerification
@@ -24,6 +36,8 @@ enum FrontTLS {
         // The link's TLS has had its shutdown by then, and a dead path must not keep the socket.
         configuration.shutdownTimeout = .milliseconds(100)
         if let path = Self.configuredRoots { configuration.trustRoots = .file(path) }
+        let further = FrontAuthorities.inDirectories(ProcessInfo.processInfo.environment) + added.certificates
+        configuration.additionalTrustRoots = [.certificates(Array(Set(further)))]
         return try NIOSSLContext(configuration: configuration)
     }
 
@@ -34,6 +48,11 @@ enum FrontTLS {
         let tls = try NIOSSLClientHandler(context: context, serverHostname: host.dnsName)
         try pipeline.addHandlers(tls, FrontCheck(host: host, tls: tls))
     }
+}
+
+extension FrontAuthorities {
+    /// Makes this process trust them, in place of those that were installed before.
+    package func install() { FrontTLS.trust(self) }
 }
 
 extension Host {

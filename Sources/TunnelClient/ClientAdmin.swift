@@ -33,22 +33,24 @@ struct ClientAdmin: AdminSource {
                 worker.links.linkedServers, worker.links.backupReason
             )
         }
-        return .client(
-            ClientStatus(
-                name: self.client.settings.withLock { $0.name }, ready: problem == nil, reason: problem,
-                draining: self.client.isDraining, links: links,
-                streams: sessions.reduce(0) { $0 + $1.streams }, forwards: forwards,
-                exposures: self.client.exposures.entries.map { ExposureStatus($0, servers: servers) },
-                process: ProcessStatus.current(
-                    since: self.client.startedAt, budget: self.client.budget, handoff: self.client.handoff,
-                    tls: self.client.settings.withLock { $0.tlsProvider }),
-                sessions: SessionTotals(
-                    linked: sessions.count(where: \.isAttached), waiting: sessions.count { !$0.isAttached },
-                    resumes: self.client.totals.resumes, resumedBytes: self.client.totals.resumedBytes,
-                    replayBytes: sessions.reduce(0) { $0 + $1.replayBytes },
-                    bytesIn: sessions.reduce(0) { $0 + Int(clamping: $1.bytesReceived) },
-                    bytesOut: sessions.reduce(0) { $0 + Int(clamping: $1.bytesSent) }),
-                backup: backup, stateInMemory: self.client.keepsStateInMemory ? true : nil))
+        var status = ClientStatus(
+            name: self.client.settings.withLock { $0.name }, ready: problem == nil, reason: problem,
+            draining: self.client.isDraining, links: links,
+            streams: sessions.reduce(0) { $0 + $1.streams }, forwards: forwards,
+            exposures: self.client.exposures.entries.map { ExposureStatus($0, servers: servers) },
+            process: ProcessStatus.current(
+                since: self.client.startedAt, budget: self.client.budget, handoff: self.client.handoff,
+                tls: self.client.settings.withLock { $0.tlsProvider }),
+            sessions: SessionTotals(
+                linked: sessions.count(where: \.isAttached), waiting: sessions.count { !$0.isAttached },
+                resumes: self.client.totals.resumes, resumedBytes: self.client.totals.resumedBytes,
+                replayBytes: sessions.reduce(0) { $0 + $1.replayBytes },
+                bytesIn: sessions.reduce(0) { $0 + Int(clamping: $1.bytesReceived) },
+                bytesOut: sessions.reduce(0) { $0 + Int(clamping: $1.bytesSent) }),
+            backup: backup, stateInMemory: self.client.keepsStateInMemory ? true : nil)
+        status.instance = "\(self.client.instance)"
+        status.problems = self.client.problems.withLock { $0.isEmpty ? nil : $0.map { "\($0.key): \($0.value)" }.sorted() }
+        return .client(status)
     }
 
     func clients(_ query: ListQuery) async throws -> Page<ClientRow> {
@@ -96,6 +98,10 @@ struct ClientAdmin: AdminSource {
         do {
             let lines = try await self.client.reload()
             return ActionResult(messages: lines.isEmpty ? ["nothing changed"] : lines)
+        } catch let partial as PartialReload {
+            var result = ActionResult(messages: partial.lines)
+            result.ok = false
+            return result
         } catch {
             throw AdminError(422, "nothing was changed: \(error)")
         }
@@ -113,6 +119,11 @@ struct ClientAdmin: AdminSource {
 
 extension GotunnelClient: DaemonService {
     package var admin: any AdminSource { ClientAdmin(self) }
+
+    package var adminAddressProblem: (@Sendable (String?) -> Void)? {
+        guard self.settings.withLock({ $0.isReachedByServers || !$0.forwards.isEmpty }) else { return nil }
+        return { problem in self.problems.withLock { $0["client.admin.addr"] = problem } }
+    }
 
     package func observe(_ metrics: TunnelMetrics) {
         let (budget, links) = (self.budget, self.links)

@@ -27,7 +27,10 @@ struct ClientState: Sendable {
                 "client.state_dir: another process uses \(directory); stop it, or give each its own state_dir", .temporary)
         }
         var rng = SystemRandomNumberGenerator()
-        self.installation = WireID(bytes: try InstallationID.loadOrCreate(directory: directory, using: &rng).bytes) ?? instance
+        let id = try InstallationID.loadOrCreate(directory: directory, using: &rng) {
+            logger.warning("installation-id was damaged and is rebuilt", metadata: ["reason": "\($0)"])
+        }
+        self.installation = WireID(bytes: id.bytes) ?? instance
         self.servers = LearnedServersFile(directory: directory)
         self.lock = lock
     }

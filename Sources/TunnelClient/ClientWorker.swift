@@ -85,6 +85,13 @@ final class ClientWorker: ServerLinksDelegate {
         }
     }
 
+    /// Undoes a start of the interception that failed halfway.
+    func closeInterception() {
+        self.intercepted.close()
+        self.podListeners?.close()
+        self.interception = nil
+    }
+
     /// Stops accepting new streams.
     func drain(deadline: Duration) {
         self.forwards.close()

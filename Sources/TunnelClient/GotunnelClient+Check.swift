@@ -23,6 +23,7 @@ extension GotunnelClient {
         _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment
     ) throws -> (link: RequestLink, expiries: [CertificateExpiry]) {
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
+        proof.trustFronts()
         return (proof.requestLink(settings), proof.expiries)
     }
 
@@ -30,5 +31,13 @@ extension GotunnelClient {
     package static func checkFiles(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
         _ = try ClientCredentials.Proof(settings, configEnvironment)
         _ = try InstallationID.load(directory: settings.stateDirectory)
+    }
+}
+
+extension GotunnelClient {
+    /// The addresses that a client with this state directory has learned, for the commands that dial in its place.
+    package static func learnedAddresses(stateDirectory: String) -> [HostPort] {
+        let learned = LearnedServersFile(directory: stateDirectory).load().learned
+        return learned.sorted { $0.heard > $1.heard }.flatMap(\.announcement.addresses).withoutDuplicates()
     }
 }

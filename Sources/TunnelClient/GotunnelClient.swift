@@ -37,6 +37,8 @@ package final class GotunnelClient: Service {
     private let ending = AsyncStream.makeStream(of: String.self)
     private let draining = Atomic<Bool>(false)
     private let running = Atomic<Bool>(false)
+    /// Why a part has not started yet, by its configuration key.
+    let problems = Mutex<[String: String]>([:])
     private let reloads = ReloadQueue()
 
     /// How long streams may continue after a shutdown begins.
@@ -63,6 +65,7 @@ package final class GotunnelClient: Service {
         let counts = LinkCounts()
         let pods = settings.kubernetes?.hasPodNetwork == true ? PodInterception(node: settings.name, logger: logger) : nil
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
+        proof.trustFronts()
         let worker = try await loop.submit {
             let dialer = proof.dialer(settings, party: party, eventLoop: loop)
             let environment = TransportEnvironment(
@@ -160,9 +163,11 @@ package final class GotunnelClient: Service {
             worker.value.onRefusal = { continuation.yield($0) }
             return worker.value.forwards.apply(forwards)
         }.get()
-        // After a handoff, a port that cannot be bound is not worth dropping the inherited connections; a reload would
-        // tolerate it too.
-        if let problem = problems.first, self.handoff == nil { throw StartupError(problem, .unavailable) }
+        // The tunnel may be the only way into this machine, so it runs as long as anything is left to carry.
+        let isListening = try await self.onLoop { $0.forwards.entries.contains { $0.problem == nil } }
+        if let problem = problems.first, self.handoff == nil, !isListening, !self.settings.withLock({ $0.isReachedByServers }) {
+            throw StartupError(problem, .unavailable)
+        }
         for problem in problems { self.logger.error("forward cannot listen", metadata: ["reason": "\(problem)"]) }
         // Close inherited listeners that are no longer configured.
         self.inherited?.sockets.closeRest()
@@ -176,7 +181,7 @@ package final class GotunnelClient: Service {
 
     /// The servers that earlier runs learned. The file is only a cache, so an unusable one is not fatal.
     private func loadLearnedServers() -> [LearnedServers] {
-        guard let (learned, problem) = self.state.servers?.load(at: Timestamp.now().wholeSeconds) else { return [] }
+        guard let (learned, problem) = self.state.servers?.load() else { return [] }
         if let problem { self.logger.warning("cannot load the learned servers", metadata: ["reason": "\(problem)"]) }
         return learned
     }
@@ -233,6 +238,7 @@ package final class GotunnelClient: Service {
         }.get()
         self.settings.withLock { $0 = settings }
         self.proof.withLock { $0 = proof }
+        proof.trustFronts()
         self.exposures.apply(settings.exposures)
         self.prefetchTargets()
         self.budget.setLimit(settings.memoryBudget)
@@ -241,11 +247,17 @@ package final class GotunnelClient: Service {
         try await self.onLoop { $0.register() }
         let lines = loaded.notices.map(\.rendered) + change.lines + problems
         for line in lines { self.logger.notice("configuration reloaded", metadata: ["change": "\(line)"]) }
+        guard problems.isEmpty else { throw PartialReload(lines: lines) }
         return lines
     }
 }
 
 extension ClientSettings {
+    /// Whether anything on this machine is offered to the servers.
+    var isReachedByServers: Bool {
+        !self.exposures.isEmpty || !self.addresses.isEmpty || !self.routes.isEmpty || self.kubernetes != nil
+    }
+
     /// These settings, with the values of `running` where a change needs a restart.
     func keeping(_ running: ClientSettings) -> ClientSettings {
         var merged = running
@@ -258,6 +270,7 @@ extension ClientSettings {
         }
         merged.servers = self.servers
         merged.proxy = self.proxy
+        merged.websocketCAFile = self.websocketCAFile
         merged.links = self.links
         merged.forwards = self.forwards
         merged.exposures = self.exposures

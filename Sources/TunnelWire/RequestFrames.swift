@@ -15,6 +15,8 @@ package struct LinkRequest: WirePayload, Equatable {
         case getSecrets = 4
         /// Likewise: the body is one step of a rotation.
         case putSecrets = 5
+        /// Asks for the sessions that the link's name has in the cluster.
+        case listSessions = 6
     }
 
     /// Bytes of a body, in either direction.

@@ -77,17 +77,21 @@ package struct Peers: WirePayload, Equatable {
     /// Increases with each change within one instance of the sender; an older version must be ignored.
     package var version: UInt64
     package var servers: [PeerServer]
+    /// The list names every server of the cluster, so any other is gone. Versions before 0.3.0 ignore it.
+    package var isComplete = false
 
     /// Truncates the list to what fits into the frame.
-    package init(version: UInt64, servers: [PeerServer]) {
+    package init(version: UInt64, servers: [PeerServer], isComplete: Bool = false) {
         self.version = version
         self.servers = Self.fitting(servers)
+        self.isComplete = isComplete && self.servers.count == servers.count
     }
 
     package func write(into buffer: inout ByteBuffer) {
         buffer.writeInteger(self.version)
         buffer.writeInteger(UInt16(self.servers.count))
         for server in self.servers { server.write(into: &buffer) }
+        if self.isComplete { buffer.writeInteger(UInt8(1)) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -96,11 +100,12 @@ package struct Peers: WirePayload, Equatable {
         guard count <= Limits.peerServers else { throw WireError(.tooLong, "\(count) servers") }
         self.servers = []
         for _ in 0..<count { self.servers.append(try PeerServer(reading: &buffer)) }
+        self.isComplete = (buffer.readInteger(as: UInt8.self) ?? 0) & 1 != 0
     }
 
     /// As many servers as one frame holds: 64, or 28 if all names and addresses have the maximum length.
     private static func fitting(_ servers: [PeerServer]) -> [PeerServer] {
-        var room = Limits.framePayload - 10
+        var room = Limits.framePayload - 11
         return Array(
             servers.prefix(Limits.peerServers).prefix { server in
                 room -= server.encodedLength

@@ -37,12 +37,17 @@ struct Undrain: AsyncParsableCommand {
 struct Reload: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Reload the configuration, as SIGHUP does.",
-        discussion: "Prints what changed and what needs a restart. An invalid file changes nothing and exits 78.")
+        discussion: """
+            Prints what changed and what needs a restart. An invalid file changes nothing and exits 78. If a part cannot be \
+            applied, such as a forward whose port is taken, the rest is, and it exits 69.
+            """)
 
     @OptionGroup var connection: Connection
 
     func run() async throws {
-        report(try await connection.client.reload())
+        let result = try await connection.client.reload()
+        report(result)
+        guard result.ok else { throw Failure("the reload failed in part; the daemon keeps trying what failed", exitCode: 69) }
     }
 }
 

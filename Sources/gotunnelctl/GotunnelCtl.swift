@@ -20,7 +20,8 @@ struct GotunnelCtl: AsyncParsableCommand {
             CommandGroup(
                 name: "Setup",
                 subcommands: [
-                    Init.self, Invite.self, Join.self, Revoke.self, Leave.self, KubernetesSync.self, EnrolmentCommands.self,
+                    Init.self, Invite.self, Join.self, Readdress.self, Revoke.self, Leave.self, KubernetesSync.self,
+                    EnrolmentCommands.self,
                 ]),
             CommandGroup(
                 name: "Inspection",

@@ -128,17 +128,17 @@ import Testing
     }
 
     @Test(arguments: [
-        "", "\n", "000102030405060708090a0b0c0d0e", "000102030405060708090a0b0c0d0eff\n\n", "no id at all, but 32 characters",
+        "", "\n", "000102030405060708090a0b0c0d0e", "no id at all, but 32 characters",
     ])
-    func aDamagedIDIsNotReplaced(text: String) throws {
+    func aDamagedIDIsRebuilt(text: String) throws {
         try directory.put(text, at: InstallationID.fileName)
-        var generator = SeededGenerator(seed: 13)
-        let refusal = #expect(throws: IdentityProblem.self) {
-            try InstallationID.loadOrCreate(directory: directory.path, using: &generator)
-        }
-        #expect(refusal?.kind == .damaged)
-        #expect(refusal?.place == directory.file(InstallationID.fileName))
-        #expect(try directory.text(InstallationID.fileName) == text)
+        var (generator, reports) = (SeededGenerator(seed: 13), 0)
+        let id = try InstallationID.loadOrCreate(directory: directory.path, using: &generator) { _ in reports += 1 }
+        #expect(try InstallationID.load(directory: directory.path) == id && reports == 1)
+
+        try directory.put(text, at: InstallationID.fileName)
+        let known = [UInt8](repeating: 7, count: 16)
+        #expect(try InstallationID.loadOrCreate(directory: directory.path, recovering: known, using: &generator).bytes == known)
     }
 
     @Test func anOpenIDIsRefused() throws {

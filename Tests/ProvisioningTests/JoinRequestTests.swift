@@ -19,7 +19,7 @@ import Testing
         #expect(try request(fresh, name: "W1", invited: "w1").name == "w1")
         expectRefusal(.usage, "is for w1, but this machine is w2") { try request(fresh, invited: "w1") }
         expectRefusal(.usage, "not a valid name") { try request(fresh, name: "w_1") }
-        expectRefusal(.configuration, "already the worker w1") { try request(joinedWorker(), name: "w2") }
+        #expect(try request(joinedWorker(), name: "w2").name == "w2")
     }
 
     @Test func aRetryOffersTheSameTokenButAnotherInvitationDoesNot() throws {
@@ -48,11 +48,26 @@ import Testing
     }
 
     @Test(arguments: [
-        "abc-def", "abc-def\r\n", "\u{feff}abc-def", "  'abc-def' ", "\u{201c}abc-def\u{201d}", "abc\r\n  -def\n", "abc\\\n-def",
-        "w1# sudo /usr/bin/gotunnelctl\u{a0}join abc-def && kubeadm join",
-        "Run:\n gotunnelctl join abc-def --advertise ADDRESS\n",
+        "gtj1_abc-def", "\u{feff}gtj1_abc-def\r\n", "\u{201e}gtj1_abc-def\u{201c}", "gtj1_abc\r\n  -def\n", "gtj1_abc\\\n-def",
+        "w1# sudo /usr/bin/gotunnelctl\u{a0}join gtj1_abc-def && kubeadm join", "Please run gtj1_abc-def.\n\nThanks, IT",
+        "> join gt\n> j1_ab\n> > c-def --proxy none", "AB> gtj1_abc\nAB> -def", "_gtj1_abc-def_", "gtj1_abc=\n-def-- \nIT",
+        "They start with gtj1_ like this: gtj1_abc-def", "join gtj1_ab\nSent from my phone\nc-def",
     ])
     func pastedInvitations(text: String) {
-        #expect(PastedInvitation.extract(from: text) == "abc-def")
+        #expect(PastedInvitation.extract(from: text) { $0 == "gtj1_abc-def" } == "gtj1_abc-def")
+        #expect(PastedInvitation.extract(from: text) { _ in false } == "gtj1_")
+    }
+
+    @Test func aCloneTakesItsOwnNameAndANewInstallation() throws {
+        var record = try #require(joinedWorker().record)
+        record.hostName = "w1"
+        var clone = try joinedWorker(on: Machine(hostName: "w2", usesSystemd: true))
+        clone.record?.hostName = record.hostName
+        let request = try JoinRequest(clone, name: nil, invited: NamePattern("w*"), origin: origin, newToken: "new")
+        #expect(request.name == "w2" && request.completed == nil)
+        record.name = request.name
+        let plan = try SetupPlan.worker(clone, record: record, token: request.token)
+        #expect(try plan.steps().contains { $0.summary == "remove /var/lib/gotunnel/client/installation-id" })
+        #expect(try clone.after(plan).settings.client?.name == "w2")
     }
 }

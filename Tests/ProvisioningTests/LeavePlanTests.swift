@@ -36,9 +36,18 @@ import Testing
     @Test func aWorkerDrainsBeforeItIsRevokedAndKeepsItsEdits() throws {
         var existing = try joinedWorker()
         existing.configuration? += "# mine\n"
-        let steps = LeavePlan(worker: existing) { .done }.steps().map(\.summary)
+        let steps = LeavePlan(worker: existing) { _, _ in .done }.steps().map(\.summary)
         #expect(steps.starts(with: ["stop and disable gotunnel-client", "revoke the token of w1"]))
         #expect(steps.contains("save /etc/gotunnel/client.yaml") && !steps.contains("remove /etc/gotunnel/client.yaml"))
+    }
+
+    @Test func aCloneAsksBeforeItRevokes() throws {
+        var existing = try joinedWorker()
+        let first = { (plan: LeavePlan) in plan.steps().first?.summary }
+        #expect(first(LeavePlan(worker: existing, elsewhere: ["192.0.2.1:5"]) { _, _ in .done }) == "Revoke w1 anyway?")
+        existing.record?.hostName = "another"
+        #expect(first(LeavePlan(worker: existing) { _, _ in .done }) == "Revoke w1 anyway?")
+        #expect(!LeavePlan(worker: existing, revoke: nil).steps().contains { $0.summary.lowercased().contains("revoke") })
     }
 
     @Test func aHandWrittenSetupIsLeftAlone() throws {
@@ -46,7 +55,7 @@ import Testing
         #expect(try !LeavePlan.isNeeded(existing))
         existing.configuration = "client: {}"
         expectRefusal(.configuration, "not written by gotunnelctl") { try LeavePlan.isNeeded(existing) }
-        existing.pendingJoin = "left over"
-        #expect(LeavePlan(worker: existing) { .done }.steps().map(\.summary) == ["remove /etc/gotunnel/client.joining"])
+        existing.pendingJoin = "damaged"
+        #expect(LeavePlan(worker: existing) { _, _ in .done }.steps().map(\.summary) == ["remove /etc/gotunnel/client.joining"])
     }
 }

@@ -33,6 +33,7 @@ extension Installation {
             if path == configurationPath, configuration == nil || conflict == .replace { result.configuration = contents }
             if path == machine.secret(role.secretName) { result.secret = String(contents.dropLast()) }
         }
+        for case .rewrite(_, let contents) in try plan.steps() { result.configuration = contents }
         return result
     }
 

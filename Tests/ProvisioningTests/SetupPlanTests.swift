@@ -10,7 +10,9 @@ import Testing
         #expect(
             steps.map(\.summary) == [
                 "remove first", "create /etc/gotunnel/secrets", "write /etc/gotunnel/secrets/cluster-secret",
-                "write /etc/gotunnel/server.yaml", "remove before", "write /etc/gotunnel/server.setup", "enable gotunnel-server",
+                "write /etc/gotunnel/server.yaml", "create /var/lib/gotunnel/server",
+                "write /var/lib/gotunnel/server/may-bootstrap", "remove before", "write /etc/gotunnel/server.setup",
+                "enable gotunnel-server",
                 "start gotunnel-server", "wait until c1 is a voter and has a leader", "remove after",
             ])
     }
@@ -52,8 +54,11 @@ import Testing
         existing.configuration? += "  log_level: debug\n"
         let again = try existing.after(initPlan(existing))
         #expect(try again.after(initPlan(again)).configuration == existing.configuration)
-        expectRefusal(.configuration, "server.advertise") { try initPlan(existing, advertise: "203.0.113.99") }
-        expectRefusal(.configuration, "server.kubernetes") { try initPlan(existing, kubernetes: true) }
+        let moved = try existing.after(initPlan(existing, advertise: "203.0.113.99", kubernetes: true))
+        let server = try #require(moved.settings.server)
+        #expect(server.advertise.map(\.description) == ["203.0.113.99:17000"] && server.cluster?.peers == server.advertise)
+        #expect(server.kubernetes != nil && server.egress != nil && moved.configuration?.contains("  log_level: debug\n") == true)
+        #expect(try !initPlan(existing).steps().contains { $0.summary.hasSuffix("may-bootstrap") })
     }
 
     @Test func aControllerGetsThePodNetworkWithValidRangesOnly() throws {
@@ -74,9 +79,7 @@ import Testing
         #expect(try fresh.hasPodNetwork == nil && worker.settings.client?.kubernetes?.hasPodNetwork == true)
         worker.configuration?.replace("pod_network: true", with: "pod_network: false")
         #expect(worker.hasPodNetwork == false)
-        expectRefusal(.configuration, "client.kubernetes.pod_network") {
-            try SetupPlan.worker(worker, record: record, token: "token")
-        }
+        #expect(try worker.after(SetupPlan.worker(worker, record: record, token: "token")).hasPodNetwork == true)
     }
 
     @Test func aHandWrittenConfigurationIsRefusedButAnInterruptedRunContinues() throws {

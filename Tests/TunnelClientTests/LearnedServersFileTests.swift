@@ -39,12 +39,12 @@ import Testing
     @Test func whatIsWrittenIsReadBack() throws {
         let learned = [try self.sample("a"), try self.sample("b", heard: Self.now - 5)]
         try self.file.write(learned)
-        let (read, problem) = self.file.load(at: Self.now)
+        let (read, problem) = self.file.load()
         #expect(read == learned && problem == nil)
     }
 
     @Test func noFileIsNoProblem() {
-        let (read, problem) = self.file.load(at: Self.now)
+        let (read, problem) = self.file.load()
         #expect(read.isEmpty && problem == nil)
     }
 
@@ -63,13 +63,13 @@ import Testing
         #expect(text.contains("\"format\" : 1") && text.contains("[fd00::1]:17000") && text.hasSuffix("}\n"))
     }
 
-    @Test func whatIsTooOldOrFromTheFutureIsDropped() throws {
+    @Test func whatIsOldOrFromTheFutureIsKept() throws {
         let day: Int64 = 24 * 3_600
         try self.file.write([
             try self.sample("old", heard: Self.now - 7 * day - 1), try self.sample("good", heard: Self.now - 7 * day),
             try self.sample("future", heard: Self.now + day),
         ])
-        #expect(self.file.load(at: Self.now).learned.map(\.announcer) == ["good"])
+        #expect(self.file.load().learned.map(\.announcer) == ["future", "good", "old"])
     }
 
     @Test(arguments: [
@@ -80,14 +80,14 @@ import Testing
     ])
     func whatCannotBeUsedIsOneLineAndNothing(_ text: String, _ reason: String) throws {
         try self.put(text)
-        let (read, problem) = self.file.load(at: Self.now)
+        let (read, problem) = self.file.load()
         let line = try #require(problem)
         #expect(read.isEmpty)
         #expect(line.contains(reason) && line.contains(self.file.path) && line.contains("configured servers"))
         #expect(line.utf8.allSatisfy { (0x20...0x7E).contains($0) })
         // It is only a cache: the next announcement replaces it.
         try self.file.write([try self.sample()])
-        #expect(self.file.load(at: Self.now).learned.count == 1)
+        #expect(self.file.load().learned.count == 1)
     }
 
     @Test(arguments: [
@@ -100,13 +100,13 @@ import Testing
         let spoilt = text.replacingOccurrences(of: good, with: bad)
         #expect(spoilt != text)
         try self.put(spoilt)
-        let (read, problem) = self.file.load(at: Self.now)
+        let (read, problem) = self.file.load()
         #expect(read.isEmpty && problem?.contains("contains an invalid name or address") == true)
     }
 
     @Test func somethingElseInItsPlaceIsSaid() throws {
         try FileManager.default.createDirectory(atPath: self.file.path, withIntermediateDirectories: false)
-        let (read, problem) = self.file.load(at: Self.now)
+        let (read, problem) = self.file.load()
         #expect(read.isEmpty && problem?.contains("is not a regular file") == true)
         #expect(throws: (any Error).self) { try self.file.write([]) }
     }
@@ -124,7 +124,7 @@ import Testing
         try self.file.write(learned)
         let size = try Data(contentsOf: URL(fileURLWithPath: self.file.path)).count
         #expect(size <= LearnedServersFile.maximumSize)
-        let (read, problem) = self.file.load(at: Self.now)
+        let (read, problem) = self.file.load()
         #expect(problem == nil && read.count > 1 && read.count < 64)
         let kept = Set(read.map(\.announcer))
         #expect(kept == Set((0..<read.count).map { "c\($0)" }))
@@ -138,6 +138,6 @@ import Testing
             self.file.save([sample], logger: logger)
         }
         self.file.waitUntilSaved()
-        #expect(self.file.load(at: Self.now).learned.map(\.announcement.version) == [200])
+        #expect(self.file.load().learned.map(\.announcement.version) == [200])
     }
 }

@@ -55,18 +55,17 @@ import Testing
         #expect(directory.addresses == [try literal(3)])
     }
 
-    @Test func whatWasLearnedExpiresSevenDaysAfterItsAnnouncerWasHeard() throws {
-        var directory = ServerDirectory(configured: [try literal(1)])
-        directory.learn(self.announcement(1, [("c2", [try literal(2)])]), from: "c1", instance: Self.life, at: self.start)
-        #expect(directory.expire(at: self.start + 7 * Self.day) == false)
-        directory.heard(from: "c1", at: self.start + 7 * Self.day)
-        #expect(directory.expire(at: self.start + 14 * Self.day) == false)
-        // A repeated announcement also shows that the server is alive.
-        directory.learn(
-            self.announcement(1, [("c2", [try literal(2)])]), from: "c1", instance: Self.life, at: self.start + 14 * Self.day)
-        #expect(directory.expire(at: self.start + 21 * Self.day) == false)
-        #expect(directory.expire(at: self.start + 21 * Self.day + 1) == true)
-        #expect(directory.addresses == [try literal(1)], "what is configured never expires")
+    @Test func onlyACompleteListMakesItForget() throws {
+        var directory = ServerDirectory(configured: [try literal(9)])
+        let (c1, c2, c3) = (("c1", [try literal(1)]), ("c2", [try literal(2)]), ("c3", [try literal(3)]))
+        directory.learn(self.announcement(1, [c1, c2, c3]), from: "c1", instance: Self.life, at: self.start)
+        directory.learn(self.announcement(1, [("x", [try literal(8)])]), from: "x", instance: Self.life, at: self.start)
+        // Years later; c2 has not seen c3 since its own restart.
+        directory.learn(self.announcement(1, [c2, ("c3", [])]), from: "c2", instance: Self.life, at: self.start + 999 * Self.day)
+        #expect(directory.addresses.count == 5)
+        #expect(directory.forgetServers(unknownTo: "c2", linked: ["c2", "x"]) == true)
+        #expect(Set(directory.addresses) == Set(try [9, 2, 3, 8].map { try literal($0) }))
+        #expect(directory.forgetServers(unknownTo: "c2", linked: ["c2", "x"]) == false)
     }
 
     @Test func aServerIsFoundByItsNameItsOwnWordFirst() throws {
@@ -103,11 +102,16 @@ import Testing
             directory.learn(
                 self.announcement(1, servers), from: "c\(announcer)", instance: Self.life, at: self.start + Int64(announcer))
         }
-        #expect(directory.learned.count == 64)
+        // The latest announcement has taken the room of the older ones.
+        #expect(directory.learned.map(\.announcer) == ["c99"] && directory.addresses.count == 257)
         #expect(directory.learned.allSatisfy { $0.announcement.servers.count <= 64 })
         #expect(directory.learned.allSatisfy { $0.announcement.servers.allSatisfy { $0.addresses.count <= 8 } })
-        #expect(directory.addresses.count <= 257)
-        #expect(directory.learned.contains { $0.announcer == "c99" } && !directory.learned.contains { $0.announcer == "c0" })
+        for announcer in 0..<100 {
+            directory.learn(
+                self.announcement(1, [("", [try literal(2)])]), from: "d\(announcer)", instance: Self.life,
+                at: self.start + 100 + Int64(announcer))
+        }
+        #expect(directory.learned.count == 64 && !directory.learned.contains { $0.announcer == "d0" })
     }
 
     @Test func whatSeveralServersSayTogetherIsBoundedNotEachWord() throws {
@@ -119,7 +123,7 @@ import Testing
         #expect(directory.learned.allSatisfy { $0.announcement.addresses.count == 256 })
     }
 
-    @Test func unexpiredEntriesOfAnEarlierRunAreRestored() throws {
+    @Test func entriesOfAnEarlierRunAreRestoredWhateverTheirAge() throws {
         let now = self.start
         func entry(_ name: String, _ heard: Int64, _ number: Int) throws -> LearnedServers {
             LearnedServers(
@@ -131,8 +135,7 @@ import Testing
             [
                 try entry("old", now - 7 * Self.day - 1, 1), try entry("oldest", now - 7 * Self.day, 2),
                 try entry("ahead", now + 300, 3), try entry("future", now + 301, 4), try entry("never", -1, 5),
-            ], at: now)
-        #expect(directory.learned.map(\.announcer) == ["ahead", "oldest"])
-        #expect(directory.addresses == [try literal(3), try literal(2)])
+            ])
+        #expect(directory.learned.map(\.announcer) == ["ahead", "future", "never", "old", "oldest"])
     }
 }

@@ -60,7 +60,7 @@ import TunnelWire
         #expect(try self.start(Self.peers).stored?.cluster != nil)
     }
 
-    @Test(arguments: ["", "{\"version\": 2, \"reservations\": []}"]) func damagedReservationsAreRefusedAndKept(
+    @Test(arguments: ["{", "{\"version\": 2, \"reservations\": []}"]) func damagedReservationsAreRefusedAndKept(
         text: String
     ) throws {
         let path = ReservationFile(directory: self.directory).path

@@ -40,7 +40,10 @@ struct Traffic {
                     PeerAddress(host: random.host(), port: UInt16.random(in: 1 ... .max, using: &random))
                 })
         }
-        return Peers(version: random.next(), servers: servers)
+        var peers = Peers(version: random.next(), servers: servers)
+        // With its optional last field, so that what follows is a later version's.
+        peers.isComplete = true
+        return peers
     }
 
     /// A sequenced frame type that is unknown to the decoder and may therefore name any stream.

@@ -8,14 +8,16 @@ import TunnelTransport
 /// The admin API's listeners, inherited or new, with their roles for the next handoff.
 struct AdminSockets: Sendable {
     private(set) var listeners: [AdminListener] = []
+    private(set) var late: LateAdminListener?
     private var roles: [(role: SocketRole, isActivated: Bool)] = []
 
     /// - Parameters:
     ///   - runsReadOnly: do without the Unix socket if its file system is read-only.
+    ///   - addressProblem: if not nil, `admin.addr` is retried instead of failing, and this is told how it stands.
     ///   - onFailure: called when a listener cannot be opened; rethrow to fail, or return to continue without it.
     init(
         _ settings: AdminSettings, inherited: InheritedSockets, runsReadOnly: Bool, logger: Logger,
-        onFailure: (any Error) throws -> Void
+        addressProblem: (@Sendable (String?) -> Void)?, onFailure: (any Error) throws -> Void
     ) throws {
         do {
             try self.open(settings.socket, inherited)
@@ -27,7 +29,12 @@ struct AdminSockets: Sendable {
             try onFailure(error)
         }
         guard let address = settings.address else { return }
-        do { try self.open(address, inherited) } catch { try onFailure(error) }
+        do {
+            try self.open(address, inherited)
+        } catch {
+            self.late = addressProblem.map { LateAdminListener(address, after: error, logger: logger, report: $0) }
+            if self.late == nil { try onFailure(error) }
+        }
     }
 
     private mutating func open(_ path: String, _ inherited: InheritedSockets) throws {
@@ -61,6 +68,6 @@ struct AdminSockets: Sendable {
     func duplicates() -> [HandoffListener] {
         zip(self.listeners, self.roles).compactMap { listener, entry in
             listener.duplicate().map { HandoffListener(entry.role, $0, isActivated: entry.isActivated) }
-        }
+        } + [self.late?.listener?.duplicate()].compactMap { $0.map { HandoffListener(.adminTCP, $0) } }
     }
 }

@@ -23,6 +23,8 @@ struct ReloadOnHangUp: Service {
         do {
             let lines = try await self.daemon.reload()
             if lines.isEmpty { self.logger.notice("configuration reloaded", metadata: ["change": "none"]) }
+        } catch is PartialReload {
+            self.logger.error("reload failed in part; what failed is tried again", metadata: .event(.reloadFailed))
         } catch {
             for line in String(describing: error).split(separator: "\n") {
                 self.logger.error(

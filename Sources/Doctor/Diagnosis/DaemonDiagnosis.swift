@@ -87,7 +87,12 @@ enum DaemonDiagnosis {
         let forwards = status.forwards.filter { !$0.healthy }.map { forward in
             Finding(
                 .services, .fault, about: "forward \(forward.listen) to \(forward.service)", forward.reason ?? "unhealthy",
-                remedy: "check client.forwards, and run gotunnelctl doctor on the server")
+                remedy: forward.reason?.hasPrefix("cannot listen") == true
+                    ? "free the address, which the client keeps trying, or change it in client.forwards"
+                    : "check client.forwards, and run gotunnelctl doctor on the server")
+        }
+        let parts = (status.problems ?? []).map {
+            Finding(.services, .fault, $0, remedy: "remove the cause; the client keeps trying")
         }
         let exposures = status.exposures.filter { !$0.healthy || $0.reason != nil }.map { exposure in
             Finding(
@@ -97,6 +102,6 @@ enum DaemonDiagnosis {
                     : "start \(exposure.target), or correct client.exposures")
         }
         let total = "\(counted(status.forwards.count, "forward")) and \(counted(status.exposures.count, "exposure"))"
-        return (forwards + exposures).limited().orIfEmpty(Finding(.services, .ok, "\(total), none down"))
+        return (parts + forwards + exposures).limited().orIfEmpty(Finding(.services, .ok, "\(total), none down"))
     }
 }

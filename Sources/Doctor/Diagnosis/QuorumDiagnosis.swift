@@ -21,12 +21,17 @@ enum QuorumDiagnosis {
 
     private static func embedded(_ status: ServerStatus) -> [Finding] {
         guard !status.voters.isEmpty else { return [Self.unformed(status)] }
-        let isVoter = status.voters.contains(status.name)
+        let isVoter = status.voters.contains(status.name) && status.role != .learner
         let learner = Finding(.quorum, .warning, "this server has no vote", remedy: "run gotunnelctl cluster add \(status.name)")
         return [Self.majority(status)] + (isVoter ? [] : [learner])
     }
 
     private static func unformed(_ status: ServerStatus) -> Finding {
+        guard !status.peers.isEmpty else {
+            return Finding(
+                .quorum, .fault, "this server has no cluster and no peers, as after the loss of its state",
+                remedy: "start the other controllers; if there are none, run gotunnelctl cluster init and enrolment import")
+        }
         let missing = status.peers.filter { $0.state != .alive }.map(\.name)
         return Finding(
             .quorum, .fault, "the cluster has not formed",

@@ -3,11 +3,13 @@ import Settings
 
 /// Decides which servers to probe.
 enum ServerTargets {
-    /// The configured servers, and those that the running client has learned from them.
-    static func of(client settings: ClientSettings, status: ClientStatus?) -> [ServerTarget] {
+    /// The configured servers, and those that the client has learned from them.
+    static func of(client settings: ClientSettings, status: ClientStatus?, learned: [HostPort] = []) -> [ServerTarget] {
         // A name is followed by its address in parentheses.
         let dialled = (status?.links ?? []).compactMap { HostPort.server(String($0.addr.prefix { $0 != " " })) }
-        return Self.distinct([(settings.servers, .required), (dialled, .optional)])
+        // A configured server that the cluster no longer announces may have been replaced.
+        let current = settings.servers.filter { learned.isEmpty || learned.contains($0) }
+        return Self.distinct([(current, .required), (settings.servers + dialled + learned, .optional)])
     }
 
     /// The server itself if it runs, and its peers.

@@ -2,6 +2,9 @@ import Settings
 
 /// The configuration files that `init` and `join` write.
 enum ConfigurationText {
+    /// How each of them begins.
+    static let signature = "# Written by gotunnelctl"
+
     static func server(_ record: SetupRecord, _ addresses: ControllerAddresses, on machine: Machine) -> String {
         let peers = record.addresses.filter { $0 != addresses.peer.description } + [addresses.peer.description]
         let policy = record.policy.flatMap { try? SharedSettings(parsing: $0, name: "policy") } ?? .initial
@@ -61,6 +64,7 @@ enum ConfigurationText {
     static func client(_ record: SetupRecord, hasProxyPassword: Bool = false, on machine: Machine) -> String {
         let password = hasProxyPassword ? "\n  proxy_password_file: \(credential(Machine.proxyPasswordName))" : ""
         let proxy = record.proxy.map { "\n  proxy: \(quoted($0))\(password)" } ?? ""
+        let ca = record.hasWebSocketCA == true ? "\n  websocket_ca_file: \(credential(Machine.websocketCAName))" : ""
         let kubernetes = """
 
               # This machine is a Node: carry its apiserver traffic, and let the apiserver reach its kubelet and pods.
@@ -74,7 +78,7 @@ enum ConfigurationText {
               name: \(quoted(record.name))
               token_file: \(credential(Role.client.secretName))
               # The controllers to dial first. Those that join later are found automatically.
-              server_addrs: \(list(record.addresses))\(proxy)
+              server_addrs: \(list(record.addresses))\(proxy)\(ca)
             \(directories(.client, machine))
             \(record.kubernetes ? kubernetes : "")
               # A forward listens on this machine and connects to a service of the controllers.
@@ -99,7 +103,8 @@ enum ConfigurationText {
 
     private static func header(_ role: Role, _ machine: Machine) -> String {
         """
-        # Written by gotunnelctl, which never overwrites your edits. All keys: /usr/share/doc/gotunnel/docs/configuration.md
+        \(signature). Add your own keys here, or in \(role.rawValue).d/*.yaml beside this file.
+        # All keys: /usr/share/doc/gotunnel/docs/configuration.md
         # Apply changes with: gotunnelctl reload --socket \(machine.adminSocket(of: role))
         # $CREDENTIALS_DIRECTORY/secret_NAME is the file secrets/NAME in this directory.
         """

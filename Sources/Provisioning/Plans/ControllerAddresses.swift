@@ -14,6 +14,26 @@ package struct ControllerAddresses: Sendable, Equatable {
             self.peer = peer
             self.listen = listen
         }
+
+        /// For a controller that moves: an omitted `--peer-address` or `--listen` that named the advertised address follows it.
+        package func following(_ earlier: Options?) -> Options {
+            guard let old = earlier?.advertise.first.flatMap(Self.parts), let new = advertise.first.flatMap(Self.parts) else {
+                return self
+            }
+            func moved(_ text: String?) -> String? {
+                guard let (host, port) = text.flatMap(Self.parts), host == old.host else { return nil }
+                return (port == old.port ? new.port : port).flatMap { HostPort(host: new.host, port: $0)?.description }
+                    ?? "\(new.host)"
+            }
+            let isLiteral = IPAddress(new.host.description) != nil
+            return Options(
+                advertise: advertise, peer: peer ?? moved(earlier?.peer),
+                listen: listen ?? (isLiteral ? moved(earlier?.listen) : nil))
+        }
+
+        private static func parts(_ text: String) -> (host: Host, port: Int?)? {
+            Host(text).map { ($0, nil) } ?? HostPort(text).map { ($0.host, $0.port) }
+        }
     }
 
     private static let defaultPort = 17_000
@@ -25,15 +45,21 @@ package struct ControllerAddresses: Sendable, Equatable {
     package let peer: HostPort
     package let listen: HostPort
     let options: Options
+    /// The configuration keys that the given options name.
+    let givenKeys: Set<String>
 
     /// - Parameter earlier: those of an earlier run. They stand in for omitted ones, which must not move a working controller.
     package init(_ given: Options, earlier: Options? = nil) throws(SetupError) {
         let advertise = given.advertise.isEmpty ? earlier?.advertise ?? [] : given.advertise
         let (peer, listen) = (given.peer ?? earlier?.peer, given.listen ?? earlier?.listen)
         options = Options(advertise: advertise, peer: peer, listen: listen)
+        let keys = [
+            ("advertise", !given.advertise.isEmpty), ("cluster.advertise", given.peer != nil), ("addr", given.listen != nil),
+        ]
+        givenKeys = Set(keys.filter(\.1).map { "server.\($0.0)" })
         var advertised: [HostPort] = []
         for text in advertise {
-            let address = try Self.advertised(text)
+            let address = try Self.dialled(text, option: "--advertise")
             if !advertised.contains(address) { advertised.append(address) }
         }
         guard let first = advertised.first else {
@@ -51,10 +77,29 @@ package struct ControllerAddresses: Sendable, Equatable {
         self.listen = try Self.parse(listen ?? (usesIPv6 ? "::" : "0.0.0.0"), option: "--listen", port: self.peer.port)
     }
 
-    private static func advertised(_ text: String) throws(SetupError) -> HostPort {
-        guard text.contains("://") else { return try reachable(text, option: "--advertise", port: defaultPort) }
+    /// Advertised addresses that may be mistyped. Each can be right, as behind NAT or with split DNS, so none is an error.
+    /// - Parameters:
+    ///   - local: this machine's addresses.
+    ///   - resolves: whether a DNS name has an address.
+    package func doubts(local: Set<IPAddress>, resolves: (String) -> Bool) -> [String] {
+        var seen: Set<Host> = []
+        return (advertise + [peer]).map(\.host).filter { seen.insert($0).inserted }.compactMap { host in
+            let remedy = "if it is mistyped, run gotunnelctl readdress --advertise ADDRESS"
+            guard case .address(let address) = host else {
+                return resolves(host.description) ? nil : "\(host) does not resolve on this machine; \(remedy)"
+            }
+            guard !local.contains(address), !address.isLoopback else { return nil }
+            return "\(host) is not an address of this machine, which is right only behind NAT or a load balancer; \(remedy)"
+        }
+    }
+
+    package static func == (left: Self, right: Self) -> Bool { left.options == right.options }
+
+    /// An address at which workers dial a controller.
+    package static func dialled(_ text: String, option: String) throws(SetupError) -> HostPort {
+        guard text.contains("://") else { return try reachable(text, option: option, port: defaultPort) }
         guard let url = HostPort.server(text) else {
-            throw SetupError(.usage, "--advertise takes a URL only as wss://HOST[:PORT][/PATH], of at most 253 bytes")
+            throw SetupError(.usage, "\(option) takes a URL only as wss://HOST[:PORT][/PATH], of at most 253 bytes")
         }
         return url
     }

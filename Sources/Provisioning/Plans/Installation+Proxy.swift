@@ -9,12 +9,6 @@ extension Installation {
         url.password = proxyPassword
         return .url(url)
     }
-
-    /// Throws if `proxy` could not be written, because the configuration is the operator's by now.
-    package func checkEdits(allow proxy: ProxySettings) throws(SetupError) {
-        guard let edited = editedSettings?.client?.proxy else { return }
-        try requireEdited("client.proxy", is: edited.text == proxy.text)
-    }
 }
 
 extension ProxySettings {

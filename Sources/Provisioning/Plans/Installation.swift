@@ -10,6 +10,8 @@ package struct Installation: Sendable {
     package var record: SetupRecord?
     /// The text of the configuration file.
     package var configuration: String?
+    /// The texts of the operator's drop-ins, by path.
+    package var dropIns: [String: String] = [:]
     /// The cluster secret or the worker's token, without its newline.
     package var secret: String?
     /// The password of a worker's proxy.
@@ -35,6 +37,9 @@ package struct Installation: Sendable {
             found.record = record
         }
         found.configuration = try FileChanges.read(found.configurationPath)?.text
+        for path in try DropIns.paths(of: found.configurationPath, in: SystemFiles()) {
+            found.dropIns[path] = try FileChanges.read(path)?.text
+        }
         found.secret = try FileChanges.read(found.secretPath).map { $0.text.filter { !$0.isWhitespace } }
         if found.record?.proxy != nil {
             found.proxyPassword = try FileChanges.read(machine.proxyPassword).map { Secret($0.text.filter { !$0.isNewline }) }
@@ -51,16 +56,29 @@ package struct Installation: Sendable {
     /// Whether the configuration exists and differs from what a setup command wrote.
     var isEdited: Bool { configuration.map { SetupRecord.checksum(of: $0) != record?.checksum } ?? false }
 
-    /// The settings of a generated file that the operator has edited since. The daemon reports a file that is invalid.
+    /// The settings of a generated file with the operator's edits and drop-ins, if there are any. The daemon reports a file that is invalid.
     var editedSettings: CheckedSettings? {
-        guard record != nil, isEdited, let configuration else { return nil }
-        return try? SettingsLoader.check(text: configuration, name: configurationPath, in: .current(environment: [:]))
+        guard record != nil, isEdited || !dropIns.isEmpty, let configuration else { return nil }
+        return try? SettingsLoader.check(
+            text: configuration, name: configurationPath, dropIns: dropIns, in: .current(environment: [:]))
     }
 
     /// The servers in a worker's configuration.
     package var serverAddresses: [HostPort] {
         editedSettings?.client?.servers ?? record?.addresses.compactMap { HostPort.server($0) } ?? []
     }
+
+    /// Where a worker keeps its state.
+    package var stateDirectory: String { editedSettings?.client?.stateDirectory ?? machine.stateDirectory(of: role) }
+
+    /// The file of `client.websocket_ca_file`.
+    package var websocketCAFile: String? {
+        if let file = editedSettings?.client?.websocketCAFile, file.hasPrefix("/") { return file }
+        return record?.hasWebSocketCA == true ? machine.websocketCA : nil
+    }
+
+    /// Whether the host name has changed since the machine was set up, as on a cloned disk.
+    package var hasNewHostName: Bool { record?.hostName.map { $0 != machine.hostName } ?? false }
 
     /// Whether the configuration has `pod_network`; nil before the first setup.
     package var hasPodNetwork: Bool? {
@@ -77,7 +95,7 @@ package struct Installation: Sendable {
     }
 
     /// The name that a command uses: the requested one, else the one in use, else the host's.
-    package func name(requested: String?) throws(SetupError) -> String {
+    package func name(requested: String?, mayChange: Bool = false) throws(SetupError) -> String {
         let text = requested ?? record?.name ?? machine.hostName
         guard let name = Names.processName(text) else {
             throw SetupError(
@@ -85,7 +103,7 @@ package struct Installation: Sendable {
                 "\(requested == nil ? "the host name " : "")\"\(PrintableText.clean(text, limit: 80))\" is not a valid name; "
                     + "pass --name with letters, digits, hyphens and dots")
         }
-        if let record, record.name != name {
+        if let record, record.name != name, !mayChange {
             throw SetupError(
                 .configuration,
                 "this machine is already the \(role.machine) \(record.name); to rename it, run gotunnelctl leave first")

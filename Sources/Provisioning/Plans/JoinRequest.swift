@@ -8,31 +8,50 @@ package struct JoinRequest: Sendable {
     /// Identifies this request to the servers, and becomes a worker's credential.
     package let token: String
     private let existing: Installation
+    private let addresses: [String]
 
     /// - Parameters:
     ///   - invited: the names that the invitation admits.
     ///   - newToken: used unless an unfinished join with the same invitation left one.
+    ///   - addresses: of the invitation, for a `leave` after an interruption.
     package init(
-        _ existing: Installation, name requested: String?, invited: NamePattern, origin: SetupRecord.Origin, newToken: String
+        _ existing: Installation, name requested: String?, invited: NamePattern, origin: SetupRecord.Origin, newToken: String,
+        addresses: [String] = []
     ) throws(SetupError) {
         try Self.check(existing, canJoin: origin.cluster)
-        name = try existing.name(requested: requested)
+        name = try existing.name(requested: requested ?? Self.newHostName(existing, invited), mayChange: existing.role == .client)
         guard invited.matches(name) else {
-            let remedy = existing.record == nil ? ", or pass --name \(invited.isExact ? invited.description : "NAME")" : ""
+            let remedy =
+                existing.record == nil || existing.role == .client
+                ? ", or pass --name \(invited.isExact ? invited.description : "NAME")" : ""
             throw SetupError(
                 .usage, "the invitation is for \(invited), but this machine is \(name); get an invitation for \(name)\(remedy)")
         }
-        let pending = existing.pendingJoin?.split(whereSeparator: \.isWhitespace).map(String.init) ?? []
-        token = pending.count == 2 && pending[0] == origin.invitation ? pending[1] : newToken
+        let pending = PendingJoin(existing.pendingJoin)
+        token =
+            pending.flatMap { [name] in $0.invitation == origin.invitation && $0.name ?? name == name ? $0.token : nil }
+            ?? newToken
+        self.addresses = addresses
         self.origin = origin
         self.existing = existing
+    }
+
+    /// The host name, if a worker that has joined before is meant to take it, as a cloned disk on another machine is.
+    private static func newHostName(_ existing: Installation, _ invited: NamePattern) -> String? {
+        guard existing.role == .client, let record = existing.record, let host = Names.processName(existing.machine.hostName),
+            invited.matches(host)
+        else { return nil }
+        let wasNamedAfterHost = record.hostName.flatMap { Names.processName($0) } == record.name
+        return wasNamedAfterHost || !invited.matches(record.name) ? host : nil
     }
 
     private static func check(_ existing: Installation, canJoin cluster: String) throws(SetupError) {
         if let record = existing.record {
             guard record.origin?.cluster != cluster else { return }
             let state = record.origin == nil ? "started a cluster with gotunnelctl init" : "belongs to another cluster"
-            throw SetupError(.configuration, "this machine \(state); to join with this invitation, run gotunnelctl leave first")
+            let clone = existing.role == .client ? " (on a cloned disk, with --keep-token)" : ""
+            throw SetupError(
+                .configuration, "this machine \(state); to join with this invitation, run gotunnelctl leave first\(clone)")
         }
         if existing.configuration != nil, existing.pendingJoin == nil { throw existing.handWritten }
         if existing.hasClusterState {
@@ -48,7 +67,7 @@ package struct JoinRequest: Sendable {
     /// The record and the secret of an earlier run that makes asking unnecessary. A worker asks with each new invitation,
     /// which is how it gets a new token after a revocation.
     package var completed: (record: SetupRecord, secret: String)? {
-        guard let record = existing.record, let secret = existing.secret else { return nil }
+        guard let record = existing.record, record.name == name, let secret = existing.secret else { return nil }
         return record.origin == origin || existing.role == .server ? (record, secret) : nil
     }
 
@@ -64,5 +83,7 @@ package struct JoinRequest: Sendable {
         [.file(existing.machine.pendingJoin(of: existing.role), contents: pendingText, mode: 0o600, ifDifferent: .replace)]
     }
 
-    private var pendingText: String { "\(origin.invitation) \(token)\n" }
+    private var pendingText: String {
+        PendingJoin(invitation: origin.invitation, token: token, name: name, addresses: addresses).text
+    }
 }

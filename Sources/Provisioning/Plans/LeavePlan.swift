@@ -2,6 +2,7 @@ import AdminClient
 import AdminModel
 import Identity
 import Settings
+import Support
 
 /// Plans `gotunnelctl leave`: withdraws from the cluster, stops the daemon and removes what `init` or `join` wrote.
 package struct LeavePlan: Sendable {
@@ -24,12 +25,31 @@ package struct LeavePlan: Sendable {
                 + "to stop the daemon, run systemctl disable --now \(existing.role.daemon)")
     }
 
-    /// - Parameter revoke: asks a server to revoke the worker's token. It runs once connections have drained.
-    package init(worker existing: Installation, revoke: @escaping @Sendable () async throws -> Outcome) {
+    /// - Parameters:
+    ///   - elsewhere: the addresses from which other processes are linked under this worker's name.
+    ///   - revoke: asks a server to revoke a token; nil keeps the tokens valid. It runs once connections have drained.
+    package init(
+        worker existing: Installation, elsewhere: [String] = [],
+        revoke: (@Sendable (_ name: String, _ token: String) async throws -> Outcome)?
+    ) {
         self.existing = existing
-        if let record = existing.record, existing.secret != nil {
-            afterStop = [.task("revoke the token of \(record.name)", revoke)]
+        guard let revoke else { return }
+        var tokens: [(name: String, token: String)] = []
+        if let record = existing.record, let secret = existing.secret {
+            tokens.append((record.name, secret))
+            let doubt =
+                elsewhere.first.map {
+                    "\(record.name) is linked from \(PrintableText.clean($0)), by another process than this machine's."
+                }
+                ?? (existing.hasNewHostName ? "\(record.name) joined on a machine with another host name." : nil)
+            let remedy = "If this disk is a clone, revoking cuts the original off; gotunnelctl leave --keep-token does not."
+            confirmation = doubt.map { [.confirm(question: "Revoke \(record.name) anyway?", details: "\($0) \(remedy)")] } ?? []
         }
+        // The servers may have accepted a join whose answer was lost.
+        if let pending = PendingJoin(existing.pendingJoin), let name = pending.name ?? (try? existing.name(requested: nil)) {
+            tokens.append((name, pending.token))
+        }
+        afterStop = tokens.map { name, token in .task("revoke the token of \(name)") { try await revoke(name, token) } }
     }
 
     /// - Parameters:
@@ -54,15 +74,18 @@ package struct LeavePlan: Sendable {
             ]
         }
         if status?.members.contains(name) == true { beforeStop = [giveUpVote(name, force: force)] }
-        advice =
-            "Remove its address from the other machines' configuration, and run on another controller:\n\n"
-            + "  gotunnelctl cluster remove \(name)"
+        advice = "Run on another controller:\n\n  gotunnelctl cluster remove \(name)"
     }
 
     package func steps(with extra: ExtraSteps = ExtraSteps()) -> [Step] {
         let (machine, role) = (existing.machine, existing.role)
         // After an unfinished join, other files may be the operator's.
-        guard existing.record != nil else { return [.remove(machine.pendingJoin(of: role))] }
+        guard existing.record != nil else {
+            let hasOwnSecret = existing.secret != nil && existing.secret == PendingJoin(existing.pendingJoin)?.token
+            let hasOwnConfiguration = hasOwnSecret && existing.configuration?.hasPrefix(ConfigurationText.signature) == true
+            return afterStop + (hasOwnConfiguration ? [.save(existing.configurationPath)] : [])
+                + (hasOwnSecret ? [.remove(existing.secretPath)] : []) + [.remove(machine.pendingJoin(of: role))]
+        }
         var steps = confirmation + extra.first + extra.before + beforeStop
         if machine.usesSystemd {
             steps.append(.disable([role.daemon]))
@@ -72,6 +95,7 @@ package struct LeavePlan: Sendable {
         steps += afterStop + extra.after
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
         if existing.proxyPassword != nil { steps.append(.remove(machine.proxyPassword)) }
+        if existing.record?.hasWebSocketCA == true { steps.append(.remove(machine.websocketCA)) }
         steps += EtcdProfile.File.allCases.filter { existing.record?.etcd?.files[$0] != nil }.map { .remove(machine.secret($0)) }
         steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
         if role == .server { steps.append(.remove(machine.lowPortDropIn)) }

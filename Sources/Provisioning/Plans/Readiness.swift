@@ -13,6 +13,10 @@ enum Readiness {
             if let peer = server.peers.first(where: { $0.state != .alive }) {
                 return PrintableText.clean("the controller at \(peer.addr) is \(peer.state.rawValue)" + detail(peer.reason))
             }
+            guard !server.voters.isEmpty || !server.peers.isEmpty else {
+                return
+                    "it has no cluster state; start the other controllers, or if there are none, run gotunnelctl cluster init"
+            }
             guard server.leader != nil else { return "there is no leader; check that every controller can dial this one" }
             return "the leader has not made it a voter yet"
         case .client(let client):

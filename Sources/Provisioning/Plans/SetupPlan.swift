@@ -1,4 +1,5 @@
 import AdminClient
+import Identity
 import Settings
 
 /// Writes a daemon's files, starts it and waits until it works: the common part of `init` and `join`.
@@ -7,10 +8,12 @@ package struct SetupPlan: Sendable {
 
     package let record: SetupRecord
     private let existing: Installation
-    private let configuration: String
+    private let configuration: ConfigurationChange
     private let secret: String
     private var hasLowPort = false
+    private var mayBootstrap = false
     private var proxyPassword: Secret?
+    private var websocketCA: String?
     private var etcdFiles: [EtcdProfile.File: String] = [:]
 
     /// Plans `gotunnelctl init`.
@@ -25,86 +28,114 @@ package struct SetupPlan: Sendable {
         // Dropping the egress socket would cut the apiserver off from its kubelets.
         var record = SetupRecord(name: name, addresses: [], kubernetes: kubernetes || existing.record?.kubernetes == true)
         record.podNetwork = podNetwork
-        let plan = try controller(
-            existing, record: record, addresses: addresses, secret: existing.secret ?? newSecret, etcd: etcd)
+        // The operator may have removed the keys since an earlier run.
+        let isLacking = kubernetes && existing.editedSettings?.server.map { $0.kubernetes == nil || $0.egress == nil } == true
+        var plan = try controller(
+            existing, record: record, addresses: addresses, secret: existing.secret ?? newSecret, etcd: etcd,
+            explicit: isLacking ? ["server.kubernetes.kubeconfig", "server.egress.socket"] : [])
         // An interrupted run leaves this very configuration without a record.
-        if existing.record == nil, let found = existing.configuration, found != plan.configuration { throw existing.handWritten }
+        if existing.record == nil, let found = existing.configuration, found != plan.configuration.text {
+            throw existing.handWritten
+        }
+        // Only once: a later run must not let a controller that has lost its state bootstrap a second cluster.
+        plan.mayBootstrap = existing.record == nil && !existing.hasClusterState && etcd == nil
         return plan
     }
 
     /// - Parameter etcd: nil keeps the engine of an earlier run.
     package static func controller(
-        _ existing: Installation, record: SetupRecord, addresses: ControllerAddresses, secret: String, etcd: EtcdProfile? = nil
+        _ existing: Installation, record: SetupRecord, addresses: ControllerAddresses, secret: String, etcd: EtcdProfile? = nil,
+        explicit: Set<String> = []
     ) throws(SetupError) -> SetupPlan {
         guard existing.secret == nil || existing.secret == secret else {
             throw SetupError(
                 .configuration, "\(existing.secretPath) is another cluster's secret; move it away, then repeat this command")
         }
-        if let edited = existing.editedSettings?.server {
-            try existing.requireEdited("server.advertise", is: edited.advertise == addresses.advertise)
-            try existing.requireEdited("server.cluster.advertise", is: edited.cluster?.advertise == addresses.peer)
-            let hasKubernetes = edited.kubernetes != nil && edited.egress != nil
-            try existing.requireEdited("server.kubernetes and server.egress", is: hasKubernetes || !record.kubernetes)
-            try existing.requireEdited(podNetwork: edited.kubernetes?.hasPodNetwork, matches: record)
-            try existing.requireEdited(
-                "server.cluster.etcd", is: etcd == nil || edited.cluster?.etcd?.endpoints == etcd?.endpoints)
-        }
         var record = record
         record.controller = addresses.options
         record.etcd = etcd?.redacted ?? existing.record?.etcd
-        let text = ConfigurationText.server(record, addresses, on: existing.machine)
-        var plan = SetupPlan(existing, record: record, configuration: text, secret: secret)
+        var earlier: String?
+        if let old = existing.record, let options = old.controller {
+            earlier = ConfigurationText.server(old, try ControllerAddresses(options), on: existing.machine)
+        }
+        let change = try ConfigurationChange(
+            existing, earlier: earlier, generated: ConfigurationText.server(record, addresses, on: existing.machine),
+            explicit: explicit.union(addresses.givenKeys).union(existing.podNetworkKey(unless: record)))
+        var plan = SetupPlan(existing, record: record, configuration: change, secret: secret)
         plan.hasLowPort = addresses.listen.port < 1_024
         plan.etcdFiles = etcd?.files ?? [:]
         return plan
     }
 
-    /// - Parameter proxy: nil keeps that of an earlier run.
+    /// - Parameters:
+    ///   - proxy: nil keeps that of an earlier run.
+    ///   - websocketCA: PEM text; nil keeps that of an earlier run.
+    ///   - explicit: the keys that the command's options name.
     package static func worker(
-        _ existing: Installation, record: SetupRecord, token: String, proxy: ProxySettings? = nil
+        _ existing: Installation, record: SetupRecord, token: String, proxy: ProxySettings? = nil, websocketCA: String? = nil,
+        explicit: Set<String> = []
     ) throws(SetupError) -> SetupPlan {
-        if let edited = existing.editedSettings?.client {
-            try existing.requireEdited(podNetwork: edited.kubernetes?.hasPodNetwork, matches: record)
-        }
         var record = record
         record.proxy = proxy.map(\.text) ?? existing.record?.proxy
+        record.hasWebSocketCA = websocketCA == nil ? existing.record?.hasWebSocketCA : true
         let password = proxy.map(\.password) ?? existing.proxyPassword
-        let text = ConfigurationText.client(record, hasProxyPassword: password != nil, on: existing.machine)
-        var plan = SetupPlan(existing, record: record, configuration: text, secret: token)
-        plan.proxyPassword = password
+        let machine = existing.machine
+        let change = try ConfigurationChange(
+            existing,
+            earlier: existing.record.map {
+                ConfigurationText.client($0, hasProxyPassword: existing.proxyPassword != nil, on: machine)
+            },
+            generated: ConfigurationText.client(record, hasProxyPassword: password != nil, on: machine),
+            explicit: explicit.union(existing.podNetworkKey(unless: record)))
+        var plan = SetupPlan(existing, record: record, configuration: change, secret: token)
+        (plan.proxyPassword, plan.websocketCA) = (password, websocketCA)
         return plan
     }
 
-    private init(_ existing: Installation, record: SetupRecord, configuration: String, secret: String) {
+    private init(_ existing: Installation, record: SetupRecord, configuration: ConfigurationChange, secret: String) {
         var record = record
-        let isKept = existing.isEdited && existing.configuration != configuration
-        record.checksum = isKept ? existing.record?.checksum : SetupRecord.checksum(of: configuration)
+        record.checksum = configuration.isGenerated ? SetupRecord.checksum(of: configuration.text) : existing.record?.checksum
         self.record = record
         self.existing = existing
         self.configuration = configuration
         self.secret = secret
     }
 
+    /// The worker's former name, if it joins under a new one.
+    package var formerName: String? { existing.record.flatMap { $0.name == record.name ? nil : $0.name } }
+
     /// Whether the daemon runs with these files afterwards. If not, the operator has to start or restart it.
     package var leavesDaemonRunning: Bool {
-        let isCurrent = existing.secret == secret && (existing.isEdited || existing.configuration == configuration)
+        let isCurrent = existing.secret == secret && existing.configuration == configuration.text
         return existing.machine.usesSystemd || existing.isRunning && isCurrent && existing.proxyPassword == proxyPassword
     }
 
     package func steps(with extra: ExtraSteps = ExtraSteps()) throws -> [Step] {
         let (machine, role) = (existing.machine, existing.role)
         var steps = extra.first
+        if formerName != nil {
+            // A stop, because a restart would hand the former name's sessions over. The id may be a cloned disk's.
+            steps += [.disable([role.daemon]), .remove("\(existing.stateDirectory)/\(InstallationID.fileName)")]
+        }
         steps += [
             .directory(machine.secretsDirectory, mode: 0o700),
             .file(existing.secretPath, contents: secret + "\n", mode: 0o600, ifDifferent: role == .server ? .keep : .replace),
-            .file(
-                existing.configurationPath, contents: configuration, mode: 0o644,
-                ifDifferent: existing.isEdited ? .keep : .replace),
         ]
+        if let websocketCA { steps.append(.file(machine.websocketCA, contents: websocketCA, mode: 0o600, ifDifferent: .replace)) }
+        steps += configuration.steps
+        if mayBootstrap {
+            let directory = machine.stateDirectory(of: role)
+            steps += [
+                .directory(directory, mode: 0o700),
+                .file(
+                    "\(directory)/\(BootstrapPermit.fileName)", contents: BootstrapPermit.contents, mode: 0o600,
+                    ifDifferent: .keep),
+            ]
+        }
         if let proxyPassword {
             steps.append(
                 .file(machine.proxyPassword, contents: proxyPassword.reveal() + "\n", mode: 0o600, ifDifferent: .replace))
-        } else if existing.proxyPassword != nil, !existing.isEdited {
+        } else if existing.proxyPassword != nil, !configuration.text.contains(Machine.proxyPasswordName) {
             steps.append(.remove(machine.proxyPassword))
         }
         if machine.usesSystemd, hasLowPort {
@@ -135,15 +166,8 @@ package struct SetupPlan: Sendable {
 }
 
 extension Installation {
-    fileprivate func requireEdited(podNetwork isOn: Bool?, matches record: SetupRecord) throws(SetupError) {
-        try requireEdited("\(role.rawValue).kubernetes.pod_network", is: (isOn == true) == (record.podNetwork != nil))
-    }
-
-    func requireEdited(_ keys: String, is matching: Bool) throws(SetupError) {
-        guard !matching else { return }
-        throw SetupError(
-            .configuration,
-            "\(configurationPath) has your edits and differs from this command in \(keys); "
-                + "edit it to match, or move it away to get a new one")
+    /// The key `pod_network`, unless the operator's edits agree with the record.
+    fileprivate func podNetworkKey(unless record: SetupRecord) -> Set<String> {
+        hasPodNetwork == nil || hasPodNetwork == (record.podNetwork != nil) ? [] : ["\(role.rawValue).kubernetes.pod_network"]
     }
 }

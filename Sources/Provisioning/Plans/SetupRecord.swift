@@ -41,6 +41,10 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var proxy: String?
     /// The policy that a controller has inherited from the one that invited it, as YAML; nil for the default.
     package var policy: String?
+    /// True if a worker has `client.websocket_ca_file`.
+    package var hasWebSocketCA: Bool?
+    /// Of a worker when it joined, to recognise a cloned disk.
+    package var hostName: String?
     /// Of the configuration as it was written, to detect edits.
     package var checksum: String?
 
@@ -72,6 +76,9 @@ extension Machine {
 
     static let proxyPasswordName = "proxy-password"
     var proxyPassword: String { secret(Self.proxyPasswordName) }
+
+    static let websocketCAName = "websocket-ca"
+    var websocketCA: String { secret(Self.websocketCAName) }
 
     var lowPortDropIn: String { path("/etc/systemd/system/gotunnel-server.service.d/gotunnelctl-low-port.conf") }
 

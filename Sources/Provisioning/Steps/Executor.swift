@@ -28,7 +28,7 @@ package struct Executor {
         for step in plan {
             var summary = step.summary
             switch step {
-            case .save(let path): summary += " as \(FileChanges.savedName(of: path))"
+            case .save(let path), .backUp(let path): summary += " as \(FileChanges.savedName(of: path))"
             case .start, .disable, .task, .wait: console?.begin(summary)
             default: break
             }
@@ -47,6 +47,10 @@ package struct Executor {
             return nil
         case .file(let path, let contents, let mode, let conflict):
             return try files.write(contents, to: path, mode: mode, ifDifferent: conflict)
+        case .rewrite(let path, let contents): return try files.rewrite(path, with: contents)
+        case .backUp(let path):
+            let text = try FileChanges.read(path)?.text ?? ""
+            return try files.write(text, to: FileChanges.savedName(of: path), mode: 0o600, ifDifferent: .keep)
         case .markedLine(nil, let path): return try files.setMarkedLine(nil, in: path).unlessUnchanged
         case .markedLine(let line, let path): return try files.setMarkedLine(line, in: path)
         case .remove(let path): return try files.remove(path).unlessUnchanged

@@ -45,6 +45,16 @@ struct FileChanges {
         return outcome
     }
 
+    mutating func rewrite(_ path: String, with contents: String) throws -> Outcome {
+        guard try Self.read(path)?.text != contents else { return .unchanged }
+        return try change {
+            var status = stat()
+            try Self.check(stat(path, &status) == 0, "read", path)
+            try StateFile.write(Array(contents.utf8), toUserPath: path, mode: status.st_mode & 0o777)
+            try Self.check(chown(path, status.st_uid, status.st_gid) == 0, "keep the owner of", path)
+        }
+    }
+
     mutating func setMarkedLine(_ line: String?, in path: String) throws -> Outcome {
         let old = try Self.read(path)?.bytes ?? []
         let new = Self.replacingMarkedLine(in: old, with: line)

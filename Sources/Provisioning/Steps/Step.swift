@@ -12,6 +12,10 @@ package enum Step: Sendable {
     case directory(String, mode: UInt32)
     /// Writes a file atomically. Missing parents get mode 0755.
     case file(String, contents: String, mode: UInt32, ifDifferent: Conflict)
+    /// Replaces the contents of a file that the operator may have edited, and keeps its mode, its owner and links to it.
+    case rewrite(String, contents: String)
+    /// Copies a file to the name that `save` would give it.
+    case backUp(String)
     /// Sets or removes gotunnel's one marked line in a file that belongs to the system, such as `/etc/hosts`.
     case markedLine(String?, in: String)
     /// Removes a file, or a directory with its contents.
@@ -35,11 +39,11 @@ package enum Step: Sendable {
     package var summary: String {
         switch self {
         case .directory(let path, _): "create \(path)"
-        case .file(let path, _, _, _): "write \(path)"
+        case .file(let path, _, _, _), .rewrite(let path, _): "write \(path)"
         case .markedLine(let line?, let path): "add \"\(line)\" to \(path)"
         case .markedLine(nil, let path): "remove gotunnel's line from \(path)"
         case .remove(let path): "remove \(path)"
-        case .save(let path): "save \(path)"
+        case .save(let path), .backUp(let path): "save \(path)"
         case .enable(let units): "enable \(units.joined(separator: " and "))"
         case .start(let unit): "start \(unit)"
         case .disable(let units): "stop and disable \(units.joined(separator: " and "))"

@@ -134,7 +134,7 @@ enum SettingsKeys {
         "server_addr", "server_addrs", "links", "forwards", "local_ports", "remote_port", "addresses", "routes",
         "mirror_addresses", "server_name",
         "mirror_allow", "heartbeat_interval", "heartbeat_timeout", "server_pins", "health_check_interval",
-        "proxy", "proxy_password", "proxy_password_file",
+        "proxy", "proxy_password", "proxy_password_file", "websocket_ca_file",
     ]
     private static let both: Set<String> = [
         "name", "token", "token_file", "allow_weak_token", "state_dir", "log_level", "log_format", "log_lang", "tls", "exposures",

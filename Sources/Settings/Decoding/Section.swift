@@ -41,7 +41,9 @@ package final class Section {
         }
         for entry in entries {
             guard let first = entry.firstLine else { continue }
-            report.problem(entry.line, keyPath(entry.key), "this key is already on line \(first)", "remove one of the two")
+            report.problem(
+                entry.line, keyPath(entry.key), "this key is already on \(report.describe(line: first, from: entry.line))",
+                "remove one of the two")
         }
     }
 
@@ -257,8 +259,8 @@ extension Report {
         // Lists are short (at most 1000, by the section reader), so comparing all pairs is cheap.
         for (index, later) in found.enumerated() {
             guard let earlier = found[..<index].first(where: { same($0.value, later.value) }) else { continue }
-            problem(
-                later.line, later.path, "\(what) \(later.value) is already used by \(earlier.path) on line \(earlier.line)", hint)
+            let place = describe(line: earlier.line, from: later.line)
+            problem(later.line, later.path, "\(what) \(later.value) is already used by \(earlier.path) on \(place)", hint)
         }
     }
 }

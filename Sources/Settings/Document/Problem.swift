@@ -75,6 +75,9 @@ package final class Report {
     package let file: String
     package private(set) var problems: [Problem] = []
     private(set) var notices: [Notice] = []
+    private var dropIns: [String] = []
+    /// More than a file has lines. The lines of the nth drop-in are numbered from n times this.
+    private static let linesPerFile = 1 << 24
 
     /// How many were found, kept or not: a file of 1 MiB can hold 100 000.
     private(set) var count = 0
@@ -86,14 +89,33 @@ package final class Report {
     /// Whether further problems are only counted. The bound is above `limit`, because problems are not found in line order.
     var isFull: Bool { problems.count >= 1_000 }
 
+    /// Returns what must be added to the line numbers of this drop-in.
+    func add(dropIn name: String) -> Int {
+        dropIns.append(name)
+        return dropIns.count * Self.linesPerFile
+    }
+
+    private func place(of line: Int) -> (file: String, line: Int) {
+        let (index, rest) = line.quotientAndRemainder(dividingBy: Self.linesPerFile)
+        return (index == 0 ? file : dropIns[index - 1], rest)
+    }
+
+    /// "line 7", with the file's name if `other` is in another file.
+    func describe(line: Int, from other: Int) -> String {
+        let (here, there) = (place(of: other), place(of: line))
+        return "line \(there.line)" + (here.file == there.file ? "" : " of \(PrintableText.clean(there.file))")
+    }
+
     package func problem(_ line: Int, _ key: String?, _ message: String, _ hint: String) {
         count += 1
         guard !isFull else { return }
+        let (file, line) = place(of: line)
         problems.append(Problem(file: file, line: line, key: key, message: message, hint: hint))
     }
 
     package func notice(_ line: Int, _ key: String, _ text: String) {
         guard notices.count < 50 else { return }
+        let (file, line) = place(of: line)
         notices.append(Notice(file: file, line: line, key: key, text: text))
     }
 

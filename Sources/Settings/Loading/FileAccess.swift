@@ -69,6 +69,12 @@ package protocol FileAccess: Sendable {
     func read(_ path: String, limit: Int) throws(FileError) -> FileContents
     /// Whether something is there, readable or not.
     func exists(_ path: String) -> Bool
+    /// The names in a directory; none if it does not exist.
+    func names(in directory: String) throws(FileError) -> [String]
+}
+
+extension FileAccess {
+    package func names(in directory: String) throws(FileError) -> [String] { [] }
 }
 
 /// The files of this machine.
@@ -79,6 +85,21 @@ package struct SystemFiles: FileAccess {
     package func exists(_ path: String) -> Bool {
         var status = stat()
         return stat(path, &status) == 0 || errno != ENOENT && errno != ENOTDIR
+    }
+
+    package func names(in directory: String) throws(FileError) -> [String] {
+        guard let stream = opendir(directory) else {
+            if errno == ENOENT || errno == ENOTDIR { return [] }
+            throw Self.fileError(errno)
+        }
+        defer { closedir(stream) }
+        var names: [String] = []
+        while let entry = readdir(stream) {
+            // The entry is only as long as its name, so the name must not be copied as a whole field.
+            guard let name = entry.pointer(to: \.d_name) else { continue }
+            names.append(String(cString: UnsafeRawPointer(name).assumingMemoryBound(to: CChar.self)))
+        }
+        return names
     }
 
     /// The contents of a regular file; never waits, whatever the path names.

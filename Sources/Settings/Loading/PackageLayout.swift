@@ -1,5 +1,10 @@
 /// Where the systemd units keep a service's files, so that a tool run from a shell can see them as the service does.
 package enum PackageLayout {
+    /// What `gotunnelctl init` or `join` has written beside a configuration: `server.setup` for `server.yaml`.
+    package static func setupRecord(beside configuration: String) -> String {
+        "\(configuration.dropLast(configuration.hasSuffix(".yaml") ? 5 : 0)).setup"
+    }
+
     package static let directory = "/etc/gotunnel"
     private static let secrets = "\(directory)/secrets"
 

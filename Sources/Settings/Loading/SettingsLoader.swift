@@ -30,7 +30,7 @@ package enum SettingsLoader {
     package static func loadServer(
         path: String, in configEnvironment: ConfigEnvironment
     ) throws(SettingsError) -> LoadedSettings<ServerSettings> {
-        let file = try read(path, in: configEnvironment)
+        let file = try readWithDropIns(path, in: configEnvironment)
         let decoded = try FileDecoder(file, configEnvironment, wanted: .server, readsFiles: true).decode()
         guard let server = decoded.server else { throw missing(.server, file) }
         return LoadedSettings(settings: server, notices: decoded.notices, path: path)
@@ -41,7 +41,7 @@ package enum SettingsLoader {
     package static func loadClient(
         path: String, in configEnvironment: ConfigEnvironment
     ) throws(SettingsError) -> LoadedSettings<ClientSettings> {
-        let file = try read(path, in: configEnvironment)
+        let file = try readWithDropIns(path, in: configEnvironment)
         let decoded = try FileDecoder(file, configEnvironment, wanted: .client, readsFiles: true).decode()
         guard let client = decoded.client else { throw missing(.client, file) }
         return LoadedSettings(settings: client, notices: decoded.notices, path: path)
@@ -52,17 +52,18 @@ package enum SettingsLoader {
     package static func check(
         path: String, in configEnvironment: ConfigEnvironment, readsFiles: Bool = true
     ) throws(SettingsError) -> CheckedSettings {
-        let file = try read(path, in: configEnvironment)
+        let file = try readWithDropIns(path, in: configEnvironment)
         return try FileDecoder(file, configEnvironment, wanted: nil, readsFiles: readsFiles, isCheck: true).decode()
     }
 
     /// As `check`, of a text that was read already; `name` stands for the file in messages.
     package static func check(
-        text: String, name: String, in configEnvironment: ConfigEnvironment, readsFiles: Bool = false
+        text: String, name: String, dropIns: [String: String] = [:], in configEnvironment: ConfigEnvironment,
+        readsFiles: Bool = false
     ) throws(SettingsError) -> CheckedSettings {
-        try FileDecoder(
-            ConfigFile(name: name, text: text, isOpenToOthers: false), configEnvironment, wanted: nil, readsFiles: readsFiles
-        ).decode()
+        var file = ConfigFile(name: name, text: text, isOpenToOthers: false)
+        file.dropIns = dropIns.sorted { $0.key < $1.key }.map { ConfigFile(name: $0.key, text: $0.value, isOpenToOthers: false) }
+        return try FileDecoder(file, configEnvironment, wanted: nil, readsFiles: readsFiles).decode()
     }
 
     /// For a text with both sections: the one that is valid on its own; nil if neither or both are.
@@ -78,6 +79,16 @@ package enum SettingsLoader {
     /// The text of a configuration file.
     package static func text(of path: String, in configEnvironment: ConfigEnvironment) throws(SettingsError) -> String {
         try read(path, in: configEnvironment).text
+    }
+
+    private static func readWithDropIns(
+        _ path: String, in configEnvironment: ConfigEnvironment
+    ) throws(SettingsError) -> ConfigFile {
+        var file = try read(path, in: configEnvironment)
+        for dropIn in try DropIns.paths(of: path, in: configEnvironment.files) {
+            file.dropIns.append(try read(dropIn, in: configEnvironment))
+        }
+        return file
     }
 
     private static func read(_ path: String, in configEnvironment: ConfigEnvironment) throws(SettingsError) -> ConfigFile {
@@ -109,6 +120,15 @@ struct ConfigFile {
     let text: String
     /// Whether the group or others may read it.
     let isOpenToOthers: Bool
+    var dropIns: [ConfigFile] = []
+
+    /// Whether it has more than comments and blank lines.
+    var hasSettings: Bool {
+        text.split(whereSeparator: \.isNewline).contains { line in
+            let rest = line.drop { $0.isWhitespace || $0 == "\u{feff}" }
+            return !rest.isEmpty && !rest.hasPrefix("#") && rest != "---"
+        }
+    }
 
     /// The line of the first byte that is not UTF-8.
     static func lineOfFirstBadByte(_ bytes: [UInt8]) -> Int {
@@ -139,7 +159,7 @@ private struct FileDecoder {
         let report = Report(file: file.name)
         Lookalike.check(file.text, report: report)
         guard report.count == 0, let root = ConfigDocument.parse(file.text, report: report),
-            let top = Section(root, path: "", line: 1, report: report)
+            let top = Section(try addDropIns(to: root, report), path: "", line: 1, report: report)
         else {
             try report.throwProblems()
             throw SettingsError([
@@ -159,6 +179,20 @@ private struct FileDecoder {
         let notices = report.notices.enumerated().sorted { ($0.element.line, $0.offset) < ($1.element.line, $1.offset) }.map(
             \.element)
         return CheckedSettings(server: server, client: client, notices: notices.filter(isWanted))
+    }
+
+    private func addDropIns(to root: ConfigNode, _ report: Report) throws(SettingsError) -> ConfigNode {
+        var merged = root
+        for dropIn in file.dropIns where dropIn.hasSettings {
+            let own = Report(file: dropIn.name)
+            Lookalike.check(dropIn.text, report: own)
+            let node = own.count == 0 ? ConfigDocument.parse(dropIn.text, report: own) : nil
+            // Reports a document that is not a mapping, and repeated sections.
+            _ = node.flatMap { Section($0, path: "", line: 1, report: own) }
+            try own.throwProblems()
+            if let node { merged = merged.overlaid(by: node.shifted(by: report.add(dropIn: dropIn.name))) }
+        }
+        return merged
     }
 
     /// The section of a role. The other program's section is skipped if it could be the original gotunnel's, whose template
@@ -196,7 +230,8 @@ private struct FileDecoder {
 
     /// Warns if a file with an inline secret is readable by others. Not an error, because the original gotunnel allowed it.
     private func noteOpenFile(_ server: ServerSettings?, _ client: ClientSettings?, _ report: Report, _ top: Section) {
-        guard file.isOpenToOthers else { return }
+        // Which file holds the secret is not known here, so a private one is given the benefit of the doubt.
+        guard file.isOpenToOthers, file.dropIns.allSatisfy(\.isOpenToOthers) else { return }
         func isInline(_ source: SecretSource?) -> Bool { if case .inline = source { true } else { false } }
         let path = PrintableText.clean(file.name)
         let text = "the file contains a secret and is readable by other users; run chmod 600 \(path), or use token_file"

@@ -12,6 +12,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var serverName: String?
     /// How links leave this machine.
     package var proxy = ProxySettings.environment
+    /// CAs that a WebSocket front's certificate may come from, besides the system's.
+    package var websocketCAFile: String?
     /// How many servers to hold a session with, 1 to 8. Default 2, and 3 on a Kubernetes node.
     package var links = 2
     /// Listeners here that open streams to services.

@@ -104,6 +104,7 @@ package struct SettingsChange: Sendable, Equatable {
         change.add(old.token, new.token, "client.token", token)
         change.add(old.allowWeakToken, new.allowWeakToken, "client.allow_weak_token", token)
         change.add(old.servers, new.servers, "client.server_addrs", .live)
+        change.add(old.websocketCAFile, new.websocketCAFile, "client.websocket_ca_file", .live)
         change.add(old.proxy, new.proxy, "client.proxy", .live)
         change.add(old.links, new.links, "client.links", .live)
         change.add(old.forwards, new.forwards, "client.forwards", .live)

@@ -21,6 +21,7 @@ enum ClientCredentials {
         private let credential: DialerCredential
         private let pins: CertificatePins
         private let proxy: ProxyPolicy
+        private let frontCAs: FrontAuthorities
 
         init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
@@ -29,7 +30,13 @@ enum ClientCredentials {
             self.proxy = try StartupError.naming("client.proxy_password_file") {
                 try settings.proxy.policy(in: configEnvironment)
             }
+            self.frontCAs = try StartupError.naming("client.websocket_ca_file") {
+                try settings.websocketCAFile.map(FrontAuthorities.init(file:)) ?? FrontAuthorities()
+            }
         }
+
+        /// From the next dial on.
+        func trustFronts() { self.frontCAs.install() }
 
         /// The configuration keys whose files have other contents than those that `old` was loaded from.
         func changedKeys(since old: Proof) -> [String] {
@@ -40,6 +47,7 @@ enum ClientCredentials {
             if self.certificate != old.certificate { keys.append("client.tls.certificate") }
             if self.trust?.version.authorities != old.trust?.version.authorities { keys.append("client.tls.ca") }
             if self.proxy != old.proxy { keys.append("client.proxy") }
+            if self.frontCAs != old.frontCAs { keys.append("client.websocket_ca_file") }
             return keys
         }
 

@@ -72,7 +72,9 @@ extension ServerLinks {
     private func learn(_ peers: Peers, from peer: ServerIdentity) {
         let hasChanged = self.directory.learn(
             ServerAnnouncement(peers), from: peer.name, instance: "\(peer.instance)", at: Timestamp.now().wholeSeconds)
-        guard hasChanged else { return }
+        let linked = Set(self.connections.filter(\.isUp).compactMap { $0.peer?.name })
+        let hasForgotten = peers.isComplete && self.directory.forgetServers(unknownTo: peer.name, linked: linked)
+        guard hasChanged || hasForgotten else { return }
         self.saveSoon()
         self.entriesChanged()
     }

@@ -95,7 +95,7 @@ final class ServerLinks {
 
     /// Starts dialling. `learned` comes from earlier runs.
     func start(learned: [LearnedServers]) {
-        self.directory.restore(learned, at: Timestamp.now().wholeSeconds)
+        self.directory.restore(learned)
         self.entriesChanged()
         self.planUpkeep()
     }
@@ -107,13 +107,12 @@ final class ServerLinks {
         }
     }
 
-    /// Renews the announcements of connected servers and expires old ones.
+    /// Renews the announcements of connected servers.
     private func renewDirectory() {
         let now = Timestamp.now().wholeSeconds
         for connection in self.connections where connection.isUp {
             if let server = connection.peer?.name { self.directory.heard(from: server, at: now) }
         }
-        if self.directory.expire(at: now) { self.entriesChanged() }
         if !self.directory.learned.isEmpty { self.save() }
     }
 

@@ -31,8 +31,13 @@ final class ForwardListeners {
     private let opener: StreamOpener
     private var table: [Key: Entry] = [:]
     private var isClosed = false
+    /// Counts the calls of `apply`, so that only the latest is repeated.
+    private var applied = 0
+    private var retry: Scheduled<Void>?
     /// Listening sockets of the previous process.
     private let inherited: InheritedSockets?
+
+    private static let retryInterval = TimeAmount.seconds(2)
 
     /// - Parameter opener: finds the session for a new stream.
     init(
@@ -53,7 +58,7 @@ final class ForwardListeners {
 
     // MARK: Listening
 
-    /// Makes the listeners match `forwards`. Completes with one line per failure.
+    /// Makes the listeners match `forwards`. Completes with one line per failure; those are tried again until they listen.
     func apply(_ forwards: [ForwardSettings]) -> EventLoopFuture<[String]> {
         let wanted = Dictionary(
             forwards.flatMap { forward in
@@ -64,14 +69,23 @@ final class ForwardListeners {
             self.table[entry.listen] = nil
         }
         let loop = self.environment.eventLoop
+        self.retry?.cancel()
+        self.applied += 1
         let missing = wanted.keys.sorted { $0.description < $1.description }.filter { self.table[$0]?.listener == nil }
         let attempts = missing.map { self.bind($0, service: wanted[$0] ?? "") }
-        return EventLoopFuture.whenAllSucceed(attempts, on: loop).map { $0.compactMap { $0 } }
+        return EventLoopFuture.whenAllSucceed(attempts, on: loop).assumeIsolated().map { [applied] results in
+            let problems = results.compactMap { $0 }
+            if !problems.isEmpty, applied == self.applied, !self.isClosed {
+                self.retry = loop.assumeIsolated().scheduleTask(in: Self.retryInterval) { _ = self.apply(forwards) }
+            }
+            return problems
+        }.nonisolated()
     }
 
     /// Stops listening permanently.
     func close() {
         self.isClosed = true
+        self.retry?.cancel()
         for entry in self.entries {
             entry.listener?.close()
         }
@@ -89,7 +103,7 @@ final class ForwardListeners {
 
     private func bind(_ key: Key, service: String) -> EventLoopFuture<String?> {
         let loop = self.environment.eventLoop
-        self.table[key] = Entry(listen: key, service: service)
+        self.table[key] = self.table[key] ?? Entry(listen: key, service: service)
         let done = loop.makePromise(of: String?.self)
         let lookup = NameResolver.ofTargets.resolve(host: key.address.host.description, port: key.address.port, on: loop)
         lookup.assumeIsolated().whenComplete {
@@ -117,6 +131,7 @@ final class ForwardListeners {
                     return done.succeed(nil)
                 }
                 self.table[key]?.listener = listener
+                self.table[key]?.problem = nil
                 self.logger.info("forward is listening", metadata: ["listen": "\(key)", "service": "\(service)"])
                 done.succeed(nil)
             case .failure(let error):
@@ -127,7 +142,7 @@ final class ForwardListeners {
     }
 
     private func failed(_ key: Key, _ reason: String, _ hint: String) -> String {
-        self.table[key]?.problem = reason
+        self.table[key]?.problem = "cannot listen: \(reason)"
         return "client.forwards: cannot listen on \(key): \(reason); \(hint)"
     }
 

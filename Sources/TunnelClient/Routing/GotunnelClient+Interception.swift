@@ -5,6 +5,8 @@ import NIOCore
 import Settings
 
 extension GotunnelClient {
+    private static let key = "client.kubernetes"
+
     /// Checks the prerequisites and binds the listeners. The rules are installed once a server announces the addresses.
     func startInterception() async throws -> RuleEnforcer? {
         let settings = self.settings.withLock { $0 }
@@ -22,17 +24,27 @@ extension GotunnelClient {
             try await self.onLoop { $0.podListeners?.listen(port: intercept.podPort, hasIPv6: enforcer.hasIPv6) }?.get()
             // Only after binding: if another client holds the listener, the rules are that client's.
             marker.replace(with: intercept, logger: self.log)
+            self.problems.withLock { $0[Self.key] = nil }
             return enforcer
         } catch {
-            // After a handoff, this is not worth dropping the inherited connections.
-            guard self.handoff != nil else { throw StartupError("client.kubernetes: \(error)", .configuration) }
+            // Not worth dropping inherited connections, or an exposure that may be the only way to repair the machine.
+            guard self.handoff != nil || !settings.exposures.isEmpty || !settings.forwards.isEmpty || self.isRunning else {
+                throw StartupError("client.kubernetes: \(error)", .configuration)
+            }
+            try? await self.onLoop { $0.closeInterception() }
+            guard self.problems.withLock({ $0.updateValue("\(error)", forKey: Self.key) }) != "\(error)" else { return nil }
             self.log.error("cannot intercept the apiserver's addresses", metadata: ["reason": "\(error)"])
             return nil
         }
     }
 
-    /// Runs until cancelled, then removes the rules.
-    func intercept(by enforcer: RuleEnforcer?) async {
+    /// Runs until cancelled, then removes the rules. If the start has failed, it is repeated first.
+    func intercept(by started: RuleEnforcer?) async {
+        var enforcer = started
+        while enforcer == nil, self.problems.withLock({ $0[Self.key] != nil }) {
+            guard (try? await Task.sleep(for: .seconds(5))) != nil, !self.isDraining else { return }
+            enforcer = try? await self.startInterception()
+        }
         guard let enforcer else { return }
         let apiserver = try? await self.onLoop { $0.interception }
         await withDiscardingTaskGroup { tasks in

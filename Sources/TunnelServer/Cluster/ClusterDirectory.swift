@@ -38,6 +38,7 @@ final class ClusterDirectory: Sendable {
         /// Outlives a dead member's record. Otherwise clients would be told to dial its address in the controllers' network.
         var advertised: [ServerName: [PeerAddress]] = [:]
         var members: [ServerName: MemberView] = [:]
+        var knownPeers = KnownPeers()
         var ports = PortTable()
         var leadership: Leadership?
         var requests: [UInt64: @Sendable (RequestOutcome) -> Void] = [:]
@@ -69,6 +70,9 @@ final class ClusterDirectory: Sendable {
         }
     }
 
+    /// This server's own session with a client.
+    func ownRecord(of client: String) -> ClientRecord? { self.state.withLock { $0.own[client] } }
+
     /// Like `owners(of:)`, but unsorted and including those marked stale: a client with a broken link still holds its name.
     func holders(of client: String) -> [Owner] {
         self.state.withLock { ($0.owners[client] ?? [:]).map { Owner(server: $0.key, record: $0.value) } }
@@ -95,6 +99,11 @@ final class ClusterDirectory: Sendable {
 
     /// The client addresses that each member last advertised.
     var advertised: [ServerName: [PeerAddress]] { self.state.withLock { $0.advertised } }
+
+    var knownPeers: KnownPeers {
+        get { self.state.withLock { $0.knownPeers } }
+        set { self.state.withLock { $0.knownPeers = newValue } }
+    }
 
     var deadServers: [ServerName] { self.state.withLock { $0.members.values.filter { $0.state == .dead }.map(\.name).sorted() } }
 
@@ -271,7 +280,9 @@ final class ClusterDirectory: Sendable {
         case .unbind(let port, let token): self.changePorts { $0.unassign(ListenPort(port), token: token) }
         case .memberChanged(let member): self.set(member.name, member)
         case .memberForgotten(let name): self.set(name, nil)
-        case .leadershipChanged(let leadership): self.state.withLock { $0.leadership = leadership }
+        case .leadershipChanged(let leadership):
+            self.state.withLock { $0.leadership = leadership }
+            self.state.withLock { $0.listeners.servers }()
         case .answered(let id, let outcome): self.state.withLock { $0.requests.removeValue(forKey: id) }?(outcome)
         case .send, .challenge, .spread, .recordsChanged, .committed, .awaitsSettings, .secretRejected: break
         }

@@ -10,7 +10,7 @@ import TunnelWire
 
 /// A server's cluster configuration and stored state, loaded before anything runs. A server without peers is a cluster of one.
 struct ClusterPlan {
-    let configuration: ClusterConfiguration
+    private(set) var configuration: ClusterConfiguration
     let stored: StoredState?
     let file: ClusterFile
     let etcd: EtcdAccess?
@@ -18,10 +18,14 @@ struct ClusterPlan {
     let reservations: [String: ReservationRecord]
     /// The server was standalone until now, and has dropped its cluster of one to bootstrap or join one with its peers.
     let hasLeftStandalone: Bool
+    let knownPeers: KnownPeers
+    let permit: BootstrapPermit?
 
     /// Reads the state, and checks that it is writable before the server casts votes that it could not persist.
+    /// - Parameter isSetUp: the configuration is from `gotunnelctl init` or `join`.
     static func load(
-        _ settings: ServerSettings, installation: WireID, instance: WireID, software: String, etcd: EtcdAccess?,
+        _ settings: ServerSettings, isSetUp: Bool = false, installation: WireID, instance: WireID, software: String,
+        etcd: EtcdAccess?,
         using rng: inout some RandomNumberGenerator
     ) throws -> ClusterPlan {
         let file = ClusterFile(directory: settings.stateDirectory, name: settings.name, installation: installation)
@@ -48,14 +52,19 @@ struct ClusterPlan {
             marker.remove()
         }
         let cluster = AppliedSettings().updated(from: stored?.state.records ?? [:]).settings
-        return ClusterPlan(
+        var plan = ClusterPlan(
             configuration: ClusterConfiguration(
                 name: settings.name, id: id, instance: instance, addresses: settings.clusterAddresses,
                 peers: settings.cluster?.peers.map(\.peerAddress) ?? [], isAlone: settings.cluster == nil,
                 electionTimeout: settings.cluster?.electionTimeout ?? .milliseconds(100),
                 ports: AccessPolicy(settings, cluster: cluster).dynamicPorts, software: software, engine: settings.engine,
                 mutation: Mutation(Faults.isOn(.twoLeaders) ? .leadAlone : nil)),
-            stored: stored, file: file, etcd: etcd, reservations: reservations, hasLeftStandalone: hasLeftStandalone)
+            stored: stored, file: file, etcd: etcd, reservations: reservations, hasLeftStandalone: hasLeftStandalone,
+            knownPeers: KnownPeers.load(directory: settings.stateDirectory),
+            permit: BootstrapPermit(directory: settings.stateDirectory))
+        plan.configuration.mayBootstrapAlone =
+            !isSetUp || plan.permit != nil || settings.cluster == nil || settings.engine == .etcd
+        return plan
     }
 
     /// Turns dynamic ports into reservations, which need no consensus and tell the next leader which ports to assign.
@@ -83,7 +92,20 @@ struct ClusterPlan {
         guard (self.stored?.cluster == nil ? self.configuration.engine : self.stored?.state.era.engine) == .embedded else {
             return
         }
-        switch self.configuration.peers.count {
+        if !self.configuration.mayBootstrapAlone, self.stored?.cluster == nil, self.configuration.peers.count <= 1 {
+            return logger.warning(
+                "this controller has lost its state: it waits for the other controllers, and does not bootstrap a second cluster",
+                metadata: metadata.merging([
+                    "mend": "start the other controllers; if there are none, gotunnelctl cluster init, then enrolment import"
+                ]) { $1 })
+        }
+        self.announceSize(logger, metadata)
+    }
+
+    private func announceSize(_ logger: Logger, _ metadata: Logger.Metadata) {
+        // `peers` lists only the servers that existed when this one was set up.
+        let voters = self.stored?.voters.voters.count ?? 0
+        switch self.configuration.peers.isEmpty ? 0 : max(self.configuration.peers.count, voters) {
         case 0: break
         case 1:
             logger.notice(

@@ -15,7 +15,8 @@ final class ServerCluster: Sendable {
     let engine: ClusterService
     let hooks: LeaderHooks
     private let effects: ClusterEffects
-    private let reservations: ReservationWriter
+    private let reservations: StateWriter
+    private let peers: PeerMemory
     private let rules: Live<ServerRules>
     private let directory: ClusterDirectory
     private let logger: Logger
@@ -40,22 +41,28 @@ final class ServerCluster: Sendable {
             links.replace(proof.party)
             logger.notice("cluster", metadata: ["id": "\(cluster)"])
         }
-        let writer = ReservationWriter(file: ReservationFile(directory: settings.stateDirectory), logger: logger) {
-            directory.reservations
+        let writer = StateWriter("port reservations", logger: logger) {
+            try ReservationFile(directory: settings.stateDirectory).save(directory.reservations)
         }
-        engine.onUpdate { for update in access.apply($0) { effects.apply(update) } }
+        let peers = PeerMemory(engine: engine, shared: shared, stored: plan.knownPeers)
+        engine.onUpdate { [permit = plan.permit] update in
+            for update in access.apply(update) { effects.apply(update) }
+            if case .committed(let index) = update, index != .zero { permit?.useUp() }
+        }
         directory.setListeners(
             ClusterDirectory.Listeners(
                 client: { client in loops.home(of: client).post { $0.sessions.ownersChanged(client) } },
                 ports: { ports in loops.post { $0.sessions.portsChanged(ports) } },
                 servers: {
                     effects.updatePeerSessions()
+                    peers.serversChanged()
                     announcer.announceServers()
                 },
                 routes: { [routing = shared.routing] in routing.set($0, of: $1, at: $2) },
                 reservations: { writer.schedule() }))
         for (client, record) in plan.reservations { directory.merge(record, of: client) }
         self.etcd = Mutex(plan.etcd)
+        self.peers = peers
         (self.engine, self.hooks, self.effects, self.reservations) = (engine, hooks, effects, writer)
         (self.rules, self.directory, self.logger) = (shared.rules, directory, logger)
     }
@@ -93,7 +100,8 @@ final class ServerCluster: Sendable {
     /// Dials the configured peers. Called at the start and after each reload.
     func configure(_ settings: ServerSettings) {
         self.engine.configure(engine: settings.engine)
-        self.engine.configure(peers: settings.cluster?.peers.map(\.peerAddress) ?? [], others: settings.otherPeers)
+        self.peers.dial(settings)
+        self.engine.configure(peers: settings.cluster?.peers.map(\.peerAddress) ?? [])
         // Queued after the call above, which may bootstrap the cluster.
         self.engine.eventLoop.execute {
             self.warnIfOnlyVoter(settings)
@@ -135,6 +143,7 @@ final class ServerCluster: Sendable {
     private func finish() async {
         self.effects.cancelPendingHook()
         await self.reservations.close()
+        await self.peers.close()
         // Lets the last messages to the peers go out.
         try? await Task.sleep(for: .milliseconds(20))
     }

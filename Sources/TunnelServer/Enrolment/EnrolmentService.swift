@@ -46,6 +46,7 @@ final class EnrolmentService: EnrolmentHost {
         }
         let metadata: Logger.Metadata = ["client": "\(peer.hello.name)", "address": "\(peer.address)"]
         do {
+            if request.kind == .listSessions { return try self.sessions(of: peer) }
             guard request.kind == .join else {
                 try await self.leave(peer)
                 self.shared.logger.notice("worker has left", metadata: metadata)
@@ -150,13 +151,26 @@ final class EnrolmentService: EnrolmentHost {
         return controller
     }
 
-    private func leave(_ peer: AuthenticatedPeer) async throws {
+    private func enrolledKey(of peer: AuthenticatedPeer) throws -> AuthenticationKey {
         let name = peer.hello.name
         guard let key = peer.token?.key, self.shared.enrolment.worker(name)?.key == key else {
             throw EnrolmentError(
                 .refused, "\(name) did not join by invitation: remove its credential from the servers' configuration")
         }
-        try await self.writer.commit { $0.leave(name, credential: key) }
+        return key
+    }
+
+    private func leave(_ peer: AuthenticatedPeer) async throws {
+        let key = try self.enrolledKey(of: peer)
+        try await self.writer.commit { $0.leave(peer.hello.name, credential: key) }
+    }
+
+    private func sessions(of peer: AuthenticatedPeer) throws -> LinkResponse {
+        _ = try self.enrolledKey(of: peer)
+        let (directory, name) = (self.shared.directory, peer.hello.name)
+        let records = directory.holders(of: name).map(\.record) + [directory.ownRecord(of: name)].compactMap(\.self)
+        let sessions = records.map { WorkerSession(instance: "\($0.instance)", address: $0.address) }
+        return LinkResponse(body: ByteBuffer(bytes: try JSONEncoder().encode(sessions)))
     }
 
     /// Makes this server a voter if it has joined by invitation, once, and publishes its key. Runs until it is cancelled.

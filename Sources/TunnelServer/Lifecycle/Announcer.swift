@@ -45,9 +45,13 @@ final class Announcer: Sendable {
 
     func announceServers() {
         self.announcing.withLock { _ in
-            let servers = self.settings.current.announcedServers(
-                self.directory.otherServers.map(\.member), advertised: self.directory.advertised)
-            if self.servers.replace(with: servers) {
+            let (settings, leadership) = (self.settings.current, self.directory.leadership)
+            let servers = settings.announcedServers(
+                self.directory.otherServers.map(\.member), advertised: self.directory.advertised,
+                voters: leadership?.voters.voters.map(\.name) ?? [], known: self.directory.knownPeers)
+            // Only a voter with a leader knows that its voter set is current.
+            let isComplete = settings.cluster != nil && leadership?.leader != nil && leadership?.role != .learner
+            if self.servers.replace(with: servers, isComplete: isComplete) {
                 self.loops.post { for session in $0.sessions.all { session.announcePeers() } }
             }
             self.announceClusterInfo()

@@ -48,12 +48,15 @@ package final class GotunnelServer: Service {
         let routing = try KubernetesSync.table(for: settings, configEnvironment, logger: logger)
         var rng = SystemRandomNumberGenerator()
         let instance = inheritedState?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
-        let installation = try InstallationID.loadOrCreate(directory: settings.stateDirectory, using: &rng)
+        let installation = try InstallationID.loadOrCreate(
+            directory: settings.stateDirectory, recovering: ClusterFile.installation(in: settings.stateDirectory), using: &rng
+        ) { logger.warning("installation-id was damaged and is rebuilt", metadata: ["reason": "\($0)"]) }
         var party = LocalParty(
             role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
             software: "gotunnel/\(Version.current)")
         let plan = try ClusterPlan.load(
-            settings, installation: party.installation, instance: instance, software: party.software,
+            settings, isSetUp: configEnvironment.files.exists(PackageLayout.setupRecord(beside: loaded.path)),
+            installation: party.installation, instance: instance, software: party.software,
             etcd: try EtcdAccess.load(settings.cluster, in: configEnvironment), using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
         let proof = PeerProof(party: party, tls: credentials.peerTLS, credentials: credentials.peer)

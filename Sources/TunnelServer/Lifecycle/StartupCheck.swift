@@ -24,8 +24,11 @@ package enum StartupCheck {
         _ = try EtcdAccess.load(settings.cluster, in: configEnvironment)
         var rng = SystemRandomNumberGenerator()
         // Without an id a start makes a new one, and an existing cluster state then belongs to another installation.
-        let id = try InstallationID.load(directory: settings.stateDirectory)
-        let installation = id.flatMap { WireID(bytes: $0.bytes) } ?? WireID.random(using: &rng)
+        let id =
+            try InstallationID.isDamaged(directory: settings.stateDirectory)
+            ? ClusterFile.installation(in: settings.stateDirectory)
+            : InstallationID.load(directory: settings.stateDirectory)?.bytes
+        let installation = id.flatMap { WireID(bytes: $0) } ?? WireID.random(using: &rng)
         _ = try ClusterFile(directory: settings.stateDirectory, name: settings.name, installation: installation)
             .load(mayBeRenamed: settings.cluster == nil)
         _ = try PeerKey.load(directory: settings.stateDirectory)

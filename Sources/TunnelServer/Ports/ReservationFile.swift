@@ -45,9 +45,9 @@ struct ReservationFile: Sendable {
 
     init(directory: String) { self.path = "\(directory)/port-reservations.json" }
 
-    /// By client; empty if there is no file.
+    /// By client; empty if there is no file, or one that a power cut has left empty.
     func load() throws(IdentityProblem) -> [String: ReservationRecord] {
-        guard let file = try StateFile.read(self.path, as: .open, maximumSize: 1 << 30) else { return [:] }
+        guard let file = try StateFile.read(self.path, as: .open, maximumSize: 1 << 30), !file.bytes.isEmpty else { return [:] }
         guard let document = try? JSONDecoder().decode(Document.self, from: Data(file.bytes)), document.version == 1,
             document.reservations.allSatisfy(\.isValid)
         else {

@@ -30,10 +30,11 @@ final class ServerList: Sendable {
     var peers: Peers { self.announced.withLock { $0 } }
 
     /// Returns whether the list has changed.
-    func replace(with servers: [PeerServer]) -> Bool {
+    func replace(with servers: [PeerServer], isComplete: Bool) -> Bool {
         self.announced.withLock { announced in
-            guard announced.servers != servers else { return false }
-            announced = Peers(version: announced.version + 1, servers: servers)
+            let next = Peers(version: announced.version + 1, servers: servers, isComplete: isComplete)
+            guard announced.servers != next.servers || announced.isComplete != next.isComplete else { return false }
+            announced = next
             return true
         }
     }
@@ -49,18 +50,27 @@ final class ServerList: Sendable {
 
 extension ServerSettings {
     /// The server list for clients: this server with its advertised addresses (none means the address that the client dialled);
-    /// the other members, live ones first, with their advertised or else their cluster addresses; then the configured peers
-    /// that have not answered yet.
-    func announcedServers(_ others: [MemberView], advertised: [ServerName: [PeerAddress]] = [:]) -> [PeerServer] {
+    /// the other members, live ones first, with their advertised or else their cluster addresses; the voters that gossip does
+    /// not know; and while any is unaccounted for, the configured peers that have not answered yet.
+    func announcedServers(
+        _ others: [MemberView], advertised: [ServerName: [PeerAddress]] = [:], voters: [ServerName] = [],
+        known: KnownPeers = KnownPeers()
+    ) -> [PeerServer] {
         let own = PeerServer(name: self.name, addresses: self.advertise.map(\.peerAddress))
         let living = others.filter { $0.state != .dead } + others.filter { $0.state == .dead }
         let members = living.map { member in
             let advertised = advertised[member.name] ?? []
             return PeerServer(name: member.name, addresses: advertised.isEmpty ? member.addresses : advertised)
         }
-        let known = Set(others.flatMap(\.addresses)).union(self.advertise.map(\.peerAddress))
-        let unanswered = self.otherPeers.filter { !known.contains($0) }
-        return [own] + members + unanswered.map { PeerServer(name: "", addresses: [$0]) }
+        let absent = Set(voters).subtracting(others.map(\.name) + [self.name]).sorted()
+            .map { PeerServer(name: $0, addresses: known.clientAddresses(of: $0)) }
+        // `cluster.peers` may list servers that are long gone, but it is all that is known of a voter that was never seen.
+        guard voters.isEmpty || absent.contains(where: \.addresses.isEmpty) else {
+            return [own] + members + absent
+        }
+        let named = Set(others.flatMap(\.addresses) + known.peerAddresses + self.advertise.map(\.peerAddress))
+        let unanswered = self.otherPeers.filter { !named.contains($0) }.map { PeerServer(name: "", addresses: [$0]) }
+        return [own] + members + absent + unanswered
     }
 
     /// This server's entry in the registry.

@@ -11,7 +11,7 @@ struct Init: AsyncParsableCommand {
         abstract: "Set up the first controller.",
         discussion: """
             Writes the configuration and the cluster secret, starts gotunnel-server, waits until it works, and prints the \
-            command for further controllers. It is safe to repeat, and keeps files that you have edited.
+            command for further controllers. It is safe to repeat, and keeps your edits.
 
               gotunnelctl init --advertise 203.0.113.11
               gotunnelctl init --kubernetes --pod-network --advertise 203.0.113.11
@@ -41,8 +41,9 @@ struct Init: AsyncParsableCommand {
             throw SetupError(.usage, "--pod-network needs --kubernetes")
         }
         let podNetwork = try await pods.choice(for: existing)
+        let addresses = try self.addresses.addresses(for: existing)
         let plan = try SetupPlan.initialise(
-            existing, name: existing.name(requested: name), addresses: addresses.addresses(for: existing),
+            existing, name: existing.name(requested: name), addresses: addresses,
             kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd, podNetwork: podNetwork)
         let startCommand = try existing.startCommand()
         let podSteps = try PodNetworkSteps(.server, on: existing.machine).setUp(isOn: podNetwork != nil)
@@ -56,6 +57,7 @@ struct Init: AsyncParsableCommand {
             controllers = "To add up to two controllers within an hour, run this on each. Keep it secret.\n\n  \(command)"
         }
         if report.summary.running == true { report.summary.advice = try await status(of: existing)?.engineWarning }
+        if !self.addresses.isEmpty { report.warn(about: addresses) }
         try report.finish([state, controllers, "To add a worker:\n\n  \(existing.command("invite NAME"))"])
     }
 

@@ -5,7 +5,6 @@ import Identity
 import Provisioning
 import Settings
 import Support
-import TLSProviders
 import TunnelTransport
 
 /// `gotunnelctl join`.
@@ -31,6 +30,9 @@ struct Join: AsyncParsableCommand {
     @Option(help: ArgumentHelp("This machine's name, if it is not the host name.", valueName: "name"))
     var name: String?
 
+    @Option(help: ArgumentHelp("Keep trying for this long while no controller answers, such as 10m.", valueName: "duration"))
+    var wait: String?
+
     @OptionGroup var pods: PodNetworkOption
     @OptionGroup(title: "Worker options") var proxy: ProxyOption
     @OptionGroup(title: "Controller options") var addresses: AddressOptions
@@ -38,6 +40,9 @@ struct Join: AsyncParsableCommand {
 
     func run() async throws {
         if string == nil, pods.podNetwork != nil, try await switchPodNetwork() { return }
+        guard let timeout = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
+            throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
+        }
         let invitation = try readInvitation()
         let isController = invitation.terms.role == .controller
         guard isController || addresses.isEmpty else {
@@ -49,8 +54,9 @@ struct Join: AsyncParsableCommand {
         let existing = try await options.inspect(isController ? .server : .client)
         let request = try JoinRequest(
             existing, name: name, invited: invitation.terms.names,
-            origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText())
-        try await Joining(invitation: invitation, request: request, setup: setup(of: existing)).run(
+            origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText(),
+            addresses: invitation.addresses.map(\.text))
+        try await Joining(invitation: invitation, request: request, setup: setup(of: existing), deadline: .now + timeout).run(
             isDryRun: options.report.dryRun)
     }
 
@@ -74,7 +80,7 @@ struct Join: AsyncParsableCommand {
     }
 
     private func readInvitation() throws -> Invitation {
-        if let string, string != "-" { return try Invitation(parsing: PastedInvitation.extract(from: string)) }
+        if let string, string != "-" { return try Self.parse(Array(string.utf8)) }
         let isTerminal = isatty(STDIN_FILENO) == 1
         if isTerminal { Console.remark("Paste the invitation and press Enter:") }
         var bytes: [UInt8] = []
@@ -82,13 +88,17 @@ struct Join: AsyncParsableCommand {
             bytes.append(UInt8(byte))
             // A terminal sends no end of file. A wrapped invitation continues on the next line, and an empty line ends it.
             guard isTerminal, byte == UInt8(ascii: "\n") else { continue }
-            if bytes.suffix(2) == [10, 10] || (try? Self.parse(bytes)) != nil { break }
+            let hasBegun = bytes.count == 2 || bytes.contains(PastedInvitation.prefix.utf8)
+            if hasBegun && bytes.suffix(2) == [10, 10] || (try? Self.parse(bytes)) != nil { break }
         }
+        // The rest of a pasted mail must not reach the shell, or answer a question.
+        if isTerminal { tcflush(STDIN_FILENO, TCIFLUSH) }
         return try Self.parse(bytes)
     }
 
     private static func parse(_ bytes: [UInt8]) throws -> Invitation {
-        try Invitation(parsing: PastedInvitation.extract(from: TextEncoding.decode(bytes) ?? ""))
+        let text = TextEncoding.decode(bytes) ?? String(decoding: bytes, as: UTF8.self)
+        return try Invitation(parsing: PastedInvitation.extract(from: text) { (try? Invitation(parsing: $0)) != nil })
     }
 }
 
@@ -97,6 +107,8 @@ private struct Joining {
     let invitation: Invitation
     let request: JoinRequest
     let setup: JoinSetup
+    /// Until when a request that no server answers is repeated.
+    let deadline: ContinuousClock.Instant
 
     private var existing: Installation { setup.existing }
     private var report: SetupReport { setup.report }
@@ -138,14 +150,34 @@ private struct Joining {
 
     private func record(addresses: [String], kubernetes: Bool) -> SetupRecord {
         let valid = addresses.compactMap { HostPort.server($0)?.description }
-        return SetupRecord(name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes)
+        var record = SetupRecord(name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes)
+        record.hostName = existing.role == .client ? existing.machine.hostName : nil
+        return record
     }
 
     private func enrolmentClient() throws -> EnrolmentClient {
         let settings = existing.role == .client ? setup.proxy ?? existing.proxy : .direct
         let environment = ConfigSource.configEnvironment
         if settings == .environment { do { _ = try ProxyPolicy(environment) } catch { Console.remark("\(error)") } }
-        return EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: environment))
+        return try existing.enrolmentClient(proxy: settings)
+    }
+
+    private func send(by client: EnrolmentClient) async throws -> JoinAnswer {
+        let (token, further) = (try Token(request.token), existing.record == nil ? [] : existing.knownAddresses)
+        var (pause, mayHaveArrived) = (Duration.milliseconds(500), false)
+        while true {
+            do {
+                return try await client.join(invitation, name: request.name, credential: token, further: further)
+            } catch {
+                mayHaveArrived = mayHaveArrived || error.kind == .unanswered
+                guard error.kind == .unreachable || error.kind == .unanswered, .now < deadline else {
+                    // The stored token must then stay, for the next attempt or for leave.
+                    throw error.kind == .unreachable && mayHaveArrived ? EnrolmentError(.unanswered, error.description) : error
+                }
+            }
+            try await Task.sleep(until: min(.now + pause, deadline))
+            pause = min(pause * 2, .seconds(5))
+        }
     }
 
     private func ask(_ client: EnrolmentClient) async throws -> JoinAnswer {
@@ -154,7 +186,7 @@ private struct Joining {
         report.begin(summary)
         defer { report.eraseAnnouncement() }
         do {
-            let answer = try await client.join(invitation, name: request.name, credential: Token(request.token))
+            let answer = try await send(by: client)
             guard (answer.controller == nil) == (existing.role == .client) else {
                 throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
             }

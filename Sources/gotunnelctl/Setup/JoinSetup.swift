@@ -36,11 +36,19 @@ struct JoinSetup {
     ) async throws {
         let plan =
             try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret, etcd: etcd) }
-            ?? SetupPlan.worker(existing, record: record, token: secret, proxy: proxy ?? inheritedProxy)
+            ?? SetupPlan.worker(
+                existing, record: record, token: secret, proxy: proxy ?? inheritedProxy,
+                websocketCA: record.websocketCAFromEnvironment,
+                explicit: proxy == nil ? [] : ["client.proxy", "client.proxy_password", "client.proxy_password_file"])
         var paragraphs = [try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)]
         if case .url(let url, _) = inheritedProxy, existing.configuration == nil {
             paragraphs.append("The proxy \(url) from the environment is now client.proxy in \(existing.configurationPath).")
         }
+        if let former = plan.formerName {
+            paragraphs.append(
+                "\(former) stays enrolled. If no other machine uses that name, run gotunnelctl revoke \(former) on a controller.")
+        }
+        if let addresses, existing.record == nil { report.warn(about: addresses) }
         if addresses == nil, record.kubernetes, !existing.machine.isKubernetesNode {
             paragraphs.append("To make it a node, run kubeadm join as usual.")
         }

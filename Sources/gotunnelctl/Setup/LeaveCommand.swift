@@ -7,9 +7,6 @@ import Identity
 import KubernetesSetup
 import Provisioning
 import Settings
-import TLSProviders
-import TunnelTransport
-import TunnelWire
 
 /// `gotunnelctl leave`.
 struct Leave: AsyncParsableCommand {
@@ -17,7 +14,8 @@ struct Leave: AsyncParsableCommand {
         abstract: "Undo init or join on this machine.",
         discussion: """
             A worker has its token revoked, and a controller gives up its vote. The daemon is stopped, and its secret, state \
-            and configuration are removed; a configuration that you have edited is saved. Asks first if data could be lost.
+            and configuration are removed; a configuration that you have edited is saved. Asks first if data could be lost, \
+            or if another machine may be using the token.
             """)
 
     enum Side: EnumerableFlag {
@@ -29,6 +27,9 @@ struct Leave: AsyncParsableCommand {
 
     @Flag(help: "Let a controller leave even though it cannot give up its vote.")
     var force = false
+
+    @Flag(help: "Leave a worker's token valid, because this disk is a clone of a machine that still uses it.")
+    var keepToken = false
 
     @OptionGroup var options: SetupOptions
 
@@ -43,7 +44,12 @@ struct Leave: AsyncParsableCommand {
             plan = try LeavePlan(controller: existing, status: await status(of: existing), force: force)
             extra = try await ControllerSteps.leave(existing.machine, isLast: plan.isLastController)
         } else {
-            plan = LeavePlan(worker: existing) { try await Self.revoke(existing) }
+            plan =
+                keepToken
+                ? LeavePlan(worker: existing, revoke: nil)
+                : LeavePlan(worker: existing, elsewhere: await Self.otherUsers(of: existing)) {
+                    try await Self.revoke($0, $1, existing)
+                }
             extra = try WorkerSteps.leave(existing.machine)
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).leave()
@@ -71,14 +77,26 @@ struct Leave: AsyncParsableCommand {
         return status
     }
 
+    /// Where processes other than this machine's daemon are linked from under its name; none if no server can tell.
+    private static func otherUsers(of existing: Installation) async -> [String] {
+        guard let name = existing.record?.name, let token = try? Token(existing.secret ?? ""),
+            let sessions = try? await existing.enrolmentClient().sessions(
+                name: name, credential: token, addresses: existing.knownAddresses)
+        else { return [] }
+        guard case .client(let status)? = try? await AdminClient(socket: existing.machine.adminSocket(of: .client)).status()
+        else {
+            return sessions.map(\.address)
+        }
+        // A daemon of an earlier version does not tell its instance.
+        return sessions.filter { $0.instance != status.instance ?? sessions[0].instance }.map(\.address)
+    }
+
     /// A worker may leave because its servers are gone, so their absence does not stop it.
-    private static func revoke(_ existing: Installation) async throws -> Outcome {
-        guard let name = existing.record?.name, let token = try? Token(existing.secret ?? "") else { return .unchanged }
-        let addresses = existing.serverAddresses.map(\.peerAddress)
-        let proxy = (try? existing.proxy.policy(in: ConfigSource.configEnvironment)) ?? .direct
-        let client = EnrolmentClient(tls: try .dialer(), proxy: proxy)
+    private static func revoke(_ name: String, _ token: String, _ existing: Installation) async throws -> Outcome {
+        guard let token = try? Token(token) else { return .unchanged }
+        let client = try (try? existing.enrolmentClient()) ?? existing.enrolmentClient(proxy: .direct)
         do {
-            try await client.leave(name: name, credential: token, addresses: addresses)
+            try await client.leave(name: name, credential: token, addresses: existing.knownAddresses)
             return .done
         } catch {
             return error.kind == .refused

@@ -18,9 +18,6 @@ struct ProxyOption: ParsableArguments {
         guard existing.role == .client else {
             throw SetupError(.usage, "the invitation is for a controller, which reaches its peers directly; remove --proxy")
         }
-        let settings: ProxySettings
-        do { settings = try ProxySettings(text) } catch { throw SetupError(.usage, "--proxy: \(error)") }
-        try existing.checkEdits(allow: settings)
-        return settings
+        do { return try ProxySettings(text) } catch { throw SetupError(.usage, "--proxy: \(error)") }
     }
 }

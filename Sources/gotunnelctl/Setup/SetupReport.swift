@@ -1,6 +1,8 @@
 import AdminModel
 import Glibc
+import NIOCore
 import Provisioning
+import Settings
 
 /// Shows the steps of a setup command as they happen, or collects them for `--json`, and asks the operator.
 final class SetupReport: SetupConsole {
@@ -24,6 +26,7 @@ final class SetupReport: SetupConsole {
         /// The `join` command with the invitation.
         var command: String?
         var advice: String?
+        var warnings: [String]?
     }
 
     var summary: Summary
@@ -42,6 +45,13 @@ final class SetupReport: SetupConsole {
         try await executor.run(steps)
     }
 
+    /// Notes the addresses that may be mistyped.
+    func warn(about addresses: ControllerAddresses) {
+        let local = ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } }
+        let doubts = addresses.doubts(local: Set(local)) { (try? SocketAddress.makeAddressResolvingHost($0, port: 1)) != nil }
+        summary.warnings = doubts.isEmpty ? nil : doubts
+    }
+
     /// Prints the JSON, or the closing paragraphs.
     func finish(_ paragraphs: [String]) throws {
         guard !options.report.json else { return try Console.write(json: summary) }
@@ -49,6 +59,7 @@ final class SetupReport: SetupConsole {
             options.report.dryRun
             ? "Dry run: nothing was changed." : (paragraphs + [summary.advice].compactMap(\.self)).joined(separator: "\n\n")
         Console.write((summary.steps.isEmpty ? "" : "\n") + text + "\n")
+        for warning in summary.warnings ?? [] { Console.write("\nWARNING: \(warning)\n") }
     }
 
     func begin(_ step: String) {

@@ -30,7 +30,7 @@ struct SetupMachine: Sendable {
     /// Runs `init`, `join` or `leave`.
     func run(_ arguments: [String], input: String? = nil) async throws -> CommandResult {
         try await TemporaryFolder.with { folder in
-            let name = arguments.first == "leave" ? [] : ["--name", self.name]
+            let name = ["leave", "readdress"].contains(arguments.first) ? [] : ["--name", self.name]
             return try await Command.result(
                 of: [Programs.ctl] + arguments + name + ["--root", self.root],
                 inputFile: input.map { try folder.write("input", $0) }, within: .seconds(90))

@@ -19,14 +19,13 @@ final class LearnedServersFile: Sendable {
     /// The file `servers.json` of a state directory.
     init(directory: String) { self.path = "\(directory)/servers.json" }
 
-    /// The entries that have not expired at `now` (Unix time).
     /// - Returns: no entries and no problem if the file does not exist; a problem is one line.
-    func load(at now: Int64) -> (learned: [LearnedServers], problem: String?) {
+    func load() -> (learned: [LearnedServers], problem: String?) {
         do throws(IdentityProblem) {
             // No permission check: it holds no secrets, and tampering can only cause useless dials.
             guard let file = try StateFile.read(self.path, as: .open) else { return ([], nil) }
             switch LearnedServersDocument.decode(file.bytes) {
-            case .success(let learned): return (learned.filter { $0.isValid(at: now) }, nil)
+            case .success(let learned): return (learned, nil)
             case .failure(let error):
                 return ([], "\(self.path) \(error.problem): starting with the configured servers alone; it will be replaced")
             }

@@ -21,27 +21,18 @@ struct ServerAnnouncement: Sendable, Equatable {
 
 /// One server's latest announcement and when it was last heard. Stored on disk.
 struct LearnedServers: Sendable, Equatable {
-    /// How long an announcement stays valid after its announcer was last heard, in seconds.
-    static let lifetime: Int64 = 7 * 24 * 3_600
-    /// How far in the future a timestamp may be, in seconds: clocks are sometimes set back.
-    static let tolerance: Int64 = 300
-
     /// The name that the announcer authenticated with, lower-cased.
     var announcer: String
     /// The announcer's incarnation, as 32 hex digits. Versions of different incarnations are not comparable.
     var instance: String
     var announcement: ServerAnnouncement
-    /// Unix time.
+    /// Unix time. It only decides what is evicted at the limits: a machine that was off for long, or whose clock is wrong, needs
+    /// these addresses most.
     var heard: Int64
-
-    /// Whether it was heard neither too long ago nor in the future.
-    func isValid(at now: Int64) -> Bool {
-        (0...now + Self.tolerance).contains(self.heard) && now - self.heard <= Self.lifetime
-    }
 }
 
-/// The server addresses that a client knows: configured ones, which never expire, and announced ones. An announcement is
-/// valid until it is replaced, or for a week after its server was last heard. Times are Unix time.
+/// The server addresses that a client knows: configured and announced ones. An announcement is kept until its server replaces
+/// it, or a complete list shows that its servers are gone. Times are Unix time.
 struct ServerDirectory: Sendable {
     /// At the limit, the least recently heard announcer is evicted.
     static let maximumAnnouncers = 64
@@ -88,11 +79,10 @@ struct ServerDirectory: Sendable {
             .withoutDuplicates()
     }
 
-    /// Restores the unexpired entries of an earlier run.
-    mutating func restore(_ learned: [LearnedServers], at now: Int64) {
+    /// Restores the entries of an earlier run.
+    mutating func restore(_ learned: [LearnedServers]) {
         // Oldest first, so that the most recent entries survive eviction.
-        for entry in learned.sorted(by: { ($0.heard, $0.announcer) < ($1.heard, $1.announcer) })
-        where entry.isValid(at: now) {
+        for entry in learned.sorted(by: { ($0.heard, $0.announcer) < ($1.heard, $1.announcer) }) {
             self.learn(entry.announcement, from: entry.announcer, instance: entry.instance, at: entry.heard)
         }
     }
@@ -111,7 +101,7 @@ struct ServerDirectory: Sendable {
             return false
         }
         self.learnedByAnnouncer[announcer] = nil
-        self.makeRoom()
+        self.makeRoom(for: announcement)
         let bounded = self.bounded(announcement)
         self.learnedByAnnouncer[announcer] = LearnedServers(
             announcer: announcer, instance: instance, announcement: bounded, heard: now)
@@ -123,22 +113,34 @@ struct ServerDirectory: Sendable {
         self.learnedByAnnouncer[announcer.lowercased()]?.heard = now
     }
 
-    /// Forgets what was announced too long ago.
-    /// - Returns: whether the known addresses changed.
-    @discardableResult
-    mutating func expire(at now: Int64) -> Bool {
-        let before = self.addresses
-        self.learnedByAnnouncer = self.learnedByAnnouncer.filter { now - $0.value.heard <= LearnedServers.lifetime }
-        return self.addresses != before
+    /// Forgets the servers that the latest announcement of `announcer`, which lists its whole cluster, does not name.
+    /// - Parameter linked: the servers with a link. Their announcements are current, and may be of another cluster.
+    /// - Returns: whether anything was forgotten.
+    mutating func forgetServers(unknownTo announcer: String, linked: Set<String>) -> Bool {
+        guard let complete = self.learnedByAnnouncer[announcer.lowercased()] else { return false }
+        let (before, servers) = (self.learnedByAnnouncer, complete.announcement.servers)
+        let (members, located) = (Set(servers.map(\.name)), Set(servers.filter { !$0.addresses.isEmpty }.map(\.name)))
+        for (name, var entry) in before where name != complete.announcer && !linked.contains(name) {
+            let isMember = members.contains(name)
+            // Of a former member's word, only what the complete list has no address for is still of use.
+            entry.announcement.servers.removeAll { !members.contains($0.name) || !isMember && located.contains($0.name) }
+            self.learnedByAnnouncer[name] = entry.announcement.servers.isEmpty ? nil : entry
+        }
+        return self.learnedByAnnouncer != before
     }
 
     /// Applies a reload.
     mutating func replaceConfigured(_ addresses: [HostPort]) { self.configured = addresses.withoutDuplicates() }
 
-    private mutating func makeRoom() {
-        guard self.learnedByAnnouncer.count >= Self.maximumAnnouncers else { return }
-        let oldest = self.learned.min { $0.heard < $1.heard }
-        if let oldest { self.learnedByAnnouncer[oldest.announcer] = nil }
+    /// Evicts the least recently heard announcers, so that old announcements never keep a new one out.
+    private mutating func makeRoom(for announcement: ServerAnnouncement) {
+        for oldest in self.learned.sorted(by: { ($0.heard, $0.announcer) < ($1.heard, $1.announcer) }) {
+            let addresses = Set(self.learnedByAnnouncer.values.flatMap(\.announcement.addresses) + announcement.addresses)
+            guard self.learnedByAnnouncer.count >= Self.maximumAnnouncers || addresses.count > Self.maximumAddresses else {
+                return
+            }
+            self.learnedByAnnouncer[oldest.announcer] = nil
+        }
     }
 
     /// Truncates an announcement to the limits.

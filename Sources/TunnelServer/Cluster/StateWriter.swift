@@ -1,10 +1,9 @@
-import ClusterAPI
 import Dispatch
 import Logging
 import Synchronization
 
-/// Keeps the `ReservationFile` up to date on a queue of its own: no registration waits for the disk.
-final class ReservationWriter: Sendable {
+/// Keeps a file of the state directory up to date on a queue of its own, so that no event loop waits for the disk.
+final class StateWriter: Sendable {
     private struct State {
         var isDirty = false
         var isScheduled = false
@@ -15,19 +14,20 @@ final class ReservationWriter: Sendable {
     /// Seconds between two writes, so that a client that keeps changing its ports cannot starve writes of `cluster.state`.
     private static let spacing = 1.0
 
-    private let file: ReservationFile
+    private let subject: String
     private let logger: Logger
-    private let snapshot: @Sendable () -> [String: ReservationRecord]
-    private let queue = DispatchQueue(label: "gotunnel.port-reservations")
+    private let save: @Sendable () throws -> Void
+    private let queue = DispatchQueue(label: "gotunnel.state-writer")
     private let state = Mutex(State())
 
-    init(file: ReservationFile, logger: Logger, snapshot: @escaping @Sendable () -> [String: ReservationRecord]) {
-        self.file = file
+    /// - Parameter subject: what the file holds, for the log.
+    init(_ subject: String, logger: Logger, save: @escaping @Sendable () throws -> Void) {
+        self.subject = subject
         self.logger = logger
-        self.snapshot = snapshot
+        self.save = save
     }
 
-    /// The reservations have changed.
+    /// The contents have changed.
     func schedule() {
         let wasScheduled = self.state.withLock { state in
             defer { (state.isDirty, state.isScheduled) = (true, true) }
@@ -66,14 +66,14 @@ final class ReservationWriter: Sendable {
         }
         guard isDue else { return }
         do {
-            try self.file.save(self.snapshot())
+            try self.save()
             self.state.withLock { $0.isFailing = false }
-            if wasFailing { self.logger.notice("port reservations can be written again") }
+            if wasFailing { self.logger.notice("\(self.subject) can be written again") }
         } catch {
             self.state.withLock { ($0.isDirty, $0.isFailing) = (true, true) }
             guard !wasFailing else { return }
             self.logger.error(
-                "port reservations cannot be written: a restart would lose new ones", metadata: ["reason": "\(error)"])
+                "\(self.subject) cannot be written: a restart would lose new ones", metadata: ["reason": "\(error)"])
         }
     }
 }

@@ -1,0 +1,56 @@
+import Settings
+
+/// Rewrites only those lines of a configuration whose values change, so that comments and layout stay.
+struct ConfigEditor {
+    private var lines: [String]
+
+    /// Nil if the layout does not allow it, as in a file that is JSON or shares the value through an alias.
+    static func edit(_ text: String, to wanted: ConfigValue) -> String? {
+        guard let root = ConfigDocument.parse(text, report: Report(file: "")) else { return nil }
+        var editor = Self(lines: text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(String.init))
+        guard editor.isBlock(root) else { return nil }
+        editor.edit(root, to: wanted)
+        let result: String = editor.lines.joined(separator: text.contains("\r\n") ? "\r\n" : "\n")
+        return ConfigValue(parsing: result) == wanted ? result : nil
+    }
+
+    /// Works from the last line upwards, which keeps the line numbers of the remaining entries valid.
+    private mutating func edit(_ node: ConfigNode, to wanted: ConfigValue) {
+        guard let entries = node.entries, let last = entries.last else { return }
+        let indent = String(self.lines[last.line - 1].prefix { $0 == " " })
+        let added: [String] = wanted.keys.filter { key in !entries.contains { $0.key == key } }
+        self.lines.insert(
+            contentsOf: added.flatMap { wanted[$0]?.lines(key: $0, indent: indent) ?? [] }, at: self.range(of: last).upperBound)
+        for entry in entries.reversed() where wanted[entry.key] != ConfigValue(entry.value) {
+            if let value = wanted[entry.key], !value.keys.isEmpty, self.isBlock(entry.value, below: entry.line) {
+                self.edit(entry.value, to: value)
+            } else {
+                self.lines.replaceSubrange(
+                    self.range(of: entry), with: wanted[entry.key]?.lines(key: entry.key, indent: indent) ?? [])
+            }
+        }
+    }
+
+    /// Whether it is a mapping in which each key begins a line of its own.
+    private func isBlock(_ node: ConfigNode, below line: Int = 0) -> Bool {
+        guard let entries = node.entries, !entries.isEmpty else { return false }
+        return zip([line] + entries.map(\.line), entries).allSatisfy { previous, entry in
+            previous < entry.line && entry.line <= self.lines.count
+                && self.lines[entry.line - 1].drop { " \"'\u{feff}".contains($0) }.hasPrefix(entry.key)
+        }
+    }
+
+    /// The indices of the lines of a key and its value, without the comments after them.
+    private func range(of entry: ConfigNode.Entry) -> Range<Int> {
+        let depth: Int = self.lines[entry.line - 1].prefix { $0 == " " }.count
+        var end: Int = entry.line
+        for index in entry.line..<self.lines.count {
+            let rest = self.lines[index].drop { $0 == " " }
+            guard let first = rest.first, first != "#" else { continue }
+            let indent: Int = self.lines[index].count - rest.count
+            guard indent > depth || indent == depth && (rest.hasPrefix("- ") || "]}".contains(first)) else { break }
+            end = index + 1
+        }
+        return entry.line - 1..<end
+    }
+}

@@ -1,0 +1,67 @@
+import ClusterAPI
+import FoundationEssentials
+import Identity
+import Settings
+import TunnelWire
+
+/// The last known addresses of the other servers. Gossip forgets a server that has stopped, and begins empty after a restart;
+/// this keeps a voter until it is removed from the cluster. Stored as `peers.json` in the state directory.
+struct KnownPeers: Equatable, Sendable {
+    struct Addresses: Equatable, Sendable {
+        /// Where servers dial it.
+        var peer: [PeerAddress]
+        /// Where clients dial it; empty if that is the same.
+        var client: [PeerAddress]
+    }
+
+    private struct Document: Codable {
+        struct Server: Codable {
+            var peer: [String]
+            var client: [String]
+        }
+
+        var version: Int
+        var servers: [String: Server]
+    }
+
+    private(set) var servers: [ServerName: Addresses] = [:]
+
+    /// - Parameters:
+    ///   - members: the other servers that gossip knows and that have not left.
+    ///   - voters: nil while this server knows no cluster, and so cannot tell who is gone.
+    mutating func update(members: [MemberView], advertised: [ServerName: [PeerAddress]], voters: [ServerName]?) {
+        for member in members {
+            let client = advertised[member.name] ?? self.servers[member.name]?.client ?? []
+            self.servers[member.name] = Addresses(peer: member.addresses, client: client)
+        }
+        guard let voters else { return }
+        let kept = Set(voters + members.map(\.name))
+        self.servers = self.servers.filter { kept.contains($0.key) }
+    }
+
+    var peerAddresses: [PeerAddress] { self.servers.sorted { $0.key < $1.key }.flatMap(\.value.peer) }
+
+    func clientAddresses(of name: ServerName) -> [PeerAddress] {
+        self.servers[name].map { $0.client.isEmpty ? $0.peer : $0.client } ?? []
+    }
+
+    static func path(in directory: String) -> String { "\(directory)/peers.json" }
+
+    /// Empty if the file is missing or unusable: it is rebuilt as the servers link.
+    static func load(directory: String) -> KnownPeers {
+        guard let file = try? StateFile.read(Self.path(in: directory), as: .open),
+            let document = try? JSONDecoder().decode(Document.self, from: Data(file.bytes)), document.version == 1
+        else { return KnownPeers() }
+        let parse = { (texts: [String]) in texts.prefix(Limits.peerAddresses).compactMap { HostPort.server($0)?.peerAddress } }
+        let servers = document.servers.filter { WireName.isValid($0.key) }
+        return KnownPeers(servers: servers.mapValues { Addresses(peer: parse($0.peer), client: parse($0.client)) })
+    }
+
+    func save(directory: String) throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        let servers = self.servers.mapValues { Document.Server(peer: $0.peer.map(\.text), client: $0.client.map(\.text)) }
+        let bytes = try encoder.encode(Document(version: 1, servers: servers))
+        try StateFile.write(Array(bytes) + [UInt8(ascii: "\n")], to: Self.path(in: directory), mode: 0o600)
+    }
+}

@@ -1,0 +1,44 @@
+import ClusterAPI
+import ClusterEmbedded
+import Logging
+import Settings
+import Synchronization
+
+/// Keeps `KnownPeers` current and on disk, and has the control plane dial them. A server then finds its cluster when all of its
+/// configured peers are gone, or when it has a new address, at which no peer looks for it.
+final class PeerMemory: Sendable {
+    private let engine: ClusterService
+    private let directory: ClusterDirectory
+    private let settings: Live<ServerSettings>
+    private let writer: StateWriter
+    /// A handoff causes updates before the engine has started, and the engine would miss a link that was dialled then.
+    private let isDialling: Atomic<Bool> = Atomic(false)
+
+    init(engine: ClusterService, shared: SharedState, stored: KnownPeers) {
+        (self.engine, self.directory, self.settings) = (engine, shared.directory, shared.settings)
+        shared.directory.knownPeers = stored
+        self.writer = StateWriter("the peers' addresses", logger: shared.logger) { [shared] in
+            try shared.directory.knownPeers.save(directory: shared.settings.current.stateDirectory)
+        }
+    }
+
+    /// Called on the control plane's event loop.
+    func serversChanged() {
+        var known = self.directory.knownPeers
+        let voters = self.directory.leadership.flatMap { $0.cluster == nil ? nil : $0.voters.voters.map(\.name) }
+        known.update(members: self.directory.otherServers.map(\.member), advertised: self.directory.advertised, voters: voters)
+        guard known != self.directory.knownPeers else { return }
+        self.directory.knownPeers = known
+        self.writer.schedule()
+        if self.isDialling.load(ordering: .acquiring) { self.dial(self.settings.current) }
+    }
+
+    /// Must not be called before the engine has started.
+    func dial(_ settings: ServerSettings) {
+        self.isDialling.store(true, ordering: .releasing)
+        let remembered = settings.cluster == nil ? [] : self.directory.knownPeers.peerAddresses
+        self.engine.dial((settings.otherPeers + remembered.filter { !settings.clusterAddresses.contains($0) }).distinct)
+    }
+
+    func close() async { await self.writer.close() }
+}

@@ -1,0 +1,85 @@
+import ArgumentParser
+import Daemon
+import Enrolment
+import Identity
+import Provisioning
+import Settings
+import TunnelTransport
+
+/// `gotunnelctl readdress`.
+struct Readdress: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Change a controller's address, or tell a worker where its controller is now.",
+        discussion: """
+            On a controller, the other controllers and the linked workers follow by themselves:
+
+              gotunnelctl readdress --advertise 203.0.113.21
+
+            On a worker that knows no controller's present address. It keeps its name and token:
+
+              gotunnelctl readdress --server 203.0.113.21
+            """)
+
+    @OptionGroup(title: "Controller options") var addresses: AddressOptions
+
+    @Option(help: ArgumentHelp("On a worker: a controller's address or wss:// URL; repeatable.", valueName: "host[:port]"))
+    var server: [String] = []
+
+    @Flag(help: "On a worker: write the address even if no controller of this cluster answers there yet.")
+    var force: Bool = false
+
+    @OptionGroup var options: SetupOptions
+
+    func run() async throws {
+        guard server.isEmpty != addresses.isEmpty else {
+            throw SetupError(.usage, "pass --advertise ADDRESS on a controller, or --server ADDRESS on a worker")
+        }
+        let existing: Installation = try await options.inspect(server.isEmpty ? .server : .client)
+        guard let record = existing.record, let secret = existing.secret else {
+            let keys: String = server.isEmpty ? "server.advertise and server.cluster.advertise" : "client.server_addrs"
+            throw SetupError(
+                .configuration,
+                "this machine is not a \(existing.role.machine) that init or join has set up; edit \(keys) in its configuration")
+        }
+        let report = SetupReport(options)
+        let plan: SetupPlan =
+            server.isEmpty ? try controller(existing, record, secret, report) : try await worker(existing, record, secret)
+        let state: String = try await report.setUp(
+            plan, with: ExtraSteps(), over: existing, startCommand: existing.startCommand())
+        let advice: String = "A worker that knows no other controller needs gotunnelctl readdress --server ADDRESS."
+        try report.finish(server.isEmpty ? [state, advice] : [state])
+    }
+
+    private func controller(
+        _ existing: Installation, _ record: SetupRecord, _ secret: String, _ report: SetupReport
+    ) throws -> SetupPlan {
+        let given = ControllerAddresses.Options(
+            advertise: addresses.advertise, peer: addresses.peerAddress, listen: addresses.listen)
+        let moved = try ControllerAddresses(given.following(record.controller), earlier: record.controller)
+        do {
+            try ListenCheck.checkAddresses([("--listen", moved.listen)])
+        } catch {
+            throw SetupError(.unavailable, "\(error)")
+        }
+        report.warn(about: moved)
+        return try SetupPlan.controller(existing, record: record, addresses: moved, secret: secret)
+    }
+
+    private func worker(_ existing: Installation, _ earlier: SetupRecord, _ secret: String) async throws -> SetupPlan {
+        var record: SetupRecord = earlier
+        let servers: [HostPort] = try server.map { try ControllerAddresses.dialled($0, option: "--server") }
+        record.addresses = servers.map(\.description)
+        for address in servers where !force {
+            do {
+                try await existing.enrolmentClient().probe(
+                    name: record.name, credential: Token(secret), address: address.peerAddress)
+            } catch let error as EnrolmentError {
+                throw SetupError(
+                    .unavailable, "\(error.description.replacing(", or pass --proxy", with: "")); --force writes it anyway")
+            }
+        }
+        return try SetupPlan.worker(
+            existing, record: record, token: secret, websocketCA: record.websocketCAFromEnvironment,
+            explicit: ["client.server_addrs"])
+    }
+}
