@@ -8,7 +8,7 @@ import Testing
     /// The fault on line 2, and the message after its key path.
     static let faults: [(String, String)] = [
         ("{do: kil, who: leader, at: 1s, for: 1s}", "do: there is no fault \"kil\"; write do: kill"),
-        ("{do: explode, who: leader, at: 1s}", "do: there is no fault \"explode\"; choose from: change_access, clock, cut, cut_from_etcd"),
+        ("{do: explode, who: leader, at: 1s}", "do: there is no fault \"explode\"; choose from: change_access, clock, cut"),
         ("{who: leader, at: 1s, for: 1s}", "do: the fault has no action; write do: kill"),
         ("{do: kill, who: lieder, at: 1s, for: 1s}", "who: \"lieder\" is neither a name nor one of any server"),
         ("{do: kill, at: 1s, for: 1s}", "who: the fault has no target; write who: leader"),

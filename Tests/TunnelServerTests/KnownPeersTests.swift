@@ -20,6 +20,8 @@ import TunnelWire
         #expect(known.peerAddresses == [PeerAddress(host: "c2", port: 2), PeerAddress(host: "c3", port: 1)])
         #expect(
             known.clientAddresses(of: "c2") == [front] && known.clientAddresses(of: "c3") == [PeerAddress(host: "c3", port: 1)])
+        let (old, other) = (PeerAddress(host: "c2", port: 1), PeerAddress(host: "c9", port: 1))
+        #expect(known.dialled(configured: [old, other]) == [other] + known.peerAddresses)
         known.update(members: [], advertised: [:], voters: ["c2"])
         #expect(known.clientAddresses(of: "c3") == [] && known.peerAddresses.count == 1)
     }

@@ -12,12 +12,15 @@ struct KnownPeers: Equatable, Sendable {
         var peer: [PeerAddress]
         /// Where clients dial it; empty if that is the same.
         var client: [PeerAddress]
+        /// Where servers dialled it before it moved, the latest last. `cluster.peers` may still list these.
+        var former: [PeerAddress] = []
     }
 
     private struct Document: Codable {
         struct Server: Codable {
             var peer: [String]
             var client: [String]
+            var former: [String]
         }
 
         var version: Int
@@ -32,7 +35,9 @@ struct KnownPeers: Equatable, Sendable {
     mutating func update(members: [MemberView], advertised: [ServerName: [PeerAddress]], voters: [ServerName]?) {
         for member in members {
             let client = advertised[member.name] ?? self.servers[member.name]?.client ?? []
-            self.servers[member.name] = Addresses(peer: member.addresses, client: client)
+            let earlier = self.servers[member.name].map { $0.former + $0.peer } ?? []
+            let former = earlier.filter { !member.addresses.contains($0) }.suffix(Limits.peerAddresses)
+            self.servers[member.name] = Addresses(peer: member.addresses, client: client, former: Array(former))
         }
         guard let voters else { return }
         let kept = Set(voters + members.map(\.name))
@@ -40,6 +45,12 @@ struct KnownPeers: Equatable, Sendable {
     }
 
     var peerAddresses: [PeerAddress] { self.servers.sorted { $0.key < $1.key }.flatMap(\.value.peer) }
+
+    /// The addresses to dial: the known ones, and the configured ones that no server has moved away from.
+    func dialled(configured: [PeerAddress]) -> [PeerAddress] {
+        let former = Set(self.servers.values.flatMap(\.former))
+        return configured.filter { !former.contains($0) } + self.peerAddresses
+    }
 
     func clientAddresses(of name: ServerName) -> [PeerAddress] {
         self.servers[name].map { $0.client.isEmpty ? $0.peer : $0.client } ?? []
@@ -54,13 +65,16 @@ struct KnownPeers: Equatable, Sendable {
         else { return KnownPeers() }
         let parse = { (texts: [String]) in texts.prefix(Limits.peerAddresses).compactMap { HostPort.server($0)?.peerAddress } }
         let servers = document.servers.filter { WireName.isValid($0.key) }
-        return KnownPeers(servers: servers.mapValues { Addresses(peer: parse($0.peer), client: parse($0.client)) })
+        return KnownPeers(
+            servers: servers.mapValues { Addresses(peer: parse($0.peer), client: parse($0.client), former: parse($0.former)) })
     }
 
     func save(directory: String) throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        let servers = self.servers.mapValues { Document.Server(peer: $0.peer.map(\.text), client: $0.client.map(\.text)) }
+        let servers = self.servers.mapValues {
+            Document.Server(peer: $0.peer.map(\.text), client: $0.client.map(\.text), former: $0.former.map(\.text))
+        }
         let bytes = try encoder.encode(Document(version: 1, servers: servers))
         try StateFile.write(Array(bytes) + [UInt8(ascii: "\n")], to: Self.path(in: directory), mode: 0o600)
     }

@@ -36,8 +36,8 @@ final class PeerMemory: Sendable {
     /// Must not be called before the engine has started.
     func dial(_ settings: ServerSettings) {
         self.isDialling.store(true, ordering: .releasing)
-        let remembered = settings.cluster == nil ? [] : self.directory.knownPeers.peerAddresses
-        self.engine.dial((settings.otherPeers + remembered.filter { !settings.clusterAddresses.contains($0) }).distinct)
+        let addresses = settings.cluster == nil ? [] : self.directory.knownPeers.dialled(configured: settings.otherPeers)
+        self.engine.dial(addresses.filter { !settings.clusterAddresses.contains($0) }.distinct)
     }
 
     func close() async { await self.writer.close() }
