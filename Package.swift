@@ -49,15 +49,29 @@ func dependencies(_ modules: [String]) -> [Target.Dependency] {
     }
 }
 
-func library(_ name: String, in folder: String = "Sources", _ modules: [String], embedding files: [String] = []) -> Target {
+/// The product's layers, lowest first, and the test equipment.
+enum Folder: String {
+    case base = "Sources/Base"
+    case tunnel = "Sources/Tunnel"
+    case cluster = "Sources/Cluster"
+    case admin = "Sources/Admin"
+    case kubernetes = "Sources/Kubernetes"
+    case daemons = "Sources/Daemons"
+    case setup = "Sources/Setup"
+    case programs = "Sources/Programs"
+    case chaos = "chaos/Sources"
+    case bench = "bench/Sources"
+}
+
+func library(_ name: String, in folder: Folder, _ modules: [String], embedding files: [String] = []) -> Target {
     .target(
-        name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)",
+        name: name, dependencies: dependencies(modules), path: "\(folder.rawValue)/\(name)",
         resources: files.isEmpty ? nil : files.map { .embedInCode("Resources/\($0)") }, swiftSettings: settings(of: name))
 }
 
-func program(_ name: String, in folder: String = "Sources", _ modules: [String]) -> Target {
+func program(_ name: String, in folder: Folder, _ modules: [String]) -> Target {
     .executableTarget(
-        name: name, dependencies: dependencies(modules), path: "\(folder)/\(name)", swiftSettings: settings(of: name),
+        name: name, dependencies: dependencies(modules), path: "\(folder.rawValue)/\(name)", swiftSettings: settings(of: name),
         linkerSettings: [.unsafeFlags([fastLinker] + linkOptions)])
 }
 
@@ -93,105 +107,119 @@ let package = Package(
         .package(url: "https://github.com/google/swift-benchmark", exact: "0.1.2"),
     ],
     targets: [
-        .systemLibrary(name: "CEpoll"),
-        .systemLibrary(name: "CMemory"),
-        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CSpawn"),
-        .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
+        // Base
+        .systemLibrary(name: "CEpoll", path: "Sources/Base/CEpoll"),
+        .systemLibrary(name: "CMemory", path: "Sources/Base/CMemory"),
+        .systemLibrary(name: "COpenSSL", path: "Sources/Base/COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CSpawn", path: "Sources/Base/CSpawn"),
+        .systemLibrary(
+            name: "CSystemd", path: "Sources/Base/CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
+        library("Identity", in: .base, ["Support", "Crypto", "SwiftASN1", "X509"]),
+        library("Settings", in: .base, ["Support", "Yams"]),
+        library("Support", in: .base, ["CSpawn"]),
+        library("Systemd", in: .base, ["CSystemd", "Support", "Logging"]),
 
-        // The product.
-        library("AdminClient", ["AdminModel", "AdminServer", "Support", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
-        library("AdminModel", ["Support"]),
+        // Tunnel
+        library("TLSAPI", in: .tunnel, ["NIOCore"]),
+        library("TLSBoringSSL", in: .tunnel, ["TLSAPI", "NIOCore", "NIOSSL"]),
+        library("TLSOpenSSL", in: .tunnel, ["COpenSSL", "TLSAPI", "NIOCore", "NIOTLS"]),
         library(
-            "AdminServer",
+            "TLSProviders", in: .tunnel,
+            ["Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore", "NIOSSL", "NIOTLS"]),
+        library("TunnelSession", in: .tunnel, ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
+        library(
+            "TunnelTransport", in: .tunnel,
             [
-                "AdminModel", "Dashboard", "Observability", "Support", "Crypto", "DequeModule", "HTTPTypes", "Hummingbird",
-                "HummingbirdCore", "Logging", "NIOCore", "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
+                "CEpoll", "Identity", "Settings", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics",
+                "DequeModule", "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket",
             ]),
-        library("ClusterAPI", ["TunnelWire", "NIOCore"]),
-        library("ClusterCore", ["ClusterAPI", "Support", "TunnelWire", "DequeModule", "NIOCore"]),
+        library("TunnelWire", in: .tunnel, ["NIOCore"]),
+
+        // Cluster
+        library("ClusterAPI", in: .cluster, ["TunnelWire", "NIOCore"]),
+        library("ClusterCore", in: .cluster, ["ClusterAPI", "Support", "TunnelWire", "DequeModule", "NIOCore"]),
         library(
-            "ClusterEmbedded",
+            "ClusterRuntime", in: .cluster,
             [
                 "ClusterAPI", "ClusterCore", "Identity", "Support", "Systemd", "TunnelTransport", "TunnelWire", "DequeModule",
                 "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
-            "ClusterEtcd",
+            "ClusterEtcd", in: .cluster,
             [
                 "ClusterAPI", "ClusterCore", "Identity", "Settings", "Support", "TunnelWire", "AsyncHTTPClient", "Logging",
                 "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
         library(
-            "Daemon",
+            "Enrolment", in: .cluster,
+            ["ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "NIOCore"]),
+
+        // Admin
+        library("AdminClient", in: .admin, ["AdminModel", "AdminServer", "Support", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
+        library("AdminModel", in: .admin, ["Support"]),
+        library(
+            "AdminServer", in: .admin,
+            [
+                "AdminModel", "Dashboard", "Observability", "Support", "Crypto", "DequeModule", "HTTPTypes", "Hummingbird",
+                "HummingbirdCore", "Logging", "NIOCore", "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
+            ]),
+        library(
+            "Dashboard", in: .admin, [],
+            embedding: [
+                "api.js", "charts.js", "dom.js", "format.js", "icon.svg", "index.html", "lists.js", "main.js", "overview.js",
+                "pager.js", "style.css",
+            ]),
+        library("Observability", in: .admin, ["AdminModel", "Support", "CoreMetrics", "Logging"]),
+
+        // Kubernetes
+        library("Intercept", in: .kubernetes, ["Identity", "Settings", "TunnelWire", "Logging", "NIOCore"]),
+        library("Kubernetes", in: .kubernetes, ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
+
+        // Daemons
+        library(
+            "Daemon", in: .daemons,
             [
                 "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Observability", "Settings", "Support",
                 "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore",
                 "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
-            "DaemonCommands",
-            ["Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelWire", "ArgumentParser"]),
-        library(
-            "Dashboard", [],
-            embedding: [
-                "api.js", "charts.js", "dom.js", "format.js", "icon.svg", "index.html", "lists.js", "main.js", "overview.js",
-                "pager.js", "style.css",
-            ]),
-        library(
-            "Doctor",
-            [
-                "AdminClient", "AdminModel", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings", "Support",
-                "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL",
-                "NIOTLS", "X509", "Yams",
-            ]),
-        library(
-            "Enrolment",
-            ["ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "NIOCore"]),
-        library("Identity", ["Support", "Crypto", "SwiftASN1", "X509"]),
-        library("Intercept", ["Identity", "Settings", "TunnelWire", "Logging", "NIOCore"]),
-        library("Kubernetes", ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
-        library(
-            "KubernetesSetup",
-            ["AdminClient", "AdminModel", "Identity", "Intercept", "Provisioning", "Settings", "Support", "Yams"]),
-        library("Observability", ["AdminModel", "Support", "CoreMetrics", "Logging"]),
-        library("Provisioning", ["AdminClient", "AdminModel", "Identity", "Settings", "Support"]),
-        library("Settings", ["Support", "Yams"]),
-        library("Support", ["CSpawn"]),
-        library("Systemd", ["CSystemd", "Support", "Logging"]),
-        library("TLSAPI", ["NIOCore"]),
-        library("TLSBoringSSL", ["TLSAPI", "NIOCore", "NIOSSL"]),
-        library("TLSOpenSSL", ["COpenSSL", "TLSAPI", "NIOCore", "NIOTLS"]),
-        library(
-            "TLSProviders",
-            ["Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore", "NIOSSL", "NIOTLS"]),
-        library(
-            "TunnelClient",
+            "TunnelClient", in: .daemons,
             [
                 "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd",
                 "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
                 "ServiceLifecycle",
             ]),
         library(
-            "TunnelServer",
+            "TunnelServer", in: .daemons,
             [
-                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEmbedded", "ClusterEtcd", "Daemon", "Enrolment",
+                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterRuntime", "ClusterEtcd", "Daemon", "Enrolment",
                 "Identity", "Intercept", "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders",
                 "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
                 "ServiceLifecycle",
             ]),
-        library("TunnelSession", ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
+
+        // Setup
         library(
-            "TunnelTransport",
+            "Doctor", in: .setup,
             [
-                "CEpoll", "Identity", "Settings", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics",
-                "DequeModule", "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket",
+                "AdminClient", "AdminModel", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings", "Support",
+                "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL",
+                "NIOTLS", "X509", "Yams",
             ]),
-        library("TunnelWire", ["NIOCore"]),
-        program("gotunnel-client", ["DaemonCommands", "ArgumentParser"]),
-        program("gotunnel-server", ["DaemonCommands", "ArgumentParser"]),
+        library(
+            "KubernetesSetup", in: .setup,
+            ["AdminClient", "AdminModel", "Identity", "Intercept", "Provisioning", "Settings", "Support", "Yams"]),
+        library("Provisioning", in: .setup, ["AdminClient", "AdminModel", "Identity", "Settings", "Support"]),
+
+        // Programs
+        library(
+            "DaemonCommands", in: .programs,
+            ["Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelWire", "ArgumentParser"]),
+        program("gotunnel-client", in: .programs, ["DaemonCommands", "ArgumentParser"]),
+        program("gotunnel-server", in: .programs, ["DaemonCommands", "ArgumentParser"]),
         program(
-            "gotunnelctl",
+            "gotunnelctl", in: .programs,
             [
                 "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity",
                 "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelTransport",
@@ -200,24 +228,24 @@ let package = Package(
 
         // The test harness.
         library(
-            "Scenarios", in: "chaos/Sources",
+            "Scenarios", in: .chaos,
             [
                 "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit", "TunnelClient",
                 "TunnelServer", "TunnelWire", "Workloads", "Logging",
             ]),
         library(
-            "Simulation", in: "chaos/Sources",
+            "Simulation", in: .chaos,
             ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "ArgumentParser", "DequeModule"]),
-        program("Simulator", in: "chaos/Sources", ["Simulation", "ArgumentParser"]),
-        library("TestKit", in: "chaos/Sources", ["AdminClient", "AdminModel", "Support", "DequeModule", "NIOCore", "NIOPosix"]),
+        program("Simulator", in: .chaos, ["Simulation", "ArgumentParser"]),
+        library("TestKit", in: .chaos, ["AdminClient", "AdminModel", "Support", "DequeModule", "NIOCore", "NIOPosix"]),
         library(
-            "Workloads", in: "chaos/Sources",
+            "Workloads", in: .chaos,
             [
                 "Identity", "Settings", "Support", "TestKit", "TunnelClient", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTP2",
                 "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         program(
-            "gotunnel-chaos", in: "chaos/Sources",
+            "gotunnel-chaos", in: .chaos,
             [
                 "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser", "NIOCore",
                 "UnixSignals",
@@ -225,7 +253,7 @@ let package = Package(
 
         // Benchmarks.
         program(
-            "Microbenchmarks", in: "bench/Sources",
+            "Microbenchmarks", in: .bench,
             [
                 "AdminModel", "ClusterAPI", "ClusterCore", "Daemon", "Support", "TunnelSession", "TunnelTransport", "TunnelWire",
                 "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections",
@@ -270,7 +298,7 @@ let package = Package(
         tests(
             "TunnelServerTests",
             [
-                "ClusterAPI", "ClusterCore", "ClusterEmbedded", "Daemon", "Enrolment", "Identity", "Intercept", "Kubernetes",
+                "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept", "Kubernetes",
                 "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging",
                 "NIOCore",
             ]),

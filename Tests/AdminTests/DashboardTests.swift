@@ -44,7 +44,7 @@ import Testing
     @Test func servesEveryFileOfThePageUnderItsPolicy() async throws {
         var folder = URL(filePath: #filePath)
         for _ in 0..<3 { folder.deleteLastPathComponent() }
-        folder.append(path: "Sources/Dashboard/Resources")
+        folder.append(path: "Sources/Admin/Dashboard/Resources")
         try await withDaemon { _, tcp in
             for name in try FileManager.default.contentsOfDirectory(atPath: folder.path) {
                 let answer = try await ask(tcp, "GET /\(name == "index.html" ? "" : name)")

@@ -1,5 +1,5 @@
 import ClusterAPI
-import ClusterEmbedded
+import ClusterRuntime
 import Enrolment
 import Identity
 import Settings

@@ -5,7 +5,7 @@ import Identity
 import Testing
 import TunnelWire
 
-@testable import ClusterEmbedded
+@testable import ClusterRuntime
 @testable import TunnelServer
 
 /// Damaged and foreign state files. An unreadable file is never overwritten.

@@ -1,6 +1,6 @@
 import ClusterAPI
 import ClusterCore
-import ClusterEmbedded
+import ClusterRuntime
 import Foundation
 import Identity
 import Testing

@@ -4,7 +4,7 @@ import Support
 import Testing
 import TunnelWire
 
-@testable import ClusterEmbedded
+@testable import ClusterRuntime
 @testable import TunnelServer
 
 /// A permanently removed server leaves no state behind.

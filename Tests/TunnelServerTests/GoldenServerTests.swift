@@ -6,7 +6,7 @@ import Testing
 import TunnelTransport
 import TunnelWire
 
-@testable import ClusterEmbedded
+@testable import ClusterRuntime
 @testable import TunnelServer
 
 /// What a released server leaves behind is read completely and written again in a form that the release can read.

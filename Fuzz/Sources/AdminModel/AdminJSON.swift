@@ -1,1 +1,1 @@
-../../../Sources/AdminModel/AdminJSON.swift
+../../../Sources/Admin/AdminModel/AdminJSON.swift

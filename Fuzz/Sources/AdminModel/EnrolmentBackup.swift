@@ -1,1 +1,1 @@
-../../../Sources/AdminModel/EnrolmentBackup.swift
+../../../Sources/Admin/AdminModel/EnrolmentBackup.swift

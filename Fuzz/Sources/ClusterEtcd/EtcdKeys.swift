@@ -1,1 +1,1 @@
-../../../Sources/ClusterEtcd/EtcdKeys.swift
+../../../Sources/Cluster/ClusterEtcd/EtcdKeys.swift

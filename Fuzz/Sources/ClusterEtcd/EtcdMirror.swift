@@ -1,1 +1,1 @@
-../../../Sources/ClusterEtcd/EtcdMirror.swift
+../../../Sources/Cluster/ClusterEtcd/EtcdMirror.swift

@@ -1,1 +1,1 @@
-../../../Sources/ClusterEtcd/GatewayMessages.swift
+../../../Sources/Cluster/ClusterEtcd/GatewayMessages.swift

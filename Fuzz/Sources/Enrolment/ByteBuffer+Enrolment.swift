@@ -1,1 +1,1 @@
-../../../Sources/Enrolment/ByteBuffer+Enrolment.swift
+../../../Sources/Cluster/Enrolment/ByteBuffer+Enrolment.swift

@@ -1,1 +1,1 @@
-../../../Sources/Enrolment/EnrolmentError.swift
+../../../Sources/Cluster/Enrolment/EnrolmentError.swift

@@ -1,1 +1,1 @@
-../../../Sources/Enrolment/EnrolmentRecords.swift
+../../../Sources/Cluster/Enrolment/EnrolmentRecords.swift

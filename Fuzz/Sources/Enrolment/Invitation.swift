@@ -1,1 +1,1 @@
-../../../Sources/Enrolment/Invitation.swift
+../../../Sources/Cluster/Enrolment/Invitation.swift

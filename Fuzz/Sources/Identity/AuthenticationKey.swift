@@ -1,1 +1,1 @@
-../../../Sources/Identity/AuthenticationKey.swift
+../../../Sources/Base/Identity/AuthenticationKey.swift

@@ -1,1 +1,1 @@
-../../../Sources/Identity/Digest.swift
+../../../Sources/Base/Identity/Digest.swift

@@ -1,1 +1,1 @@
-../../../Sources/Identity/Hex.swift
+../../../Sources/Base/Identity/Hex.swift

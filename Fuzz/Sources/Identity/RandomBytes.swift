@@ -1,1 +1,1 @@
-../../../Sources/Identity/RandomBytes.swift
+../../../Sources/Base/Identity/RandomBytes.swift

@@ -1,1 +1,1 @@
-../../../Sources/Identity/Token.swift
+../../../Sources/Base/Identity/Token.swift

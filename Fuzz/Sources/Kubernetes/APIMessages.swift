@@ -1,1 +1,1 @@
-../../../Sources/Kubernetes/API/APIMessages.swift
+../../../Sources/Kubernetes/Kubernetes/API/APIMessages.swift

@@ -1,1 +1,1 @@
-../../../Sources/Kubernetes/API/APIObjects.swift
+../../../Sources/Kubernetes/Kubernetes/API/APIObjects.swift

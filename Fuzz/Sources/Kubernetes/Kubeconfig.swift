@@ -1,1 +1,1 @@
-../../../Sources/Kubernetes/API/Kubeconfig.swift
+../../../Sources/Kubernetes/Kubernetes/API/Kubeconfig.swift

@@ -1,1 +1,1 @@
-../../../Sources/Kubernetes/View/KubernetesView.swift
+../../../Sources/Kubernetes/Kubernetes/View/KubernetesView.swift

@@ -1,1 +1,1 @@
-../../../Sources/Kubernetes/View/ObjectStore.swift
+../../../Sources/Kubernetes/Kubernetes/View/ObjectStore.swift

@@ -1,1 +1,1 @@
-../../../Sources/Kubernetes/View/PrefixTable.swift
+../../../Sources/Kubernetes/Kubernetes/View/PrefixTable.swift

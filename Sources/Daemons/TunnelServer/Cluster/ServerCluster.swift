@@ -1,6 +1,6 @@
 import ClusterAPI
-import ClusterEmbedded
 import ClusterEtcd
+import ClusterRuntime
 import Daemon
 import Logging
 import NIOCore

@@ -1,7 +1,7 @@
 import ClusterAPI
 import ClusterCore
-import ClusterEmbedded
 import ClusterEtcd
+import ClusterRuntime
 import Daemon
 import Identity
 import Logging

@@ -1,5 +1,5 @@
 import ClusterAPI
-import ClusterEmbedded
+import ClusterRuntime
 import Identity
 import NIOCore
 import TunnelSession

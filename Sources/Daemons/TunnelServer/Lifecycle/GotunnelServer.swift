@@ -1,5 +1,5 @@
-import ClusterEmbedded
 import ClusterEtcd
+import ClusterRuntime
 import Daemon
 import Foundation
 import Identity

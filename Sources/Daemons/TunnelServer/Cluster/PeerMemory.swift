@@ -1,5 +1,5 @@
 import ClusterAPI
-import ClusterEmbedded
+import ClusterRuntime
 import Logging
 import Settings
 import Synchronization

@@ -1,5 +1,5 @@
-import ClusterEmbedded
 import ClusterEtcd
+import ClusterRuntime
 import Identity
 import Logging
 import Settings

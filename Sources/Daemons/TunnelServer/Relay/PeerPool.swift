@@ -1,4 +1,4 @@
-import ClusterEmbedded
+import ClusterRuntime
 import Logging
 import NIOCore
 import TunnelTransport
