@@ -44,7 +44,7 @@ test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the f
 	@scripts/test all
 
 test-compat:  ## runs this version beside each released one, and upgrades from it under traffic
-	@scripts/setup demo
+	@scripts/setup compat
 	@scripts/test compat
 
 test-platforms:  ## runs a tunnel with glibc 2.34, with an emulated arm64 client, and under an old systemd (needs root)

@@ -1,0 +1,106 @@
+"""The options, markers and fixtures that all system tests share. docs/testing.md describes them."""
+
+import os
+import shutil
+import signal
+from pathlib import Path
+
+import pytest
+
+pytest.register_assert_rewrite("support", "node", "pods", "lab", "networks", "stored", "compat", "dashboard", "packages")
+
+from tunnelkit.admin import PROGRAMS  # noqa: E402
+
+from support import CANNOT_RUN_HERE, ROOT, logs  # noqa: E402
+from support.processes import supervised, temporary_directory  # noqa: E402
+
+
+def pytest_addoption(parser):
+    group = parser.getgroup("gotunnel")
+    group.addoption("--record", action="store_true", help="write the files in Tests/Golden instead of checking them")
+    group.addoption("--lab", action="append", metavar="NAME", help="run in this Kubernetes lab only; may be repeated")
+    group.addoption("--keep-lab", action="store_true", help="leave the lab up, and use one that was left up")
+
+
+def pytest_configure():
+    # Fixtures must be torn down after a timeout as after Ctrl-C, or daemons and labs would stay.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+
+
+def pytest_collection_modifyitems(config, items):
+    def is_wanted(item):
+        return bool(item.get_closest_marker("recorder")) == config.getoption("record")
+
+    config.hook.pytest_deselected(items=[item for item in items if not is_wanted(item)])
+    items[:] = filter(is_wanted, items)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    if item.get_closest_marker("root") and os.geteuid() != 0:
+        pytest.skip("needs root")
+    if missing := [name for marker in item.iter_markers("needs") for name in marker.args if not shutil.which(name)]:
+        pytest.skip(f"not installed: {', '.join(missing)}; run make setup")
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    report = (yield).get_result()
+    if report.failed:
+        report.sections.extend(("Logs", text) for text in logs.collect())
+
+
+def pytest_terminal_summary(terminalreporter):
+    reports = [report for report in terminalreporter.getreports("passed") if report.user_properties]
+    if reports:
+        terminalreporter.section("measurements")
+    for report in reports:
+        terminalreporter.line(report.nodeid)
+        for _, line in report.user_properties:
+            terminalreporter.line(f"    {line}")
+
+
+def pytest_sessionfinish(session, exitstatus):
+    """A run with a skip is not a pass. scripts/test reports it as skipped, and with CI=true as failed."""
+    if exitstatus == pytest.ExitCode.OK and session.config.pluginmanager.get_plugin("terminalreporter").stats.get("skipped"):
+        session.exitstatus = CANNOT_RUN_HERE
+
+
+@pytest.fixture(scope="session", autouse=True)
+def neutral_environment():
+    os.umask(0o022)
+    # `join` would dial through this machine's proxy, and write it into the configuration.
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        del os.environ[name]
+
+
+@pytest.fixture(scope="session")
+def programs():
+    """The directory of the programs under test: $GOTUNNEL_PROGRAMS, else bin/."""
+    directory = Path(os.environ.get("GOTUNNEL_PROGRAMS", ROOT / "bin")).resolve()
+    for name in PROGRAMS:
+        if not (directory / name).exists():
+            pytest.fail(f"{directory / name} is missing; run make build, or set GOTUNNEL_PROGRAMS", pytrace=False)
+    # For the packaging scripts, which have defaults and working directories of their own.
+    os.environ["GOTUNNEL_PROGRAMS"] = str(directory)
+    return directory
+
+
+@pytest.fixture
+def directory():
+    with temporary_directory() as path:
+        yield path
+
+
+@pytest.fixture
+def children(directory):
+    """Starts processes that end with the test. Their logs are in `directory`, and are shown if the test fails."""
+    with supervised(directory) as children:
+        yield children
+
+
+@pytest.fixture
+def report(record_property):
+    """Takes a line with a measurement, for the end of the output."""
+    return lambda line: record_property("measurement", line)

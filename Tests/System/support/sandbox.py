@@ -1,0 +1,49 @@
+"""A real systemd in namespaces of its own (scripts/systemd-sandbox). Tests stay outside, and reach in."""
+
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+
+from . import ROOT, logs, processes
+from .namespaces import network_namespace
+
+
+class Sandbox:
+    def __init__(self, init):
+        self._init = init
+
+    def path(self, path):
+        """Where this process finds a file of the sandbox."""
+        return Path(f"/proc/{self._init}/root{path}")
+
+    def network(self, name=None):
+        """Enters the sandbox's network namespace, or one that `ip netns` has made in it."""
+        return network_namespace(self.path(f"/run/netns/{name}") if name else f"/proc/{self._init}/ns/net")
+
+    def command(self, *words):
+        """The command line that runs `words` inside."""
+        namespaces = ["--mount", "--pid", "--ipc", "--uts", "--net", "--root", "--wd"]
+        return ["nsenter", f"--target={self._init}", *namespaces, "--", *words]
+
+    def run(self, *words, **options):
+        return processes.run(*self.command(*words), **options)
+
+    def attempt(self, *words, **options):
+        return processes.attempt(*self.command(*words), **options)
+
+    def journal(self, *options):
+        self.run("journalctl", "--sync")
+        return self.run("journalctl", "--no-pager", *options)
+
+
+@contextmanager
+def systemd_sandbox(*options):
+    """`options` are those of scripts/systemd-sandbox. A failure shows the journal of gotunnel's units."""
+    # The sandbox lasts until cat's input is closed, which also happens if this process is killed.
+    command = [ROOT / "scripts/systemd-sandbox", "run", *options, "--", "sh", "-c", "echo $SANDBOX_INIT; exec cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        init = process.stdout.readline()
+        assert init, f"scripts/systemd-sandbox ended with code {process.wait()}"
+        sandbox = Sandbox(int(init))
+        with logs.on_failure(lambda: sandbox.journal("--output=short-precise", "--lines=40", "--unit=gotunnel-*")):
+            yield sandbox
