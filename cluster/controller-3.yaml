@@ -1,5 +1,5 @@
 # Server 3 of three. The files differ in name, advertise and cluster.advertise, nothing else.
-# Install on 10.0.0.13 as /etc/gotunnel/config.yaml. See README.md for secrets and for use with the systemd units.
+# Install on 10.0.0.13 as /etc/gotunnel/config.yaml. See docs/cluster-maintenance.md and docs/systemd.md.
 server:
   name: controller-3
   addr: "0.0.0.0:17000"                  # clients and peers; the one port to open in a firewall

@@ -1,5 +1,5 @@
 # A worker of the three servers. Install as /etc/gotunnel/config.yaml; it needs the token, never the cluster secret.
-# See README.md for use with the systemd units.
+# See docs/systemd.md for use with the systemd units.
 client:
   name: worker-1                         # unique for each worker
   token_file: /etc/gotunnel/token
