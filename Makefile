@@ -53,7 +53,7 @@ test-platforms:  ## runs a tunnel with glibc 2.34, with an emulated arm64 client
 
 test-kubernetes: build  ## tests a kubeadm cluster with three controllers and workers behind NAT (needs root)
 	@scripts/setup kubernetes
-	@cluster/lab/test
+	@scripts/test --no-build kubernetes-full
 
 test-systemd:  ## tests services, watchdog and upgrades under a real systemd (needs root)
 	@scripts/setup test

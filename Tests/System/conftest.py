@@ -63,7 +63,8 @@ def pytest_terminal_summary(terminalreporter):
 
 def pytest_sessionfinish(session, exitstatus):
     """A run with a skip is not a pass. scripts/test reports it as skipped, and with CI=true as failed."""
-    if exitstatus == pytest.ExitCode.OK and session.config.pluginmanager.get_plugin("terminalreporter").stats.get("skipped"):
+    skipped = session.config.pluginmanager.get_plugin("terminalreporter").stats.get("skipped")
+    if skipped and exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
         session.exitstatus = CANNOT_RUN_HERE
 
 

@@ -6,37 +6,38 @@ import pty
 import re
 import subprocess
 import time
-from collections.abc import Iterator
 
-from .lab import HOME, KUBELAB, TIMEOUT, WORKERS, Lab, expect, host_path, kubectl, run, spawn, wait_for
-from .probes import Probe
+import pytest
+from labkit.lab import HOME, KUBELAB, TIMEOUT, WORKERS, host_path, kubectl, run, spawn, wait_for
+from labkit.probes import Probe
+
+from .health import read_log
+from .labs import ADDRESS, NAME, PODS, QUICK, Stage
 from .stream import follow
 
+pytestmark = [pytest.mark.labs(QUICK, ADDRESS), pytest.mark.stage(Stage.CLEAN_KUBELET_LOG)]
 
-def _every_path(lab: Lab) -> Iterator[tuple[str, str]]:
+
+def _every_path(lab):
     for via, node in itertools.product(lab.controllers, lab.nodes):
         yield via, Probe(node).name
 
 
-def read_log(pod: str, via: str) -> None:
-    output = kubectl("logs", "--tail=1", pod, via=via)
-    expect(output.startswith(f"{pod} "), f"the log of {pod} through {via} is {output!r}")
-
-
-def logs(lab: Lab) -> None:
+@pytest.mark.labs(QUICK, ADDRESS, NAME, PODS)
+def test_logs(lab):
     for via, pod in _every_path(lab):
         read_log(pod, via)
 
 
-def logs_follow(lab: Lab) -> None:
+def test_logs_follow(lab):
     for via, pod in _every_path(lab):
         # With --tail=0, a line can only be one that was written after the request.
         with follow("logs", "-f", "--tail=0", pod, via=via) as lines:
             line = lines.take()
-            expect(line.startswith(f"{pod} "), f"following {pod} through {via} gave {line!r}")
+            assert line.startswith(f"{pod} "), f"following {pod} through {via} gave {line!r}"
 
 
-def exec_terminal(lab: Lab) -> None:
+def test_exec_with_a_terminal(lab):
     for via, pod in _every_path(lab):
         script = 'read -r word; echo "$PROBE got $word on $(tty)"; exit 7'
         command = [KUBELAB, "kubectl", f"@{via}", "exec", "-it", pod, "--", "sh", "-c", script]
@@ -48,33 +49,31 @@ def exec_terminal(lab: Lab) -> None:
         finally:
             os.close(keyboard)
             os.close(terminal)
-        expect(
-            f"{pod} got hello on /dev/pts/" in output and process.returncode == 7,
-            f"exec in {pod} through {via} ended with code {process.returncode}: {output!r}",
-        )
+        assert f"{pod} got hello on /dev/pts/" in output
+        assert process.returncode == 7
 
 
-def copy(lab: Lab) -> None:
+def test_copy(lab):
     for via, pod in _every_path(lab):
         sent, returned = host_path(via, f"{HOME}/sent"), host_path(via, f"{HOME}/returned")
         sent.write_bytes(os.urandom(2 << 20))
         kubectl("cp", f"{HOME}/sent", f"{pod}:/tmp/copy", via=via)
         kubectl("cp", f"{pod}:/tmp/copy", f"{HOME}/returned", via=via)
-        expect(sent.read_bytes() == returned.read_bytes(), f"a file came back changed from {pod} through {via}")
+        assert sent.read_bytes() == returned.read_bytes(), f"a file came back changed from {pod} through {via}"
 
 
-def port_forward(lab: Lab) -> None:
+def test_port_forward(lab):
     for via, pod in _every_path(lab):
         with follow("port-forward", "--address=127.0.0.1", pod, ":8080", via=via) as lines:
             line = lines.take()
             addresses = re.findall(r"^Forwarding from (\S+)", line)
-            expect(addresses, f"port-forward to {pod} through {via}: {line}")
+            assert addresses, f"port-forward to {pod} through {via}: {line}"
             answer = run(via, "curl", "-sS", f"http://{addresses[0]}/name").strip()
-            expect(answer == pod, f"port-forward to {pod} through {via} reached {answer!r}")
+            assert answer == pod, f"port-forward to {pod} through {via} reached {answer!r}"
 
 
-def kubelet_log(_: Lab) -> None:
-    """Must run before the checks that cut connections to a kubelet, or open one without a handshake."""
+@pytest.mark.stage(Stage.READS_KUBELET_LOG)
+def test_health_checks_leave_no_error_in_the_kubelet_log():
     marker = "127.0.0.77"
     for worker in WORKERS:
         log = host_path(worker, "/var/log/kubelet.log")
@@ -85,9 +84,9 @@ def kubelet_log(_: Lab) -> None:
         run(worker, "socat", "-u", "/dev/null", f"TCP:127.0.0.1:10250,bind={marker}")
         _wait_for_text(worker, f"TLS handshake error from {marker}")
         errors = [line for line in log.read_text().splitlines() if "TLS handshake error" in line and marker not in line]
-        expect(not errors, f"{len(errors)} handshake errors in the log of {worker}'s kubelet: {errors[:1]}")
+        assert not errors, f"{len(errors)} handshake errors in the log of {worker}'s kubelet: {errors[:1]}"
 
 
-def _wait_for_text(worker: str, text: str) -> None:
+def _wait_for_text(worker, text):
     log = host_path(worker, "/var/log/kubelet.log")
     wait_for(f"{worker}'s kubelet logs '{text}'", lambda: text in log.read_text())

@@ -6,16 +6,19 @@ import itertools
 import random
 import socket
 import time
-from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from . import podnet, tunnel
-from .fault_checks import RENEWAL_INTERVAL, follow_leases, renewals
-from .lab import TIMEOUT, WORKERS, CheckError, Lab, expect, run, wait_for
-from .lifecycle_checks import wait_until_settled
-from .pod_checks import wait_for_pod_network
-from .podnet import PORT, TCP, UDP, Endpoint
+import pytest
+from labkit import tunnel
+from labkit.lab import TIMEOUT, WORKERS, run, wait_for
+
+from . import pod_network, podnet
+from .health import RENEWAL_INTERVAL, follow_leases, renewals, wait_until_settled
+from .labs import PODS, Stage
+from .podnet import PORT, TCP, UDP
+
+pytestmark = [pytest.mark.labs(PODS), pytest.mark.stage(Stage.DISRUPTIVE), pytest.mark.usefixtures("each_proxy_mode")]
 
 MIB = 1 << 20
 TRANSFER_MIB = 1024
@@ -33,7 +36,7 @@ LATE_RENEWAL = RENEWAL_INTERVAL + 2
 """The kubelet adds up to 0.4 s of jitter to its interval."""
 
 
-def _send_with_resets(connection: socket.socket) -> tuple[bytes, int]:
+def _send_with_resets(connection):
     """Returns the data's digest and the number of links that were reset."""
     digest = hashlib.sha256()
     block, victims = random.randbytes(MIB - 8), itertools.cycle(WORKERS)
@@ -50,7 +53,7 @@ def _send_with_resets(connection: socket.socket) -> tuple[bytes, int]:
     return digest.digest(), sum(reset.result() for reset in pending)
 
 
-def link_resets(lab: Lab) -> list[str]:
+def test_transfer_survives_link_resets(lab, report):
     source, target = podnet.pod("w1"), podnet.pod("w2")
     digest, size, started = hashlib.sha256(), 0, time.monotonic()
     with ThreadPoolExecutor(1) as sender, podnet.connection(source, target, (target.address, PORT), TIMEOUT) as (caller, called):
@@ -60,31 +63,32 @@ def link_resets(lab: Lab) -> list[str]:
             size += len(data)
         sent, resets = sending.result()
     seconds = time.monotonic() - started
-    expect(size == TRANSFER_MIB * MIB and digest.digest() == sent, f"{size} bytes arrived, which are not those sent")
-    expect(resets >= TRANSFER_MIB // MIB_BETWEEN_RESETS, f"only {resets} links were reset")
+    assert size == TRANSFER_MIB * MIB
+    assert digest.digest() == sent
+    assert resets >= TRANSFER_MIB // MIB_BETWEEN_RESETS, f"only {resets} links were reset"
     wait_until_settled(lab)
-    return [f"{TRANSFER_MIB} MiB in {seconds:.1f} s, {resets} links reset"]
+    report(f"{TRANSFER_MIB} MiB in {seconds:.1f} s, {resets} links reset")
 
 
-def _seconds_until(attempt: Callable[[], object], since: float) -> float:
+def _seconds_until(attempt, since):
     while True:
         try:
             attempt()
             return time.monotonic() - since
-        except CheckError as error:
-            expect(time.monotonic() < since + podnet.REPLY_TIMEOUT, f"no recovery: {error}")
+        except AssertionError as error:
+            assert time.monotonic() < since + podnet.REPLY_TIMEOUT, f"no recovery: {error}"
             time.sleep(0.01)
 
 
-def _query_replicas(source: Endpoint) -> None:
+def _query_replicas(source):
     """Enough queries in a row that some go to the CoreDNS on the dead server's Node."""
     for _ in range(10):
         podnet.time_query(source, ATTEMPT)
 
 
-def _kill_server(victim: str, survivor: str) -> str:
+def _kill_server(victim, survivor):
     w1, w2, other = podnet.pod("w1"), podnet.pod("w2"), podnet.pod(survivor)
-    attempts: dict[str, Callable[[], object]] = {
+    attempts = {
         f"{source.name} to {target.name}": partial(podnet.exchange, TCP, source, target, (target.address, PORT), ATTEMPT)
         for source, target in ((w1, w2), (w2, other), (other, w1))
     }
@@ -97,22 +101,20 @@ def _kill_server(victim: str, survivor: str) -> str:
     finally:
         run(victim, "systemctl", "start", "gotunnel-server")
     shown = f"without {victim}: " + ", ".join(f"{name} {seconds:.2f} s" for name, seconds in times.items())
-    expect(max(times.values()) < RECOVERY, shown)
+    assert max(times.values()) < RECOVERY, shown
     return shown
 
 
-def server_loss(lab: Lab) -> list[str]:
+def test_other_server_takes_over_within_a_second(lab, report):
     """Each server in turn is killed and stays down, so only the other can bring the recovery."""
-    report = []
     for victim, survivor in itertools.permutations(lab.controllers):
-        report.append(_kill_server(victim, survivor))
+        report(_kill_server(victim, survivor))
         wait_until_settled(lab)
-        wait_for_pod_network(lab)
-    return report
+        pod_network.wait_until_connected(lab)
 
 
 @contextlib.contextmanager
-def _narrow_uplink(worker: str) -> Iterator[None]:
+def _narrow_uplink(worker):
     """Otherwise the link would be as fast as the flood, and nothing would queue."""
     run(worker, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", FLOOD_LINK, "burst", "64k", "latency", "50ms")
     try:
@@ -121,7 +123,7 @@ def _narrow_uplink(worker: str) -> Iterator[None]:
         run(worker, "tc", "qdisc", "delete", "dev", "eth0", "root")
 
 
-def _flood(source: Endpoint, target: Endpoint, is_over: Callable[[], bool]) -> tuple[int, int]:
+def _flood(source, target, is_over):
     """About 100 Mbit/s, from more ports than a client may have flows. Returns the datagrams sent and received."""
     sent = received = 0
     with target.socket(UDP, PORT, timeout=0) as sink:
@@ -137,7 +139,7 @@ def _flood(source: Endpoint, target: Endpoint, is_over: Callable[[], bool]) -> t
     return sent, received
 
 
-def udp_flood(lab: Lab) -> list[str]:
+def test_udp_flood_does_not_starve_the_kubelet(lab, report):
     source, target = podnet.pod("w1"), podnet.pod("c1")
     daemons = ("w1", *lab.controllers)
     before = {host: tunnel.resident_mib(host) for host in daemons}
@@ -152,8 +154,11 @@ def udp_flood(lab: Lab) -> list[str]:
         f"{sent} datagrams sent, {received} arrived; lease renewals after {', '.join(f'{gap:.1f} s' for gap in gaps)}; memory "
         + ", ".join(f"{host} {mib:+d} MiB" for host, mib in growth.items())
     )
-    expect(received and tunnel.metric("w1", QUEUE_DROPS) > dropped, f"the flood did not fill the link: {shown}")
-    expect(len(gaps) >= 2 and max(gaps) < LATE_RENEWAL and max(growth.values()) < FLOOD_MEMORY_MIB, shown)
+    assert received, shown
+    assert tunnel.metric("w1", QUEUE_DROPS) > dropped, f"the flood did not fill the link: {shown}"
+    assert len(gaps) >= 2, shown
+    assert max(gaps) < LATE_RENEWAL, shown
+    assert max(growth.values()) < FLOOD_MEMORY_MIB, shown
     # The flood's flows have not expired yet, and must not lock others out.
     wait_for("DNS works after the flood", partial(podnet.time_query, source, 1), timeout=podnet.REPLY_TIMEOUT)
-    return [shown]
+    report(shown)

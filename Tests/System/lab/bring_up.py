@@ -1,28 +1,39 @@
-"""The checks that build the cluster. All others need them."""
+"""Builds a lab's cluster, and checks each step."""
 
 import hashlib
 
-from . import manual, probes, tunnel
-from .lab import DIRECTORY, WORKERS, Lab, expect, get, kubelab, run
+from labkit import manual, probes, tunnel
+from labkit.lab import DIRECTORY, WORKERS, get, kubelab, run
+
+from . import pod_network
 
 
-def controllers(lab: Lab) -> None:
+def bring_up(lab):
+    _set_up_controllers(lab)
+    _add_first_worker()
+    _add_second_worker(lab)
+    _start_probes(lab)
+    if lab.pod_network:
+        pod_network.prepare(lab)
+
+
+def _set_up_controllers(lab):
     lab.boot()
     manual.set_up_controllers(lab)
     for host in lab.controllers:
-        expect("--egress-selector-config-file" in manual.apiserver_command_line(host), f"{host} has no selector")
-    expect("egress-selector-config-file" in manual.cluster_configuration(), "kubeadm-config has no selector")
+        assert "--egress-selector-config-file" in manual.apiserver_command_line(host), f"{host} has no selector"
+    assert "egress-selector-config-file" in manual.cluster_configuration(), "kubeadm-config has no selector"
 
 
-def first_worker(_: Lab) -> None:
+def _add_first_worker():
     # Without this, everything that follows could pass with no tunnel at all.
     for address in ("10.0.0.11", "203.0.113.11"):
         direct = kubelab("exec", "w1", "curl", "-sk", "--connect-timeout", "1", f"https://{address}:6443/livez")
-        expect(direct.code != 0, f"w1 reaches {address}:6443 without the tunnel")
+        assert direct.code != 0, f"w1 reaches {address}:6443 without the tunnel"
     manual.add_worker("w1")
 
 
-def _controller_state(host: str) -> set[str]:
+def _controller_state(host):
     """Every file that the host has changed in /etc, /usr and /opt, and the ids of its daemons."""
     state = {
         f"{file} {hashlib.sha256(file.read_bytes()).hexdigest()[:12]}"
@@ -35,20 +46,20 @@ def _controller_state(host: str) -> set[str]:
     return state | {f"gotunnel-server on {host}: pid {tunnel.pid(host)}"}
 
 
-def second_worker(lab: Lab) -> None:
+def _add_second_worker(lab):
     before = {host: _controller_state(host) for host in lab.controllers}
     manual.add_worker("w2")
     for host in lab.controllers:
         changes = before[host] ^ _controller_state(host)
-        expect(not changes, f"adding w2 changed {sorted(changes)}")
+        assert not changes, f"adding w2 changed {sorted(changes)}"
     for worker in WORKERS:
         status = get("node", worker)["status"]
-        expect(status["daemonEndpoints"]["kubeletEndpoint"]["Port"] == 10250, f"{worker}'s kubelet is not on 10250")
+        assert status["daemonEndpoints"]["kubeletEndpoint"]["Port"] == 10250, f"{worker}'s kubelet is not on 10250"
         shared = {"type": "InternalIP", "address": "192.168.1.10"}
-        expect(shared in status["addresses"], f"{worker} has the addresses {status['addresses']}")
+        assert shared in status["addresses"], f"{worker} has the addresses {status['addresses']}"
 
 
-def pods(lab: Lab) -> None:
+def _start_probes(lab):
     probes.start(probes.all_probes(lab))
     # Each server learns of the endpoints by its own watch.
     for probe in probes.all_probes(lab):

@@ -1,9 +1,17 @@
-"""The pods that the checks talk to. cluster/lab/probe is their program."""
+"""The pods that the tests and the demo talk to. cluster/lab/probe is their program."""
 
+import json
 from dataclasses import dataclass
 from typing import Any
 
-from .lab import HOME, SOURCES, Lab, get, host_path, kubectl, manifest, shell, wait_for
+from .lab import HOME, SOURCES, Lab, expect, get, host_path, kubectl, kubelab, manifest, shell, wait_for
+
+WHO_AM_I = """
+account=/var/run/secrets/kubernetes.io/serviceaccount
+curl -sS --max-time 60 --cacert $account/ca.crt -H "Authorization: Bearer $(cat $account/token)" \\
+    -H 'Content-Type: application/json' -d '{"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}' \\
+    https://10.96.0.1/apis/authentication.k8s.io/v1/selfsubjectreviews
+"""
 
 
 @dataclass(frozen=True)
@@ -93,3 +101,10 @@ def pod_address(probe: Probe) -> str:
 
 def cluster_address(probe: Probe) -> str:
     return str(get("service", probe.name)["spec"]["clusterIP"])
+
+
+def user_of(pod: str) -> str:
+    """Whom the apiserver takes a pod for that calls it with its service account."""
+    answer = kubelab("kubectl", "exec", pod, "--", "sh", "-c", WHO_AM_I).text
+    expect("userInfo" in answer, f"{pod} got {answer!r}")
+    return str(json.loads(answer)["status"]["userInfo"]["username"])

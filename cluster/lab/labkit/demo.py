@@ -1,11 +1,11 @@
 """Shows a worker behind NAT joining a kubeadm cluster."""
 
 import shlex
+import signal
 import sys
 
 from . import manual, packages, probes, tunnel
-from .lab import CheckError, Lab, Result, exclusive_use, kubectl, take_down
-from .service_checks import user_of
+from .lab import Lab, LabError, Result, exclusive_use, kubectl, obstacle, take_down
 
 
 def _say(text: str) -> None:
@@ -43,18 +43,25 @@ def _demonstrate() -> None:
     _show_kubectl("exec", probe.name, "--", "hostname", "-i")
     _show_gotunnelctl("c1", "open-test", "w1:10250")
     _show_gotunnelctl("c1", "routes")
-    _say(f"The pod calls https://10.96.0.1, and the apiserver knows it as {user_of(probe.name)}.")
+    _say(f"The pod calls https://10.96.0.1, and the apiserver knows it as {probes.user_of(probe.name)}.")
     _show_gotunnelctl("w1", "routes")
 
 
 def main() -> None:
-    with exclusive_use("cluster/lab/demo"):
-        try:
-            packages.programs_directory()
-            take_down()  # what an earlier run has left
-            _demonstrate()
-        except CheckError as error:
-            sys.exit(f"cluster/lab/demo: {error}")
-        finally:
-            take_down()
+    if reason := obstacle():
+        print(f"cluster/lab/demo: {reason}", file=sys.stderr)
+        sys.exit(75)
+    # A signal must unwind the stack, so that the lab is taken down.
+    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    try:
+        packages.programs_directory()
+        with exclusive_use():
+            try:
+                take_down()  # what an earlier run has left
+                _demonstrate()
+            finally:
+                take_down()
+    except LabError as error:
+        sys.exit(f"cluster/lab/demo: {error}")
     _say("The lab is down again. The steps are in docs/kubernetes.md.")

@@ -1,19 +1,19 @@
 """Sockets inside the probes' network namespaces. The suite holds both ends of a connection, so it sees what each pod would."""
 
 import contextlib
-import ctypes
 import ipaddress
 import os
 import socket
 import struct
 import time
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import probes
-from .lab import CheckError, expect, get, host_path
-from .probes import Probe
+from labkit import probes
+from labkit.lab import LabError, get, host_path
+from labkit.probes import Probe
+
+from support.namespaces import network_namespace
 
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 PORT = 7000
@@ -21,16 +21,6 @@ PORT = 7000
 CLUSTER_DNS = "10.96.0.10"
 REPLY_TIMEOUT = 20.0
 """Seconds for an answer that normally takes milliseconds."""
-
-Address = tuple[str, int]
-
-_CLONE_NEWNET = 0x40000000
-_libc = ctypes.CDLL(None, use_errno=True)
-
-
-def _enter(namespace: int) -> None:
-    if _libc.setns(namespace, _CLONE_NEWNET) != 0:
-        raise OSError(ctypes.get_errno(), "cannot enter a network namespace")
 
 
 @dataclass(frozen=True)
@@ -41,14 +31,10 @@ class Endpoint:
     namespace: Path
     address: str
 
-    def socket(self, kind: int, port: int = 0, timeout: float = REPLY_TIMEOUT) -> socket.socket:
+    def socket(self, kind, port=0, timeout=REPLY_TIMEOUT):
         """A socket stays in the namespace that its thread was in when it was made."""
-        with Path("/proc/thread-self/ns/net").open() as home, self.namespace.open() as namespace:
-            _enter(namespace.fileno())
-            try:
-                made = socket.socket(socket.AF_INET, kind)
-            finally:
-                _enter(home.fileno())
+        with network_namespace(self.namespace):
+            made = socket.socket(socket.AF_INET, kind)
         made.settimeout(timeout)
         if port:
             made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -56,32 +42,30 @@ class Endpoint:
         return made
 
 
-def host(name: str, address: str = "") -> Endpoint:
+def host(name, address=""):
     return Endpoint(name, Path(f"/run/netns/kl-{name}"), address)
 
 
-def pod(node: str) -> Endpoint:
+def pod(node):
     """The probe on `node`. Its namespace is the one in which its address can be bound."""
     address = probes.pod_address(Probe(node))
     for namespace in host_path(node, "/run/netns").iterdir():
         endpoint = Endpoint(Probe(node).name, namespace, address)
         with contextlib.suppress(OSError), endpoint.socket(UDP, PORT):
             return endpoint
-    raise CheckError(f"no network namespace on {node} has the address {address}")
+    raise LabError(f"no network namespace on {node} has the address {address}")
 
 
-def pod_cidr(node: str) -> str:
+def pod_cidr(node):
     return str(get("node", node)["spec"]["podCIDR"])
 
 
-def gateway(node: str) -> str:
+def gateway(node):
     return str(ipaddress.ip_network(pod_cidr(node))[1])
 
 
 @contextlib.contextmanager
-def connection(
-    source: Endpoint, target: Endpoint, address: Address, timeout: float = REPLY_TIMEOUT
-) -> Iterator[tuple[socket.socket, socket.socket]]:
+def connection(source, target, address, timeout=REPLY_TIMEOUT):
     """Both ends of a TCP connection to `address`, which must lead to `target`."""
     with target.socket(TCP, PORT, timeout) as listener, source.socket(TCP, timeout=timeout) as caller:
         listener.listen()
@@ -91,7 +75,7 @@ def connection(
             yield caller, called
 
 
-def _exchange_tcp(source: Endpoint, target: Endpoint, address: Address, timeout: float) -> str:
+def _exchange_tcp(source, target, address, timeout):
     with connection(source, target, address, timeout) as (caller, called):
         peer = called.getpeername()
         for sender, receiver in ((caller, called), (called, caller)):
@@ -99,11 +83,11 @@ def _exchange_tcp(source: Endpoint, target: Endpoint, address: Address, timeout:
             sender.sendall(message)
             sender.shutdown(socket.SHUT_WR)
             with receiver.makefile("rb") as received:
-                expect(received.read() == message, "other bytes arrived")
+                assert received.read() == message, "other bytes arrived"
         return str(peer[0])
 
 
-def _exchange_udp(source: Endpoint, target: Endpoint, address: Address, timeout: float) -> str:
+def _exchange_udp(source, target, address, timeout):
     with target.socket(UDP, PORT, timeout) as called, source.socket(UDP, timeout=timeout) as caller:
         # A connected socket takes replies only from this very address.
         caller.connect(address)
@@ -112,20 +96,20 @@ def _exchange_udp(source: Endpoint, target: Endpoint, address: Address, timeout:
             caller.send(message)
             received, peer = called.recvfrom(1 << 16)
             called.sendto(received, peer)
-            expect(caller.recv(1 << 16) == message, f"a datagram of {size} bytes came back changed")
+            assert caller.recv(1 << 16) == message, f"a datagram of {size} bytes came back changed"
         return str(peer[0])
 
 
-def exchange(kind: int, source: Endpoint, target: Endpoint, address: Address, timeout: float = REPLY_TIMEOUT) -> str:
+def exchange(kind, source, target, address, timeout=REPLY_TIMEOUT):
     """Sends data to `address` and back. Returns the source address that `target` saw."""
     try:
         return (_exchange_tcp if kind == TCP else _exchange_udp)(source, target, address, timeout)
-    except (CheckError, OSError) as error:
+    except (AssertionError, OSError) as error:
         route = f"from {source.name} to {target.name} at {address[0]}:{address[1]}"
-        raise CheckError(f"{'TCP' if kind == TCP else 'UDP'} {route}: {error}") from None
+        raise LabError(f"{'TCP' if kind == TCP else 'UDP'} {route}: {error}") from None
 
 
-def resolve(kind: int, source: Endpoint, name: str, timeout: float = REPLY_TIMEOUT) -> str:
+def resolve(kind, source, name, timeout=REPLY_TIMEOUT):
     """The address of `name` in the cluster's DNS. Like a resolver, it uses a new socket for each query."""
     identifier = os.urandom(2)
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
@@ -141,14 +125,15 @@ def resolve(kind: int, source: Endpoint, name: str, timeout: float = REPLY_TIMEO
                 with resolver.makefile("rb") as stream:
                     answer = stream.read(int.from_bytes(stream.read(2), "big"))
     except OSError as error:
-        raise CheckError(f"DNS over {'TCP' if kind == TCP else 'UDP'} from {source.name}: {error}") from None
-    expect(answer[:2] == identifier and answer[6:8] == b"\0\1", f"{source.name} got no single address for {name}: {answer!r}")
+        raise LabError(f"DNS over {'TCP' if kind == TCP else 'UDP'} from {source.name}: {error}") from None
+    assert answer[:2] == identifier
+    assert answer[6:8] == b"\0\1", f"{source.name} got no single address for {name}: {answer!r}"
     return socket.inet_ntoa(answer[-4:])
 
 
-def time_query(source: Endpoint, timeout: float) -> float:
+def time_query(source, timeout):
     """Seconds for a query over UDP, which must name the apiserver's Service."""
     started = time.monotonic()
     address = resolve(UDP, source, "kubernetes.default.svc.cluster.local", timeout)
-    expect(address == "10.96.0.1", f"{source.name} was told that the apiserver is at {address}")
+    assert address == "10.96.0.1", f"{source.name} was told that the apiserver is at {address}"
     return time.monotonic() - started

@@ -3,34 +3,32 @@
 import contextlib
 import itertools
 import time
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager
 
-from . import manual, tunnel
-from .kubelet_checks import read_log
-from .lab import WORKERS, Lab, expect, kubelab, wait_for
-from .lifecycle_checks import wait_until_settled
-from .probes import Probe
-from .stream import Lines, follow
+import pytest
+from labkit import manual, tunnel
+from labkit.lab import WORKERS, kubelab, wait_for
+from labkit.probes import Probe
+
+from .health import RENEWAL_INTERVAL, follow_leases, read_log, renewals, wait_until_settled
+from .labs import ADDRESS, Stage
+
+pytestmark = [pytest.mark.labs(ADDRESS), pytest.mark.stage(Stage.DISRUPTIVE)]
 
 GRACE_PERIOD = 50
 """Seconds without a renewal after which Kubernetes marks a Node NotReady."""
 
-RENEWAL_INTERVAL = 10
 LOGS_FROM, LOGS_UNTIL = 5, 12
 """Seconds after the fault between which `kubectl logs` is tried, and must succeed every time."""
 
-Fault = Callable[[str], AbstractContextManager[None]]
-
 
 @contextlib.contextmanager
-def _kill(host: str) -> Iterator[None]:
+def _kill(host):
     tunnel.crash(host)
     yield
 
 
 @contextlib.contextmanager
-def _cut(host: str) -> Iterator[None]:
+def _cut(host):
     kubelab("cut", host).output()
     try:
         yield
@@ -38,21 +36,12 @@ def _cut(host: str) -> Iterator[None]:
         kubelab("restore", host).output()
 
 
-def follow_leases(via: str) -> AbstractContextManager[Lines]:
-    return follow("get", "leases", "-n", "kube-node-lease", "--watch-only", "-o", "name", via=via)
-
-
-def renewals(leases: Lines, worker: str) -> list[float]:
-    """When they arrived. The time in a lease is that of the kubelet's attempt, however long the attempt hung."""
-    return [arrival for arrival, line in leases.received if line == f"lease.coordination.k8s.io/{worker}"]
-
-
-def _carried(server: str) -> list[str]:
+def _carried(server):
     """For each connection to the apiserver that runs through this server, its worker."""
     return [row["client"] for row in tunnel.query(server, "streams") if row["target"] == "apiserver"]
 
 
-def _read_logs(survivors: list[str]) -> float:
+def _read_logs(survivors):
     """Returns the seconds that the slowest request took."""
     slowest = 0.0
     for via, worker in itertools.product(survivors, WORKERS):
@@ -62,11 +51,11 @@ def _read_logs(survivors: list[str]) -> float:
     return slowest
 
 
-def _sleep_until(moment: float) -> None:
+def _sleep_until(moment):
     time.sleep(max(0.0, moment - time.monotonic()))
 
 
-def _inject(lab: Lab, fault: Fault, victim: str) -> str:
+def _inject(lab, fault, victim):
     survivors = [host for host in lab.controllers if host != victim]
     with follow_leases(survivors[0]) as leases:
         # Each apiserver then holds a connection to each kubelet, which it will try to use again.
@@ -88,32 +77,23 @@ def _inject(lab: Lab, fault: Fault, victim: str) -> str:
                 timeout=GRACE_PERIOD,
             )
         gaps = {name: max(b - a for a, b in itertools.pairwise(renewals(leases, name))) for name in WORKERS}
-    expect(max(gaps.values()) < GRACE_PERIOD, f"gaps between renewals with {victim} down: {gaps}")
+    assert max(gaps.values()) < GRACE_PERIOD, f"gaps between renewals with {victim} down: {gaps}"
     shown = ", ".join(f"{name} {gaps[name]:.1f} s ({carried.count(name)} connections hit)" for name in WORKERS)
     return f"{victim}: longest gap between lease renewals {shown}; slowest kubectl logs {slowest:.1f} s"
 
 
-def _each_controller(lab: Lab, fault: Fault) -> list[str]:
+@pytest.mark.parametrize("fault", [_kill, _cut], ids=["server-crash", "controller-cut"])
+def test_workers_stay_ready_and_reachable(lab, fault, report):
     wait_until_settled(lab)
     before = {worker: manual.ready_condition(worker)["lastTransitionTime"] for worker in WORKERS}
-    report = []
     remaining = list(lab.controllers)
     while remaining:
         # The busiest first: its connections move to another, so that most faults hit some.
         victim = max(remaining, key=lambda host: len(_carried(host)))
         remaining.remove(victim)
-        report.append(_inject(lab, fault, victim))
+        report(_inject(lab, fault, victim))
         wait_until_settled(lab)
         for worker in WORKERS:
             ready = manual.ready_condition(worker)
-            stayed = ready["status"] == "True" and ready["lastTransitionTime"] == before[worker]
-            expect(stayed, f"{worker} did not stay Ready with {victim} down: {ready}")
-    return report
-
-
-def server_crash(lab: Lab) -> list[str]:
-    return _each_controller(lab, _kill)
-
-
-def controller_cut(lab: Lab) -> list[str]:
-    return _each_controller(lab, _cut)
+            assert ready["status"] == "True", f"{worker} is not Ready after the fault of {victim}"
+            assert ready["lastTransitionTime"] == before[worker], f"{worker} did not stay Ready with {victim} down"

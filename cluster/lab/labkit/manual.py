@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 from collections.abc import Callable
 
 from . import packages
@@ -57,8 +58,11 @@ def set_up_controllers(lab: Lab, observer: Observer | None = None) -> None:
     # Otherwise every restart waits 30 s for the watches, until the kubelet kills the apiserver.
     additions.write_text("apiServer: {extraArgs: [{name: shutdown-watch-termination-grace-period, value: 1s}]}\n")
     kubelab("init" if lab.existing_cluster else "init-first", str(additions), timeout=KUBEADM_TIMEOUT).output()
+    if lab.after_kubeadm_init:
+        lab.after_kubeadm_init()
     # The other machines get the pod network through their invitations.
-    invitation = _invitation(_succeed("c1", init_command() + (" --pod-network" if lab.pod_network else ""), observer))
+    flags = [*lab.init_flags, "--pod-network"] if lab.pod_network else lab.init_flags
+    invitation = _invitation(_succeed("c1", " ".join([init_command(), *map(shlex.quote, flags)]), observer))
     for host in lab.controllers[1:]:
         # kubeadm would give the flag to a controller that does not have the file.
         expect(("egress" in cluster_configuration()) != lab.existing_cluster, f"kubeadm-config is wrong before {host} joins")

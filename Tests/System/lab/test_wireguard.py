@@ -3,15 +3,18 @@
 import contextlib
 import json
 import os
-import shutil
 import statistics
 import subprocess
-from collections.abc import Iterator
 from functools import partial
 
-from . import pod_checks, podnet, tunnel
-from .lab import DIRECTORY, SOURCES, WORKERS, CheckError, Lab, expect, host_path, kubelab, run, shell, spawn, wait_for
-from .podnet import Endpoint
+import pytest
+from labkit import tunnel
+from labkit.lab import DIRECTORY, SOURCES, WORKERS, host_path, kubelab, run, shell, spawn, wait_for
+
+from . import pod_network, podnet
+from .labs import WIREGUARD
+
+pytestmark = [pytest.mark.labs(WIREGUARD), pytest.mark.needs("cc", "iperf3", "wg", "wireguard-go")]
 
 SECONDS = 6
 WARM_UP = 2
@@ -25,7 +28,7 @@ COLUMNS = "{:<14} {:<20} {:>12} {:>9} {:>12} {:>9} {:>11} {:>7}"
 
 
 @contextlib.contextmanager
-def _lossy_uplink() -> Iterator[None]:
+def _lossy_uplink():
     """Puts bench/link.c between w1 and its router, because not every kernel has netem. Its routes end with it."""
     program = DIRECTORY / "link"
     subprocess.run(["cc", "-O2", "-o", program, SOURCES / "bench/link.c"], check=True)
@@ -33,14 +36,15 @@ def _lossy_uplink() -> Iterator[None]:
     ends = ("/run/netns/kl-w1:192.168.2.10", "/run/netns/kl-nat1:192.168.2.1")
     command = map(str, (program, *ends, LOSSY_MBIT, LOSSY_ROUND_TRIP_MS / 2, queue_bytes, LOSSY_PERCENT, 1))
     with spawn(list(command), stdout=subprocess.PIPE) as cable:
-        expect(cable.stdout and cable.stdout.readline() == "ready\n", "bench/link.c did not start")
+        assert cable.stdout
+        assert cable.stdout.readline() == "ready\n"
         run("w1", "ip", "route", "add", "203.0.113.0/24", "dev", "cable", "src", "192.168.1.10")
         run("nat1", "ip", "route", "add", "192.168.1.10/32", "dev", "cable")
         yield
 
 
 @contextlib.contextmanager
-def _wireguard() -> Iterator[None]:
+def _wireguard():
     keys = {node: shell(node, "umask 077; wg genkey | tee wg.key | wg pubkey").strip() for node in NODES}
     with contextlib.ExitStack() as cleanup:
         for number, node in enumerate(NODES, 1):
@@ -59,7 +63,7 @@ def _wireguard() -> Iterator[None]:
         yield
 
 
-def _cpu_seconds(daemon: str) -> float:
+def _cpu_seconds(daemon):
     """Of the tunnel's processes on all nodes, in user space and in the kernel."""
     ticks = 0
     for node in NODES:
@@ -68,7 +72,7 @@ def _cpu_seconds(daemon: str) -> float:
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def _transfer(daemon: str, source: Endpoint, target: Endpoint, congestion: str) -> list[str]:
+def _transfer(daemon, source, target, congestion):
     """Mbit/s as the receiver counts them after the warm-up, and CPU seconds per GB for the whole transfer."""
     server = ["nsenter", f"--net={target.namespace}", "iperf3", "--server", "--one-off", "--forceflush"]
     client = ["nsenter", f"--net={source.namespace}", "iperf3", "--client", target.address, "--congestion", congestion]
@@ -77,7 +81,7 @@ def _transfer(daemon: str, source: Endpoint, target: Endpoint, congestion: str) 
         wait_for("iperf3 listens", lambda: subprocess.check_output(listening))
         cpu = _cpu_seconds(daemon)
         sender = subprocess.run([*client, "--time", str(WARM_UP + SECONDS)], capture_output=True, timeout=90, check=False)
-        expect(sender.returncode == 0, f"iperf3 through {daemon}: {sender.stderr!r}")
+        assert sender.returncode == 0, f"iperf3 through {daemon}: {sender.stderr!r}"
         cpu = _cpu_seconds(daemon) - cpu
         intervals = [interval["sum"] for interval in json.loads(receiver.communicate(timeout=30)[0])["intervals"]]
     steady = intervals[WARM_UP : WARM_UP + SECONDS]
@@ -85,21 +89,21 @@ def _transfer(daemon: str, source: Endpoint, target: Endpoint, congestion: str) 
     return [f"{mbit:.1f}", f"{cpu * 1e9 / sum(interval['bytes'] for interval in intervals):.1f}"]
 
 
-def _dns_latency(source: Endpoint) -> list[str]:
+def _dns_latency(source):
     """The median and the slowest in ms. A query without an answer is repeated after 1 s, and that counts."""
     times = []
     for _ in range(QUERIES):
         for lost in range(5):
-            with contextlib.suppress(CheckError):
+            with contextlib.suppress(AssertionError):
                 times.append(lost + podnet.time_query(source, 1))
                 break
-    expect(len(times) == QUERIES, "a query got no answer in five attempts")
+    assert len(times) == QUERIES, "a query got no answer in five attempts"
     return [f"{statistics.median(times) * 1000:.2f}", f"{max(times) * 1000:.1f}"]
 
 
-def _measure(lab: Lab, daemon: str, algorithms: tuple[str, ...]) -> list[list[str]]:
+def _measure(lab, daemon, algorithms):
     """`algorithms` are the pods' congestion controls, which matter only where their own TCP crosses the link."""
-    pod_checks.wait_for_pod_network(lab)
+    pod_network.wait_until_connected(lab)
     c1, w1, w2 = map(podnet.pod, NODES)
     rows = []
     for link in ("clean", f"{LOSSY_ROUND_TRIP_MS} ms, {LOSSY_PERCENT} %"):
@@ -107,7 +111,7 @@ def _measure(lab: Lab, daemon: str, algorithms: tuple[str, ...]) -> list[list[st
             # A link must not begin with what it has learned about the other path.
             if daemon == "gotunnel":
                 tunnel.reset_links("w1")
-            pod_checks.wait_for_pod_network(lab)
+            pod_network.wait_until_connected(lab)
             dns = _dns_latency(w1)
             for algorithm in algorithms:
                 name = f"{daemon}, {algorithm}" if len(algorithms) > 1 else daemon
@@ -115,14 +119,13 @@ def _measure(lab: Lab, daemon: str, algorithms: tuple[str, ...]) -> list[list[st
     return rows
 
 
-def wireguard(lab: Lab) -> list[str]:
-    for program in ("cc", "iperf3", "wg", "wireguard-go"):
-        expect(shutil.which(program), f"{program} is not installed; run: make setup")
+def test_speed_beside_wireguard(lab, report):
     rows = _measure(lab, "gotunnel", ("cubic",))
-    pod_checks.disable_pod_network(lab)
+    pod_network.disable(lab)
     with _wireguard():
         rows += _measure(lab, "wireguard-go", ("cubic", "bbr"))
-    pod_checks.enable_pod_network(lab)
+    pod_network.enable(lab)
     rows.sort(key=lambda row: row[0] != "clean")
     header = ["w1's link", "tunnel", "to c1 Mbit/s", "CPU s/GB", "to w2 Mbit/s", "CPU s/GB", "DNS p50 ms", "max ms"]
-    return [COLUMNS.format(*row) for row in (header, *rows)]
+    for row in (header, *rows):
+        report(COLUMNS.format(*row))

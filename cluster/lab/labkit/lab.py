@@ -9,7 +9,6 @@ import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -28,28 +27,34 @@ TIMEOUT = 180.0
 T = TypeVar("T")
 
 
-class CheckError(Exception):
-    """Something is not as it should be."""
+class LabError(AssertionError):
+    """Something in the lab is not as it should be."""
 
 
 def expect(condition: object, message: str) -> None:
     if not condition:
-        raise CheckError(message)
+        raise LabError(message)
 
 
 def wait_for(what: str, attempt: Callable[[], T], timeout: float = TIMEOUT) -> T:
-    """Polls until `attempt` returns something true. For states that converge, not for repeating a failed request."""
+    """Polls until `attempt` returns something true. A failed assertion counts as "not yet".
+
+    For states that converge, not for repeating a failed request.
+    """
     deadline = time.monotonic() + timeout
+    pause = 0.05
     while True:
         try:
             result = attempt()
             if result:
                 return result
             detail = ""
-        except CheckError as error:
+        except AssertionError as error:
             detail = f": {error}"
         expect(time.monotonic() < deadline, f"timed out after {timeout:.0f} s waiting until {what}{detail}")
-        time.sleep(0.5)
+        time.sleep(pause)
+        # Most attempts start kubectl, which takes CPU time from what is being waited for.
+        pause = min(2 * pause, 0.5)
 
 
 @contextlib.contextmanager
@@ -88,7 +93,7 @@ def kubelab(*arguments: str, stdin: str = "", timeout: float = TIMEOUT) -> Resul
         try:
             stdout, stderr = process.communicate(stdin, timeout)
         except subprocess.TimeoutExpired:
-            raise CheckError(f"'{shown}' timed out after {timeout:.0f} s") from None
+            raise LabError(f"'{shown}' timed out after {timeout:.0f} s") from None
         return Result(shown, process.returncode, stdout, stderr)
 
 
@@ -159,6 +164,12 @@ class Lab:
     existing_cluster: bool = False
     """Whether the further controllers run `kubeadm join` before `gotunnelctl join`, or else after it."""
     pod_network: bool = False
+    init_flags: tuple[str, ...] = ()
+    """Further flags of `gotunnelctl init`."""
+    after_boot: Callable[[], object] | None = None
+    """Changes the hosts before anything is installed, for example their firewall or CNI configuration."""
+    after_kubeadm_init: Callable[[], object] | None = None
+    """Changes the cluster before `gotunnelctl init`, for example by applying a CNI's manifests."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -170,6 +181,8 @@ class Lab:
         os.environ["KUBELAB_PROXY_MODE"] = self.proxy_mode
         os.environ["KUBELAB_HIDE"] = str(SOURCES)
         kubelab("boot", timeout=600).output()
+        if self.after_boot:
+            self.after_boot()
 
 
 def take_down() -> None:
@@ -182,29 +195,27 @@ def save_logs(target: Path) -> None:
     for pattern in ("*/*.log", "*/var/log/*.log", "*/var/log/pods/*/*/*.log"):
         for log in DIRECTORY.glob(pattern):
             shutil.copyfile(log, target / "_".join(log.relative_to(DIRECTORY).parts).replace("var_log_", ""))
-    with contextlib.suppress(CheckError):
+    with contextlib.suppress(LabError):
         state = kubelab("kubectl", "get", "nodes,pods,endpointslices,events", "-A", "-o", "wide", timeout=20)
         (target / "cluster.txt").write_text(state.text + "\n")
 
 
-@contextlib.contextmanager
-def exclusive_use(program: str) -> Iterator[None]:
-    """Exits unless the lab can run here and is free. Meanwhile SIGTERM unwinds, so that the lab is taken down."""
-    obstacle = None
+def obstacle() -> str | None:
+    """Why the lab cannot run on this machine, if it cannot."""
     if os.geteuid() != 0:
-        obstacle = "it needs root"
-    elif not Path("/sys/fs/cgroup/memory").is_dir():
-        obstacle = "it needs cgroups v1 or hybrid"
-    elif subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode != 0:
-        obstacle = "it needs permission to make namespaces"
-    if obstacle:
-        print(f"{program}: the lab cannot run here: {obstacle}", file=sys.stderr)
-        sys.exit(75)
-    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(number, lambda received, _: sys.exit(128 + received))
+        return "the lab needs root"
+    if not Path("/sys/fs/cgroup/memory").is_dir():
+        return "the lab needs cgroups v1 or hybrid"
+    if subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode != 0:
+        return "the lab needs permission to make namespaces"
+    return None
+
+
+@contextlib.contextmanager
+def exclusive_use() -> Iterator[None]:
     with Path("/run/kubelab.lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            sys.exit(f"{program}: another test or demo is using the lab")
+            raise LabError("another test or demo is using the lab") from None
         yield

@@ -4,55 +4,46 @@ import base64
 import itertools
 import json
 from functools import partial
-from typing import Any
 
-from . import probes
-from .lab import WORKERS, Lab, expect, kubectl, kubelab, run, temporary_objects, wait_for
-from .probes import Probe
+import pytest
+from labkit import probes
+from labkit.lab import WORKERS, kubectl, kubelab, run, temporary_objects, wait_for
+from labkit.probes import Probe
 
-WHO_AM_I = """
-account=/var/run/secrets/kubernetes.io/serviceaccount
-curl -sS --max-time 60 --cacert $account/ca.crt -H "Authorization: Bearer $(cat $account/token)" \\
-    -H 'Content-Type: application/json' -d '{"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}' \\
-    https://10.96.0.1/apis/authentication.k8s.io/v1/selfsubjectreviews
-"""
+from .labs import ADDRESS, NAME, PODS, QUICK, Stage
+
+pytestmark = [pytest.mark.labs(QUICK, ADDRESS, NAME, PODS), pytest.mark.stage(Stage.CLEAN_KUBELET_LOG)]
 
 
-def user_of(pod: str) -> str:
-    """Whom the apiserver takes a pod for that calls it with its service account."""
-    answer = kubelab("kubectl", "exec", pod, "--", "sh", "-c", WHO_AM_I).text
-    expect("userInfo" in answer, f"{pod} got {answer!r}")
-    return str(json.loads(answer)["status"]["userInfo"]["username"])
-
-
-def _kube_proxy_translates(worker: str, mode: str) -> bool:
+def _kube_proxy_translates(worker, mode):
     command = ["iptables-save"] if mode == "iptables" else ["nft", "list", "table", "ip", "kube-proxy"]
     return "10.0.0.11:6443" in run(worker, *command).replace(" . ", ":")
 
 
-def service_account(lab: Lab) -> None:
+def test_pod_calls_the_apiserver_with_its_service_account(lab):
     for worker in WORKERS:
-        # Until then the ClusterIP itself is intercepted, and the check would say nothing about kube-proxy.
+        # Until then the ClusterIP itself is intercepted, and the test would say nothing about kube-proxy.
         wait_for(f"kube-proxy on {worker} has its rules", partial(_kube_proxy_translates, worker, lab.proxy_mode))
     for probe in probes.all_probes(lab):
         if probe.node in WORKERS:
-            user = user_of(probe.name)
-            expect(user == "system:serviceaccount:default:default", f"{probe.name} was taken for {user}")
+            user = probes.user_of(probe.name)
+            assert user == "system:serviceaccount:default:default", f"{probe.name} was taken for {user}"
 
 
-def proxy(lab: Lab) -> None:
+@pytest.mark.labs(QUICK, ADDRESS)
+def test_proxy_to_pods_and_services(lab):
     for via, node in itertools.product(lab.controllers, lab.nodes):
         name = Probe(node).name
         for target in (f"pods/{name}:8080", f"services/{name}:http"):
             answer = kubectl("get", "--raw", f"/api/v1/namespaces/default/{target}/proxy/name", via=via).strip()
-            expect(answer == name, f"the proxy to {target} through {via} reached {answer!r}")
+            assert answer == name, f"the proxy to {target} through {via} reached {answer!r}"
 
 
-def _ca_bundle() -> str:
+def _ca_bundle():
     return base64.b64encode(probes.certificate().encode()).decode()
 
 
-def _webhook(probe: Probe) -> dict[str, Any]:
+def _webhook(probe):
     return {
         "name": f"{probe.name}.lab.example",
         "admissionReviewVersions": ["v1"],
@@ -67,7 +58,7 @@ def _webhook(probe: Probe) -> dict[str, Any]:
     }
 
 
-def _admission_error(probe: Probe, via: str) -> str:
+def _admission_error(probe, via):
     """Empty while the apiserver does not know the webhook yet. A call that fails is an error too, so none is repeated."""
     item = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "trial", "labels": {"webhook": probe.name}}}
     path = "/api/v1/namespaces/default/configmaps?dryRun=All"
@@ -75,7 +66,7 @@ def _admission_error(probe: Probe, via: str) -> str:
     return "" if result.code == 0 else result.text
 
 
-def webhook(lab: Lab) -> None:
+def test_admission_webhook(lab):
     configuration = {
         "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": "ValidatingWebhookConfiguration",
@@ -85,10 +76,10 @@ def webhook(lab: Lab) -> None:
     with temporary_objects([configuration]):
         for via, probe in itertools.product(lab.controllers, probes.all_probes(lab)):
             error = wait_for(f"{via} knows the webhook of {probe.name}", partial(_admission_error, probe, via))
-            expect(f"denied by {probe.name}." in error, f"the webhook of {probe.name} through {via}: {error}")
+            assert f"denied by {probe.name}." in error, f"the webhook of {probe.name} through {via}: {error}"
 
 
-def _api_service(probe: Probe) -> dict[str, Any]:
+def _api_service(probe):
     return {
         "apiVersion": "apiregistration.k8s.io/v1",
         "kind": "APIService",
@@ -104,10 +95,10 @@ def _api_service(probe: Probe) -> dict[str, Any]:
     }
 
 
-def aggregated_api(lab: Lab) -> None:
+def test_aggregated_api(lab):
     with temporary_objects([_api_service(probe) for probe in probes.all_probes(lab)]):
         for via, probe in itertools.product(lab.controllers, probes.all_probes(lab)):
             path = f"/apis/{probe.name}.lab.example/v1"
             wait_for(f"{via} offers {path}", partial(kubectl, "get", "--raw", path, via=via))
             answer = json.loads(kubectl("get", "--raw", f"{path}/greeting", via=via))
-            expect(answer == {"servedBy": probe.name}, f"{path} through {via} answered {answer}")
+            assert answer == {"servedBy": probe.name}, f"{path} through {via} answered {answer}"

@@ -3,46 +3,55 @@
 import json
 from functools import partial
 
-from .lab import WORKERS, Lab, expect, kubectl, kubelab, run, wait_for
+import pytest
+from labkit.lab import WORKERS, kubectl, kubelab, run, wait_for
+
+from .labs import ADDRESS, NAME, PODS, QUICK, Stage
 
 
-def _findings(host: str, *, code: int) -> list[dict[str, str]]:
+def _findings(host, *, code):
     result = kubelab("exec", host, "gotunnelctl", "doctor", "--json")
-    expect(result.code == code, f"doctor on {host} ended with code {result.code}: {result.text}")
+    assert result.code == code, f"doctor on {host} ended with code {result.code}: {result.text}"
     return [finding for daemon in json.loads(result.stdout)["daemons"] for finding in daemon["checks"]]
 
 
-def _wait_for_fault(check: str, text: str) -> None:
-    def is_reported() -> bool:
+def _wait_for_fault(check, text):
+    def is_reported():
         faults = [finding for finding in _findings("c1", code=1) if finding["status"] == "fault"]
-        expect(any(fault["check"] == check and text in fault["message"] for fault in faults), f"doctor found {faults}")
+        assert any(fault["check"] == check and text in fault["message"] for fault in faults), f"doctor found {faults}"
         return True
 
     wait_for(f"doctor reports {text} for {check}", is_reported)
 
 
-def doctor(lab: Lab) -> None:
+@pytest.mark.labs(QUICK, ADDRESS, NAME, PODS)
+def test_healthy_cluster(lab):
     for host in lab.nodes:
         findings = _findings(host, code=0)
         # A check that was skipped would exit with 0 too.
         checks = ["interception"] if host in WORKERS else ["egress", "kubelet"]
         for check in checks + (["pods"] if lab.pod_network else []):
             statuses = {finding["status"] for finding in findings if finding["check"] == check}
-            expect(statuses == {"ok"}, f"the check {check} on {host} is not ok: {findings}")
+            assert statuses == {"ok"}, f"the check {check} on {host} is not ok: {findings}"
 
 
-def doctor_faults(_: Lab) -> None:
-    is_healthy = partial(_findings, "c1", code=0)
+@pytest.mark.labs(NAME)
+@pytest.mark.stage(Stage.DISRUPTIVE)
+def test_stopped_kubelet():
     run("w1", "systemctl", "stop", "kubelet")
     try:
         _wait_for_fault("kubelet", "502")
     finally:
         run("w1", "systemctl", "start", "kubelet")
-    wait_for("doctor reaches the kubelet again", is_healthy)
+    wait_for("doctor reaches the kubelet again", partial(_findings, "c1", code=0))
 
+
+@pytest.mark.labs(NAME)
+@pytest.mark.stage(Stage.DISRUPTIVE)
+def test_missing_role_binding():
     kubectl("delete", "clusterrolebinding", "gotunnel")
     try:
         _wait_for_fault("kubernetes", "403")
     finally:
         run("c1", "gotunnelctl", "kubernetes-sync", "--yes")
-    wait_for("doctor accepts the repaired RBAC", is_healthy)
+    wait_for("doctor accepts the repaired RBAC", partial(_findings, "c1", code=0))

@@ -4,38 +4,37 @@ import contextlib
 import subprocess
 import threading
 import time
-from collections.abc import Iterable, Iterator
 
-from .lab import KUBELAB, TIMEOUT, expect, spawn
+from labkit.lab import KUBELAB, TIMEOUT, spawn
 
 
 class Lines:
     """Collects lines in the background, each with the monotonic time of its arrival."""
 
-    def __init__(self, source: Iterable[str]) -> None:
-        self.received: list[tuple[float, str]] = []
+    def __init__(self, source):
+        self.received = []
         self._taken = 0
         self.reader = threading.Thread(target=self._read, args=(source,), daemon=True)
         self.reader.start()
 
-    def _read(self, source: Iterable[str]) -> None:
+    def _read(self, source):
         with contextlib.suppress(ValueError):  # the pipe is closed when the command is ended
             for line in source:
                 self.received.append((time.monotonic(), line.strip()))
 
-    def take(self) -> str:
+    def take(self):
         """Waits for the next line."""
         deadline = time.monotonic() + TIMEOUT
         while self.reader.is_alive() and self._taken == len(self.received) and time.monotonic() < deadline:
             time.sleep(0.02)
         last = [line for _, line in self.received[-3:]]
-        expect(self._taken < len(self.received), f"kubectl printed nothing more after {last}")
+        assert self._taken < len(self.received), f"kubectl printed nothing more after {last}"
         self._taken += 1
         return self.received[self._taken - 1][1]
 
 
 @contextlib.contextmanager
-def follow(*arguments: str, via: str) -> Iterator[Lines]:
+def follow(*arguments, via):
     command = [KUBELAB, "kubectl", f"@{via}", *arguments]
     with spawn(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
         yield Lines(process.stdout or ())

@@ -1,0 +1,29 @@
+"""The labs that several modules share, and the order of the tests in a lab."""
+
+from enum import IntEnum, auto
+
+from labkit.lab import Lab
+
+QUICK = Lab("quick", ("c1",))
+ADDRESS = Lab("address", ("c1", "c2", "c3"))
+NAME = Lab("name", ("c1", "c2", "c3"), endpoint="k8s-api.internal", proxy_mode="nftables", existing_cluster=True)
+PODS = Lab("pods", ("c1", "c2"), pod_network=True)
+WIREGUARD = Lab("wireguard", ("c1",), pod_network=True)
+
+ONLY_ON_REQUEST = (QUICK, WIREGUARD)
+"""These run only if --lab names them: the first repeats tests of the others, and the second is a benchmark."""
+
+
+class Stage(IntEnum):
+    """A lab takes minutes to bring up, so its tests share it. They run stage by stage, and then by file name and line."""
+
+    CLEAN_KUBELET_LOG = auto()
+    """No connection to a kubelet is cut, or opened without a TLS handshake."""
+    READS_KUBELET_LOG = auto()
+    DEFAULT = auto()
+    DISRUPTIVE = auto()
+    """Daemons are restarted or reconfigured."""
+    NFTABLES = auto()
+    """kube-proxy is switched to its nftables mode."""
+    REMOVAL = auto()
+    """gotunnel is removed."""

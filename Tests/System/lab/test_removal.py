@@ -1,0 +1,95 @@
+"""`gotunnelctl leave` on every host, and setups that must change nothing."""
+
+
+import pytest
+from labkit import manual, tunnel
+from labkit.lab import SOURCES, WORKERS, get, host_path, kubectl, kubelab, run
+from labkit.probes import Probe
+
+from .health import read_log
+from .labs import NAME, PODS, Stage
+
+pytestmark = [pytest.mark.labs(NAME), pytest.mark.stage(Stage.REMOVAL)]
+
+SELECTOR = "/etc/kubernetes/egress-selector.yaml"
+
+
+def _assert_no_trace(host):
+    assert tunnel.control(host, "status").code != 0, f"the daemon of {host} still runs"
+    directories = ("/etc/gotunnel", "/etc/kubernetes", "/etc/modules-load.d", "/etc/systemd/system", "/var/lib/gotunnel")
+    files = run(host, "find", *directories, "-type", "f", "!", "-name", "*.saved").split()
+    left = [file for file in files if "gotunnel" in file or file == SELECTOR]
+    assert not left, f"{host} still has {left}"
+    assert "gotunnel" not in host_path(host, "/etc/hosts").read_text(), f"{host} still has its line in /etc/hosts"
+    tunnel.expect_no_rules(host)
+
+
+def _leave_everywhere(lab):
+    # A daemon that was killed has not removed its rules.
+    tunnel.kill("w2")
+    for worker in WORKERS:
+        manual.enter(worker, "gotunnelctl leave").output()
+        _assert_no_trace(worker)
+    for host in reversed(lab.controllers):
+        # The servers that remain need it.
+        kubectl("-n", "kube-system", "get", "secret", "gotunnel-token")
+        manual.enter(host, "gotunnelctl leave").output()
+        _assert_no_trace(host)
+        arguments = manual.apiserver_command_line(host)
+        assert "egress" not in arguments
+        assert "=InternalIP,ExternalIP,Hostname " in arguments
+        assert "egress" not in manual.cluster_configuration(), f"after {host} has left, kubeadm-config has the selector"
+        for node in lab.controllers:
+            read_log(Probe(node).name, host)
+    objects = kubectl("get", "-A", "-o", "name", "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings")
+    assert "gotunnel" not in objects, "the cluster still has gotunnel's RBAC objects"
+    selector = get("-n", "kube-system", "deployment", "coredns")["spec"]["template"]["spec"]["nodeSelector"]
+    assert selector == {"kubernetes.io/os": "linux"}, f"CoreDNS has the node selector {selector}"
+
+
+@pytest.mark.labs(NAME, PODS)
+def test_leave_removes_every_trace(lab):
+    _leave_everywhere(lab)
+
+
+@pytest.fixture
+def without_gotunnel(lab):
+    if host_path("c1", "/etc/gotunnel/server.yaml").exists():
+        _leave_everywhere(lab)
+
+
+@pytest.mark.usefixtures("without_gotunnel")
+def test_declined_setup_changes_nothing():
+    """A dry run, the answer no, and a missing terminal each show the change and make none."""
+    manifest, command = host_path("c1", manual.MANIFEST).read_text(), manual.init_command()
+    for result, code in (
+        (manual.enter("c1", f"{command} --dry-run"), 0),
+        (manual.enter("c1", command, answer="n"), 75),
+        (kubelab("exec", "c1", *command.split()), 64),
+    ):
+        assert result.code == code, result
+        assert "+     - --egress-selector-config-file=" in result.text, result
+        assert host_path("c1", manual.MANIFEST).read_text() == manifest, f"'{result.command}' changed the manifest"
+        _assert_no_trace("c1")
+
+
+@pytest.mark.usefixtures("without_gotunnel")
+def test_failed_setup_is_rolled_back():
+    """The operator's selector sends "cluster" to gotunnel, but has a mistake with which the apiserver does not start."""
+    manifest = host_path("c1", manual.MANIFEST).read_text()
+    selector = (SOURCES / "cluster/kubernetes/egress-selector.yaml").read_text() + "  - {name: mistake}\n"
+    host_path("c1", SELECTOR).write_text(selector)
+    result = manual.enter("c1", manual.init_command())
+    assert result.code == 69, result
+    assert "mistake" in result.text
+    assert "its apiserver is ready" in result.text
+    for path in (manual.MANIFEST, "/etc/kubernetes/gotunnel/kube-apiserver.yaml"):
+        assert host_path("c1", path).read_text() == manifest, f"{path} is not the previous manifest"
+    assert host_path("c1", SELECTOR).read_text() == selector, "the operator's selector was changed"
+    assert "egress" not in manual.cluster_configuration(), "kubeadm-config has the selector"
+    read_log(Probe("c1").name, "c1")
+
+    host_path("c1", SELECTOR).unlink()
+    manual.enter("c1", manual.init_command()).output()
+    assert "--egress-selector-config-file" in manual.apiserver_command_line("c1"), "the second attempt added no selector"
+    read_log(Probe("c1").name, "c1")
