@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-pytest.register_assert_rewrite("support", "node", "pods", "lab", "networks", "stored", "compat", "dashboard", "packages")
+# By itself, pytest explains failed assertions only in test modules, and not in those that they import.
+pytest.register_assert_rewrite(*(package.parent.name for package in Path(__file__).parent.glob("*/__init__.py")))
 
 from tunnelkit.admin import PROGRAMS  # noqa: E402
 

@@ -4,10 +4,9 @@ import random
 import select
 import socket
 
-from tunnelkit.mixed import Echo
 from tunnelkit.network import LOOPBACK
 
-from support.traffic import assert_same_bytes
+from support.traffic import Echo, assert_same_bytes
 
 NAME_LENGTH = 10
 

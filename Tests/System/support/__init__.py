@@ -3,6 +3,7 @@
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
+GOLDEN = ROOT / "Tests/Golden"
 
 TIMEOUT = 30.0
 """Seconds for anything that is waited for. It only ends a hang, and says nothing about speed."""

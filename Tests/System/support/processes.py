@@ -40,6 +40,10 @@ def _output_of(result):
     return result.stdout
 
 
+def version_of(programs):
+    return run(programs / "gotunnelctl", "--version").splitlines()[0].split()[-1]
+
+
 def wait_for(what, condition, timeout=TIMEOUT):
     """Polls until `condition` returns something true, and returns that. A failed assertion counts as "not yet"."""
     deadline = time.monotonic() + timeout

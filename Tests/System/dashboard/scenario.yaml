@@ -1,4 +1,4 @@
-# What scripts/test-dashboard shows in the browser. It interrupts the run when it has seen enough.
+# What the tests show in the browser. They interrupt the run when they have seen enough.
 title: The leader is killed while the web page is open
 
 topology: {servers: 3, clients: 2, server: ["drain_timeout: 1s"]}

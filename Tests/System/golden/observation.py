@@ -1,47 +1,35 @@
-#!/usr/bin/env python3
-"""Records what the released programs write, in Tests/Golden/VERSION, or checks that the present ones still write all of it.
+"""Runs a small cluster, and collects what its programs write."""
 
-Both run the same small cluster, with the programs of $GOTUNNEL_PROGRAMS (default: ./bin). check compares admin JSON keys,
-metric series and log fields: additions pass, a removal or a renaming fails. The recorded state files and handoffs are read by
-the Golden* unit tests.
-"""
-
-import argparse
 import json
-import os
 import re
 import shlex
 import socket
-import sys
-from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from tunnelkit.admin import output_of, require_programs
-from tunnelkit.mixed import Echo, MixedCluster, mixed_cluster
+from tunnelkit.admin import output_of
 from tunnelkit.network import LOOPBACK
 from tunnelkit.plan import Exposure
-from tunnelkit.processes import ChildFailed
 
-ROOT = Path(__file__).resolve().parent.parent
-GOLDEN = ROOT / "Tests" / "Golden"
+from support.traffic import Echo
+
 SERVER, CLIENT = "controller-1", "worker-1"
 
 
-def lines(items: set[str]) -> bytes:
+def lines(items):
     return "".join(f"{item}\n" for item in sorted(items)).encode()
 
 
-def series(exposition: bytes) -> set[str]:
+def series(exposition):
     """The type of each metric, and each series with its labels. The version, ports and the bounds of buckets may change."""
     text = re.sub(r'\b(version|le|target)="[^"]*"', r'\1="*"', exposition.decode())
     rows = [row for row in text.splitlines() if row and not row.startswith("# HELP")]
     return {row if row.startswith("# TYPE") else row.rpartition(" ")[0] for row in rows}
 
 
-def log_fields(cluster: MixedCluster, program: str) -> set[str]:
+def log_fields(cluster, program):
     """The names of fields, and the values of `event`. Messages are for people, and may be reworded."""
-    found: set[str] = set()
+    found = set()
     for log in cluster.plan.directory.glob(f"{program}-*.log"):
         # What follows the last line feed is still being written.
         for row in log.read_text().split("\n")[:-1]:
@@ -52,21 +40,11 @@ def log_fields(cluster: MixedCluster, program: str) -> set[str]:
     return found
 
 
-def has_logged(cluster: MixedCluster, program: str, *fields: str) -> bool:
+def has_logged(cluster, program, *fields):
     return log_fields(cluster, program).issuperset(fields)
 
 
-def key_paths(value: object, path: str = "") -> Iterator[str]:
-    if isinstance(value, dict):
-        for key, child in value.items():
-            yield f"{path}.{key}"
-            yield from key_paths(child, f"{path}.{key}")
-    elif isinstance(value, list):
-        for child in value:
-            yield from key_paths(child, f"{path}[]")
-
-
-def capture_handoff(cluster: MixedCluster, name: str, program: str) -> bytes:
+def capture_handoff(cluster, name, program):
     """Upgrades to a wrapper that copies the handoff, a memory file, before it executes the same program again."""
     folder = cluster.plan.directory / f"{name}.wrapper"
     folder.mkdir()
@@ -80,14 +58,14 @@ def capture_handoff(cluster: MixedCluster, name: str, program: str) -> bytes:
     return (folder / "handoff").read_bytes()
 
 
-def start(cluster: MixedCluster) -> list[socket.socket]:
+def start(cluster):
     """Starts three servers and two clients. Returns open streams of every kind that the first server can hold."""
-    cluster.write_configuration()  # type: ignore[no-untyped-call]
+    cluster.write_configuration()
     for member in cluster.members:
         with (cluster.plan.directory / f"{member.name}.yaml").open("a") as configuration:
             configuration.write("  log_format: json\n")
     first, second, third = cluster.members
-    cluster.start_servers()  # type: ignore[no-untyped-call]
+    cluster.start_servers()
     cluster.wait_for_leader(cluster.members)
     echo = Echo("worker")
     near, far = cluster.client_plan(CLIENT, first, echo.port), cluster.client_plan("worker-2", second, echo.port)
@@ -104,7 +82,7 @@ def start(cluster: MixedCluster) -> list[socket.socket]:
     ]
 
 
-def observe(cluster: MixedCluster) -> dict[str, bytes]:
+def observe(cluster):
     """What the programs write, by the name of its golden file."""
     streams = start(cluster)
     directory = cluster.plan.directory
@@ -117,7 +95,7 @@ def observe(cluster: MixedCluster) -> dict[str, bytes]:
     documents["error"] = json.loads(cluster.admin(SERVER).get("/v1/nothing")[1])
     documents["action"] = json.loads(output_of(
         ["curl", "--silent", "--fail", "--request", "POST", "--unix-socket", cluster.admin(SERVER).path, "localhost/v1/reload"]))
-    files: dict[str, bytes] = {}
+    files = {}
     for role, name in ("client", CLIENT), ("server", SERVER):
         cluster.ctl(name, "reload")
         files[f"{role}-metrics.txt"] = lines(series(cluster.admin(name).get("/metrics")[1]))
@@ -138,49 +116,7 @@ def observe(cluster: MixedCluster) -> dict[str, bytes]:
     cluster.wait("the death is noticed", lambda: any(row["state"] == "dead" for row in cluster.get(SERVER, "/v1/peers")))
     for program in "gotunnel-server", "gotunnel-client":
         cluster.wait("a failed dial is logged", partial(has_logged, cluster, program, "suppressed", "cause"))
-    cluster.children.stop_all()  # type: ignore[no-untyped-call]
+    cluster.children.stop_all()
     for role in "server", "client":
         files[f"{role}-log-fields.txt"] = lines(log_fields(cluster, f"gotunnel-{role}"))
     return files
-
-
-def names_in(file: str, content: bytes) -> set[str]:
-    return set(content.decode().splitlines() if file.endswith(".txt") else key_paths(json.loads(content)))
-
-
-def check(files: dict[str, bytes], release: Path) -> bool:
-    pinned = failed = 0
-    for file in sorted(name for name in files if name.endswith((".txt", ".json"))):
-        released = names_in(file, (release / file).read_bytes())
-        pinned += len(released)
-        for name in sorted(released - names_in(file, files[file])):
-            print(f"golden: FAILED: {release.name}/{file}: no longer written: {name}")
-            failed += 1
-    print(f"golden: {pinned} names of {release.name}, {failed} missing")
-    return not failed
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/golden", description=__doc__)
-    parser.add_argument("action", choices=["check", "record"])
-    action = parser.parse_args().action
-    programs = Path(os.environ.get("GOTUNNEL_PROGRAMS", ROOT / "bin")).resolve()
-    require_programs(programs)
-    try:
-        with mixed_cluster(programs) as cluster:
-            files = observe(cluster)
-    except ChildFailed as error:
-        print(f"golden: FAILED: {error}")
-        return 1
-    if action == "check":
-        outcomes = [check(files, release) for release in sorted(GOLDEN.glob("[0-9]*"))]
-        return 0 if outcomes and all(outcomes) else 1
-    release = GOLDEN / json.loads(files["admin/server-status.json"])["version"]
-    for file, content in files.items():
-        (release / file).parent.mkdir(parents=True, exist_ok=True)
-        (release / file).write_bytes(content)
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,0 +1,48 @@
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from tunnelkit.admin import PROGRAMS
+
+from support import ROOT, releases
+from support.cluster import MixedCluster
+from support.processes import run, version_of
+
+
+@dataclass(frozen=True)
+class Versions:
+    old: Path
+    new: Path
+    release: str
+    """The version of the old programs."""
+
+    @property
+    def is_first_release(self):
+        """It has no enrolment, and no `client.addresses`, whose records it must never be sent."""
+        return self.release == "0.1.0"
+
+    def folder(self, version):
+        return self.old if version == "old" else self.new
+
+
+def build_release(version):
+    """A debug build. The folder is kept, so only the first time takes long."""
+    source = ROOT / ".build-compat" / releases.COMMITS[version]
+    if not source.exists():
+        releases.extract_source(version, source)
+    for program in PROGRAMS:
+        run("swift", "build", "--package-path", source, "--product", program, timeout=None)
+    return source / ".build/debug"
+
+
+@pytest.fixture(
+    scope="package", params=releases.given_programs() or list(releases.COMMITS), ids=lambda release: Path(release).name)
+def versions(request, programs):
+    old = request.param if isinstance(request.param, Path) else build_release(request.param)
+    return Versions(old, programs, version_of(old))
+
+
+@pytest.fixture
+def cluster(directory, programs, children):
+    """Not configured yet. Its processes run the present programs, unless `cluster.programs` names others."""
+    return MixedCluster(directory, programs, children)

@@ -1,0 +1,107 @@
+"""Old and new servers and clients in one cluster."""
+
+import json
+import re
+from itertools import combinations_with_replacement, product
+
+import pytest
+from tunnelkit.processes import ChildFailed
+
+from support.machines import Machine
+from support.traffic import Echo
+
+from .steps import ADDRESSED, check_address, check_client, check_peers_are_healthy, start_client, start_servers
+
+
+def take_lead(cluster, member):
+    def leads():
+        leader = cluster.leader(cluster.members)
+        return leader is not None and leader.name == member.name
+
+    if not leads():
+        cluster.ctl(member.name, "cluster", "transfer", member.name)
+    cluster.wait(f"{member.name} leads", leads)
+
+
+def check_join(cluster, programs, name, invitation):
+    Machine(cluster.plan.directory / name, "client", programs, cluster.children).set_up("join", invitation)
+
+    def is_enrolled(member):
+        return any(worker["name"] == name for worker in cluster.get(member.name, "/v1/enrolment")["workers"])
+
+    cluster.wait(f"every server knows {name}", lambda: all(map(is_enrolled, cluster.members)))
+
+
+def check_enrolment(cluster, versions, member, old_servers):
+    """An invitation is refused while a server runs 0.1.0. The state stays in a format that the oldest server reads."""
+    def invite(name):
+        return json.loads(cluster.ctl(member.name, "invite", name, "--json"))["invitation"]
+
+    is_too_old = bool(old_servers) and versions.is_first_release
+    if is_too_old:
+        with pytest.raises(ChildFailed, match=re.escape(f"{min(old_servers)} runs version 0.1.0")):
+            invite("w9")
+    else:
+        check_join(cluster, versions.new, "w9", invite("w9"))
+        if not versions.is_first_release:
+            check_join(cluster, versions.old, "w8", invite("w8"))
+    for server in cluster.members:
+        header = (cluster.plan.directory / server.name / "cluster.state").read_bytes().partition(b"\n")[0]
+        stored = int(header.removeprefix(b"gotunnel cluster state "))
+        if old_servers:
+            assert stored == (1 if is_too_old else 2), server.name
+        else:
+            assert stored >= 2, server.name
+
+
+@pytest.mark.parametrize("servers", list(combinations_with_replacement(["old", "new"], 3)), ids="-".join)
+def test_servers_and_clients_in_every_mix(cluster, versions, servers):
+    """An old and a new client at a server of each version, registered while a server of that version leads."""
+    server_versions = dict(zip(cluster.members, servers, strict=True))
+    cluster.programs |= {member.name: versions.folder(version) for member, version in server_versions.items()}
+    start_servers(cluster)
+    clients = {}
+    holders = {version: member for member, version in server_versions.items()}
+    for server_version, holder in holders.items():
+        take_lead(cluster, holder)
+        for version in "old", "new":
+            is_addressed = version == "new" and server_version == servers[-1]
+            name = ADDRESSED if is_addressed else f"{version}-at-{server_version}"
+            clients[name] = start_client(cluster, versions, version, name, holder)
+    for client, echo in clients.values():
+        check_client(cluster, client, echo)
+    for member, version in server_versions.items():
+        if version == "new" or not versions.is_first_release:
+            check_address(cluster, member, clients[ADDRESSED][1])
+    # Either gotunnelctl reads either daemon.
+    for programs in versions.old, versions.new:
+        for name in [*clients, *(holder.name for holder in holders.values())]:
+            assert json.loads(cluster.ctl(name, "status", "--json", programs=programs))["name"] == name
+    if "new" in holders:
+        old_servers = [member.name for member, version in server_versions.items() if version == "old"]
+        check_enrolment(cluster, versions, holders["new"], old_servers)
+    check_peers_are_healthy(cluster)
+
+
+def test_tls_providers(cluster, versions):
+    """A server of the release and one with each TLS provider are peers, and each has a client of all three kinds."""
+    kinds = ("old", "boringssl", "openssl")
+
+    def options(name, kind):
+        cluster.programs[name] = versions.folder(kind)
+        return [] if kind == "old" else [f"tls: {{provider: {kind}}}"]
+
+    kind_of = {member.name: kind for member, kind in zip(cluster.members, kinds, strict=True)}
+    cluster.plan.server_options = {name: options(name, kind) for name, kind in kind_of.items()}
+    start_servers(cluster)
+    for holder, kind in product(cluster.members, kinds):
+        echo = Echo(f"{kind}-at-{kind_of[holder.name]}")
+        client = cluster.client_plan(echo.name, holder, echo.port)
+        client.options.extend(options(client.name, kind))
+        kind_of[client.name] = kind
+        cluster.start_client(client)
+        check_client(cluster, client, echo)
+    for name, kind in kind_of.items():
+        provider = cluster.get(name, "/v1/status")["process"].get("tls", {}).get("provider", "old")
+        assert provider == kind or kind == "old", f"{name} uses {kind}, not {provider}"
+    check_peers_are_healthy(cluster)

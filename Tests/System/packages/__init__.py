@@ -1,0 +1,1 @@
+"""The Debian packages, the tarball and the image: their contents, and upgrades to them."""

@@ -1,0 +1,102 @@
+"""The tests share one installation, which the last one removes."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+from tunnelkit.network import LOOPBACK
+
+from support import ROOT
+from support.processes import wait_for
+
+pytestmark = pytest.mark.root
+
+UNITS = ("gotunnel-server", "gotunnel-client")
+FORWARD_PORT, MAPPED_PORT = 8080, 20022
+
+
+def readme_commands():
+    """Each with the host of its prompt."""
+    block = re.search(r"(?ms)^<!-- quick start: tunnel -->$(.*?)^```$", (ROOT / "README.md").read_text())
+    commands = re.findall(r"(?m)^([a-z0-9]+)# (.*)$", block[1]) if block else []
+    assert commands, "README.md has no block after <!-- quick start: tunnel -->"
+    return commands
+
+
+@pytest.fixture(scope="module", autouse=True)
+def tunnel(sandbox, terminal):
+    """Follows the README, and enables the examples in the generated files, with a web server as the target of each."""
+    for host, line in readme_commands():
+        terminal.enter(host, line)
+    for port, text in ((80, "controller"), (22, "worker")):
+        sandbox.path(f"/tmp/{port}").mkdir()
+        sandbox.path(f"/tmp/{port}/index.html").write_text(text)
+        sandbox.run("systemd-run", "python3", "-m", "http.server", "--bind", LOOPBACK, "--directory", f"/tmp/{port}", port)
+    sandbox.run("sed", "-i", "-E", r"s/^  # ([a-z]+:$|  )/  \1/", "/etc/gotunnel/server.yaml", "/etc/gotunnel/client.yaml")
+    sandbox.run("systemctl", "reload", *UNITS)
+
+
+def wait_for_page(sandbox, port, text):
+    curl = ["curl", "--silent", "--max-time", "2", f"http://{LOOPBACK}:{port}/"]
+    wait_for(f"port {port} leads to the {text}", lambda: sandbox.run(*curl) == text)
+
+
+def main_pid(sandbox, unit):
+    return int(sandbox.run("systemctl", "show", "--property=MainPID", "--value", unit))
+
+
+def test_services_are_enabled(sandbox):
+    assert sandbox.run("systemctl", "is-enabled", *UNITS).split() == ["enabled", "enabled"]
+
+
+def test_examples_carry_traffic_both_ways(sandbox):
+    wait_for_page(sandbox, FORWARD_PORT, "controller")
+    wait_for_page(sandbox, MAPPED_PORT, "worker")
+
+
+def test_restart_loads_the_secrets_and_keeps_them_private(sandbox):
+    """As with LoadCredential= for a directory, also where the generator stands in for it: without a daemon-reload."""
+    secret = sandbox.path("/etc/gotunnel/secrets/added")
+    secret.touch(0o600)
+    secret.write_text("new secret")
+    sandbox.run("systemctl", "restart", "gotunnel-client")
+    process = f"/proc/{main_pid(sandbox, 'gotunnel-client')}"
+    environment = dict(entry.split("=", 1) for entry in sandbox.path(f"{process}/environ").read_text().split("\0") if entry)
+    credentials = Path(environment["CREDENTIALS_DIRECTORY"])
+    assert sandbox.run("cat", f"{process}/root{credentials}/secret_added") == "new secret"
+    assert sandbox.run("ls", f"{process}/root{credentials.parent}").split() == [credentials.name], "it sees the server's copies"
+    assert sandbox.attempt("runuser", "-u", "nobody", "--", "cat", credentials / "secret_added").returncode != 0
+
+    secret.unlink()
+    sandbox.run("systemctl", "restart", "gotunnel-client")
+    assert not sandbox.path(credentials / "secret_added").exists()
+    wait_for_page(sandbox, FORWARD_PORT, "controller")
+
+
+def test_repeated_commands_restart_nothing(sandbox, terminal):
+    before = [main_pid(sandbox, unit) for unit in UNITS]
+    terminal.enter("w1", "gotunnelctl join STRING")
+    terminal.enter("c1", "gotunnelctl init")
+    assert [main_pid(sandbox, unit) for unit in UNITS] == before
+
+
+def test_revoked_worker_joins_again(sandbox, terminal):
+    terminal.enter("c1", "gotunnelctl revoke w1")
+    wait_for("the server has no clients", lambda: json.loads(sandbox.run("gotunnelctl", "clients", "--json")) == [])
+    terminal.enter("c1", "gotunnelctl invite w1")
+    terminal.enter("w1", "echo STRING | gotunnelctl join")
+    wait_for_page(sandbox, FORWARD_PORT, "controller")
+
+
+def test_leave_and_purge(sandbox, terminal):
+    terminal.enter("w1", "gotunnelctl leave --worker")
+    assert json.loads(sandbox.run("gotunnelctl", "enrolment", "list", "--json"))["workers"] == []
+    terminal.enter("c1", "gotunnelctl leave --yes")
+    assert sandbox.attempt("systemctl", "is-active", *UNITS).returncode != 0, "a service is still running"
+    assert sandbox.run("find", "/etc/gotunnel", "/var/lib/gotunnel", "-type", "f", "!", "-name", "*.yaml.saved") == ""
+    assert [line for line in sandbox.journal().splitlines() if "thread priority" in line] == [], "libdispatch logs"
+
+    sandbox.path("/etc/gotunnel/secrets/kept").touch(0o600)
+    output = sandbox.run("dpkg", "--purge", *UNITS, "gotunnel-common", timeout=300)
+    assert "/etc/gotunnel/secrets/kept" in output.partition("secrets stay")[2]
