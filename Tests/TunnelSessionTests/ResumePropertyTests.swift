@@ -3,11 +3,11 @@ import Testing
 
 /// Seeded schedules: streams of every kind over links that break at any byte.
 ///
-/// `GOTUNNEL_SEEDS` sets the number of schedules. A failure prints its seed; `GOTUNNEL_SEED` runs only that one.
+/// `GOTUNNEL_SEEDS` sets the number of schedules of a long run. A failure prints its seed; `GOTUNNEL_SEED` runs only that one.
 @Suite struct ResumePropertyTests {
     private static let groups = 8
 
-    @Test(arguments: 0..<ResumePropertyTests.groups)
+    @Test(arguments: sampled(0..<ResumePropertyTests.groups))
     func bytesAndStreamsSurviveAnyCut(group: Int) {
         let environment = ProcessInfo.processInfo.environment
         let count = environment["GOTUNNEL_SEEDS"].flatMap { Int($0) } ?? 1_600

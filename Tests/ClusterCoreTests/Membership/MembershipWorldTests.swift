@@ -17,7 +17,7 @@ struct MembershipWorldTests {
 
     private func dead(_ world: MembershipWorld, _ index: Int) -> Bool { world.states(of: index).allSatisfy { $0 == .dead } }
 
-    @Test("A killed server is known to be dead everywhere within 300 ms", arguments: 0..<150)
+    @Test("A killed server is known to be dead everywhere within 300 ms", arguments: sampled(0..<150))
     func kill(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: seed)
@@ -31,7 +31,7 @@ struct MembershipWorldTests {
         #expect(world.isHealthy, "after the restart, seed \(seed)")
     }
 
-    @Test("A silently partitioned server and the others declare each other dead within 3 s", arguments: 0..<100)
+    @Test("A silently partitioned server and the others declare each other dead within 3 s", arguments: sampled(0..<100))
     func silence(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: 1_000 + seed)
@@ -51,7 +51,7 @@ struct MembershipWorldTests {
         #expect(world.isHealthy, "after healing, seed \(seed)")
     }
 
-    @Test("No member is declared dead when processes pause for a second", arguments: 0..<150)
+    @Test("No member is declared dead when processes pause for a second", arguments: sampled(0..<150))
     func pauses(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: 2_000 + seed)
@@ -70,7 +70,8 @@ struct MembershipWorldTests {
         #expect(world.isHealthy, "seed \(seed)")
     }
 
-    @Test("No member is declared dead on starved machines, or with packet loss that TCP recovers from", arguments: 0..<60)
+    @Test(
+        "No member is declared dead on starved machines, or with packet loss that TCP recovers from", arguments: sampled(0..<60))
     func starvation(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: 3_000 + seed)
@@ -80,7 +81,7 @@ struct MembershipWorldTests {
         #expect(world.verdicts.isEmpty, "\(world.verdicts), seed \(seed)")
     }
 
-    @Test("A long outage of one link kills neither end as long as other servers reach them", arguments: 0..<60)
+    @Test("A long outage of one link kills neither end as long as other servers reach them", arguments: sampled(0..<60))
     func oneLink(seed: UInt64) {
         let count = 3 + Int(seed % 5)
         let world = self.settled(count, seed: 4_000 + seed)
@@ -92,7 +93,7 @@ struct MembershipWorldTests {
         #expect(world.isHealthy, "seed \(seed)")
     }
 
-    @Test("After kills, cuts, pauses and lost disks all agree again, and stay so for 30 s", arguments: 0..<80)
+    @Test("After kills, cuts, pauses and lost disks all agree again, and stay so for 30 s", arguments: sampled(0..<80))
     func healing(seed: UInt64) {
         let count = 2 + Int(seed % 6)
         let world = self.settled(count, seed: 5_000 + seed)

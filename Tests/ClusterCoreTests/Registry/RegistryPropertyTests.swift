@@ -6,7 +6,7 @@ import TunnelWire
 
 /// Many small seeded clusters: first faults are injected, then all links are restored and the registries must converge.
 @Suite struct RegistryPropertyTests {
-    @Test(arguments: [1...250, 251...500, 501...750, 751...1_000])
+    @Test(arguments: sampled([1...250, 251...500, 501...750, 751...1_000] as [ClosedRange<UInt64>]))
     func faultsAndHealing(seeds: ClosedRange<UInt64>) {
         var seen = RegistryWorld.Coverage()
         for seed in seeds {

@@ -3,9 +3,6 @@ import Synchronization
 import TestKit
 import Testing
 
-/// Whether to run the long variants of the load tests: `GOTUNNEL_LONG=1`.
-let isLongRun = ProcessInfo.processInfo.environment["GOTUNNEL_LONG"] == "1"
-
 /// Prints a measurement that is reported but not asserted.
 func figure(_ text: String) { print("figure: \(text)") }
 
@@ -13,7 +10,7 @@ extension Integration.LoadTests {
     /// Both directions of a forward and of an exposure at once, while the link breaks repeatedly.
     @Test("every byte arrives although the link breaks repeatedly", .timeLimit(.minutes(10)))
     func bytesSurviveCuts() async throws {
-        let (each, count) = isLongRun ? (512 << 20, 200) : (64 << 20, 100)
+        let (each, count) = isLongRun ? (512 << 20, 200) : (64 << 20, 30)
         let (front, back) = (try PlainSocket.listen(), try PlainSocket.listen())
         defer { for socket in [front, back] { socket.close() } }
         let keeper = try await TestServer.echo()

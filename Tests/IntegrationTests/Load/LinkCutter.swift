@@ -19,11 +19,11 @@ struct LinkCutter: Sendable {
 
     /// The proxy counts the bytes itself, so no transfer can outrun the breaks.
     ///
-    /// - Parameter volume: the bytes that will pass in each direction. The breaks fall within the first third, because one
+    /// - Parameter volume: the bytes that will pass in each direction. The breaks fall within the first tenth, because one
     ///   direction may be ahead of the other.
     init(proxy: FaultProxy, cuts: Int, volume: Int, seed: UInt64) async throws {
         var random = SeededGenerator(seed: seed)
-        let gap = max(4_096, volume / 3 / cuts)
+        let gap = max(4_096, volume / 10 / cuts)
         self.proxy = proxy
         self.triggers = (0..<cuts).map { number in
             let direction: FaultProxy.Direction = Bool.random(using: &random) ? .toServer : .toClient

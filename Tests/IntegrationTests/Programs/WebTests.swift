@@ -38,8 +38,7 @@ extension Integration {
 
         /// The server sends some data, idles for a long time, then finishes: the connection must survive the idle period.
         @Test func anIdleStreamDeliversItsEnd() async throws {
-            let isLong = ProcessInfo.processInfo.environment["GOTUNNEL_LONG"] == "1"
-            let idle: Duration = isLong ? .seconds(120) : .seconds(20)
+            let idle: Duration = isLongRun ? .seconds(120) : .seconds(20)
             let curl = try Programs.installed("curl")
             let backend = try await TestListener.start()
             let setup = TunnelSetup(

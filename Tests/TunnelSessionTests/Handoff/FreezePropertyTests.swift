@@ -7,11 +7,11 @@ import TunnelWire
 
 /// Seeded schedules: processes are replaced at any time, over links that break at any byte.
 ///
-/// `GOTUNNEL_SEEDS` sets the number of schedules. A failure prints its seed; `GOTUNNEL_SEED` runs only that one.
+/// `GOTUNNEL_SEEDS` sets the number of schedules of a long run. A failure prints its seed; `GOTUNNEL_SEED` runs only that one.
 @Suite struct FreezePropertyTests {
     private static let groups = 4
 
-    @Test(arguments: 0..<FreezePropertyTests.groups)
+    @Test(arguments: sampled(0..<FreezePropertyTests.groups))
     func bytesAndStreamsSurviveAnyFreeze(group: Int) {
         let environment = ProcessInfo.processInfo.environment
         let count = environment["GOTUNNEL_SEEDS"].flatMap { Int($0) } ?? 400

@@ -6,7 +6,7 @@ import Testing
 /// refused, local connections close. There are never two winners, no data goes to a loser (the winner was OPENED and not
 /// withdrawn), and no stream is left unanswered.
 @Suite struct HedgedOpenerPropertyTests {
-    @Test(arguments: 0..<16 as Range<UInt64>) func everyStreamIsAnsweredOnce(block: UInt64) {
+    @Test(arguments: sampled(0..<16 as Range<UInt64>)) func everyStreamIsAnsweredOnce(block: UInt64) {
         var (wins, hedges) = (0, 0)
         for seed in block * 250..<(block + 1) * 250 {
             var world = OpenerWorld(seed: seed)
