@@ -8,7 +8,8 @@ let strict: [SwiftSetting] = [
 
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
 let sizeOptimised: Set = [
-    "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity",
+    "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
+    "Identity",
     "KubernetesSetup", "Provisioning", "Settings", "Systemd", "gotunnelctl",
 ]
 
@@ -114,8 +115,9 @@ let package = Package(
         .systemLibrary(name: "CSpawn", path: "Sources/Base/CSpawn"),
         .systemLibrary(
             name: "CSystemd", path: "Sources/Base/CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
+        library("Addresses", in: .base, ["Support"]),
         library("Identity", in: .base, ["Support", "Crypto", "SwiftASN1", "X509"]),
-        library("Settings", in: .base, ["Support", "Yams"]),
+        library("Settings", in: .base, ["Addresses", "Support", "Yams"]),
         library("Support", in: .base, ["CSpawn"]),
         library("Systemd", in: .base, ["CSystemd", "Support", "Logging"]),
 
@@ -125,12 +127,15 @@ let package = Package(
         library("TLSOpenSSL", in: .tunnel, ["COpenSSL", "TLSAPI", "NIOCore", "NIOTLS"]),
         library(
             "TLSProviders", in: .tunnel,
-            ["Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore", "NIOSSL", "NIOTLS"]),
+            [
+                "Addresses", "Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore",
+                "NIOSSL", "NIOTLS",
+            ]),
         library("TunnelSession", in: .tunnel, ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
             "TunnelTransport", in: .tunnel,
             [
-                "CEpoll", "Identity", "Settings", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics",
+                "Addresses", "CEpoll", "Identity", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics",
                 "DequeModule", "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket",
             ]),
         library("TunnelWire", in: .tunnel, ["NIOCore"]),
@@ -152,7 +157,10 @@ let package = Package(
             ]),
         library(
             "Enrolment", in: .cluster,
-            ["ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "NIOCore"]),
+            [
+                "Addresses", "ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire",
+                "NIOCore",
+            ]),
 
         // Admin
         library("AdminClient", in: .admin, ["AdminModel", "AdminServer", "Support", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
@@ -172,45 +180,56 @@ let package = Package(
         library("Observability", in: .admin, ["AdminModel", "Support", "CoreMetrics", "Logging"]),
 
         // Kubernetes
-        library("Intercept", in: .kubernetes, ["Identity", "Settings", "TunnelWire", "Logging", "NIOCore"]),
-        library("Kubernetes", in: .kubernetes, ["Settings", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
+        library(
+            "Intercept", in: .kubernetes,
+            [
+                "Addresses", "AdminModel", "Identity", "Observability", "Settings", "TunnelTransport", "TunnelWire", "Logging",
+                "NIOCore", "NIOPosix",
+            ]),
+        library(
+            "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
 
         // Daemons
         library(
             "Daemon", in: .daemons,
             [
-                "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Observability", "Settings", "Support",
-                "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore",
-                "NIOPosix", "ServiceLifecycle", "UnixSignals",
+                "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Observability", "Settings",
+                "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics",
+                "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
             "TunnelClient", in: .daemons,
             [
-                "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd",
+                "Addresses", "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd",
                 "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
                 "ServiceLifecycle",
             ]),
         library(
             "TunnelServer", in: .daemons,
             [
-                "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterRuntime", "ClusterEtcd", "Daemon", "Enrolment",
-                "Identity", "Intercept", "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders",
-                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
-                "ServiceLifecycle",
+                "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRuntime", "Daemon",
+                "Enrolment", "Identity", "Intercept", "Kubernetes", "Observability", "Settings", "Support", "Systemd",
+                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "NIOSSL", "ServiceLifecycle",
             ]),
 
         // Setup
         library(
             "Doctor", in: .setup,
             [
-                "AdminClient", "AdminModel", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings", "Support",
+                "Addresses", "AdminClient", "AdminModel", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings", "Support",
                 "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL",
                 "NIOTLS", "X509", "Yams",
             ]),
         library(
             "KubernetesSetup", in: .setup,
-            ["AdminClient", "AdminModel", "Identity", "Intercept", "Provisioning", "Settings", "Support", "Yams"]),
-        library("Provisioning", in: .setup, ["AdminClient", "AdminModel", "Identity", "Settings", "Support"]),
+            [
+                "Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Kubernetes", "Provisioning", "Settings",
+                "Support", "Yams",
+            ]),
+        library(
+            "Provisioning", in: .setup,
+            ["Addresses", "AdminClient", "AdminModel", "Enrolment", "Identity", "Settings", "Support"]),
 
         // Programs
         library(
@@ -221,17 +240,17 @@ let package = Package(
         program(
             "gotunnelctl", in: .programs,
             [
-                "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity",
-                "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelTransport",
-                "TunnelWire", "ArgumentParser", "Logging", "NIOCore",
+                "Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
+                "Identity", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient",
+                "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore",
             ]),
 
         // The test harness.
         library(
             "Scenarios", in: .chaos,
             [
-                "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit", "TunnelClient",
-                "TunnelServer", "TunnelWire", "Workloads", "Logging",
+                "Addresses", "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit",
+                "TunnelClient", "TunnelServer", "TunnelWire", "Workloads", "Logging",
             ]),
         library(
             "Simulation", in: .chaos,
@@ -241,14 +260,14 @@ let package = Package(
         library(
             "Workloads", in: .chaos,
             [
-                "Identity", "Settings", "Support", "TestKit", "TunnelClient", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTP2",
-                "NIOPosix", "NIOSSL", "NIOTLS",
+                "Addresses", "Identity", "Settings", "Support", "TestKit", "TunnelClient", "TunnelTransport", "TunnelWire",
+                "Logging", "NIOCore", "NIOHTTP1", "NIOHTTP2", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         program(
             "gotunnel-chaos", in: .chaos,
             [
-                "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser", "NIOCore",
-                "UnixSignals",
+                "Addresses", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser",
+                "NIOCore", "UnixSignals",
             ]),
 
         // Benchmarks.
@@ -263,7 +282,7 @@ let package = Package(
         tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
         tests("ClusterCoreTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("ClusterEtcdTests", ["ClusterAPI", "ClusterCore", "ClusterEtcd", "Support", "TunnelWire", "NIOCore"]),
-        tests("DoctorTests", ["AdminModel", "Doctor", "Kubernetes", "Settings", "Support", "TunnelWire"]),
+        tests("DoctorTests", ["Addresses", "AdminModel", "Doctor", "Kubernetes", "Settings", "Support", "TunnelWire"]),
         tests("EnrolmentTests", ["ClusterAPI", "Enrolment", "Identity", "Support", "TunnelWire"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
@@ -272,13 +291,16 @@ let package = Package(
                 "AdminClient", "AdminModel", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit", "TunnelTransport",
                 "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
-        tests("InterceptTests", ["Intercept", "Settings", "TunnelWire"]),
-        tests("KubernetesSetupTests", ["KubernetesSetup", "Provisioning", "Support"]),
-        tests("KubernetesTests", ["Kubernetes", "Settings"]),
-        tests("ProvisioningTests", ["AdminModel", "Provisioning", "Settings", "Support", "TestKit"]),
+        tests("InterceptTests", ["Addresses", "Intercept", "Settings", "TestKit", "TunnelWire", "Logging"]),
+        tests("KubernetesSetupTests", ["Kubernetes", "KubernetesSetup", "Provisioning", "Support"]),
+        tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings"]),
         tests(
-            "ScenariosTests", ["AdminModel", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "NIOCore", "NIOPosix"]),
-        tests("SettingsTests", ["Settings", "Support"]),
+            "ProvisioningTests",
+            ["Addresses", "AdminModel", "Enrolment", "Identity", "Provisioning", "Settings", "Support", "TestKit"]),
+        tests(
+            "ScenariosTests",
+            ["Addresses", "AdminModel", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "NIOCore", "NIOPosix"]),
+        tests("SettingsTests", ["Addresses", "Settings", "Support"]),
         tests("SimulationTests", ["ClusterAPI", "ClusterCore", "Simulation", "Support", "TunnelWire"]),
         tests("SupportTests", ["Support"]),
         tests("SystemdTests", ["Support", "Systemd", "Logging"]),
@@ -292,22 +314,22 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Daemon", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging",
-                "NIOCore",
+                "Addresses", "Daemon", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "Logging", "NIOCore",
             ]),
         tests(
             "TunnelServerTests",
             [
-                "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept", "Kubernetes",
-                "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging",
-                "NIOCore",
+                "Addresses", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept",
+                "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "Logging", "NIOCore",
             ]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(
             "TunnelTransportTests",
             [
-                "Identity", "Settings", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto",
-                "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
+                "Addresses", "Identity", "Settings", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "Crypto", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests("TunnelWireTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),

@@ -37,7 +37,8 @@ let package = Package(
                 "Support", "TunnelWire", nio, .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "HeapModule", package: "swift-collections"),
             ]),
-        library("Settings", ["Support", .product(name: "Yams", package: "Yams")]),
+        library("Addresses", ["Support"]),
+        library("Settings", ["Addresses", "Support", .product(name: "Yams", package: "Yams")]),
         library("ClusterAPI", ["TunnelWire", nio]),
         library(
             "ClusterCore",
@@ -46,7 +47,7 @@ let package = Package(
         library("Identity", [.product(name: "Crypto", package: "swift-crypto")]),
         library("Enrolment", ["ClusterAPI", "Identity", "Support", "TunnelWire", nio]),
         library("AdminModel", ["Support"]),
-        library("Kubernetes", ["Settings", .product(name: "Yams", package: "Yams")]),
+        library("Kubernetes", ["Addresses", "Settings", "Support", .product(name: "Yams", package: "Yams")]),
         .target(
             name: "ClusterEtcd", dependencies: ["ClusterAPI", "ClusterCore", "TunnelWire", nio],
             swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]),
@@ -57,7 +58,7 @@ let package = Package(
         library("EtcdChecks", ["ClusterCore", "ClusterEtcd", nio]),
         library("WireChecks", ["ClusterAPI", "ClusterCore", "TunnelWire", nio]),
         library("SessionChecks", ["Support", "TunnelSession", "TunnelWire", nio]),
-        library("SettingsChecks", ["Settings"]),
+        library("SettingsChecks", ["Addresses", "Settings", "Support"]),
         fuzzTarget("FrameDecoderFuzz", checks: "WireChecks"),
         fuzzTarget("ClientHelloFuzz", checks: "WireChecks"),
         fuzzTarget("HandshakeMessagesFuzz", checks: "WireChecks"),

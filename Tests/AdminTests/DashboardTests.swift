@@ -8,7 +8,7 @@ import Testing
 @testable import AdminServer
 @testable import Observability
 
-/// Who is given the page and its data. `scripts/test-dashboard` checks the page itself, in a browser.
+/// Who is given the page and its data. `Tests/System/dashboard` checks the page itself, in a browser.
 @Suite(.timeLimit(.minutes(2))) struct DashboardTests {
     private let quiet = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

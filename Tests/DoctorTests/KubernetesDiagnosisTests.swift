@@ -38,9 +38,9 @@ import TunnelWire
     }
 
     @Test func flagsAreReadInBothSpellings() {
-        #expect(ApiserverProbe.value(of: "a", in: ["x", "--a=1", "--ab=2"]) == "1")
-        #expect(ApiserverProbe.value(of: "a", in: ["x", "--a=1", "--a", "2"]) == "2")
-        #expect(ApiserverProbe.value(of: "a", in: ["x"]) == nil)
+        #expect(ApiserverFlags(["/bin/kube-apiserver", "--a=1", "--ab=2"])?["a"] == "1")
+        #expect(ApiserverFlags(["/bin/kube-apiserver", "--a=1", "--a", "2"])?["a"] == "2")
+        #expect(ApiserverFlags(["/bin/kube-apiserver"])?["a"] == nil)
     }
 
     @Test func kubeletsAreSkippedWithTheReason() throws {

@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import Settings
 import Support

@@ -1,4 +1,5 @@
 import Foundation
+import Kubernetes
 import Provisioning
 import Support
 import Testing
@@ -28,7 +29,7 @@ import Testing
         let text = try Kubeadm.manifest().replacing("InternalIP,ExternalIP,Hostname", with: "ExternalIP")
             .replacing("    image:", with: "    env:\n    - name: GOGC\n      value: \"50\"\n    image:")
         let edited = try ApiserverManifest(text).addingEgress(includingSelector: true)
-        #expect(edited.flag(ApiserverFlag.addressTypes) == "Hostname,InternalIP")
+        #expect(edited.flag(ApiserverFlags.addressTypes) == "Hostname,InternalIP")
         #expect(try edited.removingEgress(includingSelector: true, addressTypes: "ExternalIP").text == text)
     }
 
@@ -38,7 +39,7 @@ import Testing
         let manifest = try ApiserverManifest(text)
         #expect(throws: SetupError.self) { try manifest.addingEgress(includingSelector: true) }
         let edited = try manifest.addingEgress(includingSelector: false)
-        #expect(edited.flag(ApiserverFlag.selector) == "/own" && edited.mountsSocket)
+        #expect(edited.flag(ApiserverFlags.selector) == "/own" && edited.mountsSocket)
         #expect(try edited.removingEgress(includingSelector: true, addressTypes: nil).text == text)
     }
 

@@ -1,3 +1,4 @@
+import Addresses
 import Provisioning
 import Settings
 import Testing

@@ -1,5 +1,6 @@
 import Provisioning
 import Settings
+import Support
 import Testing
 
 @Suite struct EtcdSetupTests {

@@ -1,3 +1,4 @@
+import Glibc
 import Provisioning
 import TestKit
 import Testing
@@ -56,6 +57,26 @@ import Testing
                 ["old", "a/b/c"].map { .file(folder[$0], contents: "new", mode: 0o600, ifDifferent: .replace) })
             try executor.rollBack()
             #expect(folder.read("old") == "mine" && !folder.has("a"))
+        }
+    }
+
+    @Test func aRollbackRestoresTheModeWithTheContents() async throws {
+        try await TemporaryFolder.with { folder in
+            let path = try folder.write("secret", "mine", mode: 0o600)
+            var executor = Executor(machine: managed, isDryRun: false, console: nil)
+            try await executor.run([.file(path, contents: "public", mode: 0o644, ifDifferent: .replace)])
+            try executor.rollBack()
+            #expect(folder.read("secret") == "mine")
+            #expect(try TemporaryFolder.mode(of: path) == 0o600)
+        }
+    }
+
+    /// In a process of its own, because the disposition of SIGCHLD is process-wide.
+    @Test func aLostExitStatusIsNotSuccess() async {
+        await #expect(processExitsWith: .success) {
+            signal(SIGCHLD, SIG_IGN)
+            let error = await #expect(throws: SetupError.self) { try await Subprocess.run(["false"]) }
+            exit(error?.description.hasPrefix("cannot get the exit status of false") == true ? 0 : 1)
         }
     }
 

@@ -1,4 +1,5 @@
 import Settings
+import Support
 import Testing
 
 /// Files as people, templates and editors write them.

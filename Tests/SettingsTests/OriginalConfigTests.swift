@@ -1,4 +1,6 @@
+import Addresses
 import Settings
+import Support
 import Testing
 
 /// Every configuration in the original gotunnel's Kubernetes guide, verbatim after shell substitution.

@@ -1,3 +1,4 @@
+import Addresses
 import Foundation
 import Logging
 import Settings

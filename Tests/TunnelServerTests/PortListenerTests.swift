@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import Foundation
 import Settings

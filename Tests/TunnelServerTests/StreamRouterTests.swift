@@ -1,4 +1,5 @@
 import Identity
+import Support
 import Testing
 import TunnelWire
 
@@ -84,12 +85,30 @@ import TunnelWire
         #expect(self.code(StreamRouter.route(Open(destination: .service("s"), source: ""), from: .peer, Facts())) == .forbidden)
     }
 
+    private let deadline = Instant(nanoseconds: 2_000_000_000)
+    private let offline = StreamRouter.Delivery.refuse(
+        Refusal(.unreachable, "Node w is offline: its gotunnel-client has no link to any server"))
+
     @Test func aRelayedStreamWaitsOnlyForAClientThatIsExpectedBack() {
-        #expect(
-            StreamRouter.delivery(to: "w", in: .awaited) == .wait && StreamRouter.delivery(to: "w", in: .responsive) == .deliver)
+        let notHere = StreamRouter.Delivery.refuse(Refusal(.notHere, "client w is not linked to this server"))
+        #expect(StreamRouter.delivery(to: "w", in: .awaited(until: deadline)) == .wait(until: deadline))
+        #expect(StreamRouter.delivery(to: "w", in: .responsive) == .deliver(.localSession))
         #expect(StreamRouter.delivery(to: "w", in: .prohibited("no")) == .refuse(Refusal(.forbidden, "no")))
-        #expect(
-            StreamRouter.delivery(to: "w", in: .unreachable)
-                == .refuse(Refusal(.notHere, "client w is not linked to this server")))
+        #expect(StreamRouter.delivery(to: "w", in: .unreachable) == notHere)
+        #expect(StreamRouter.delivery(to: "w", in: .absent) == notHere)
+    }
+
+    @Test func aPodStreamPrefersTheLocalSessionToAPeerThatAnswers() {
+        let holders = [(server: "c2", isResponsive: false), (server: "c3", isResponsive: true)]
+        #expect(StreamRouter.delivery(toNode: "w", in: .responsive, holders: holders, deadline: nil) == .deliver(.localSession))
+        #expect(StreamRouter.delivery(toNode: "w", in: .unreachable, holders: holders, deadline: nil) == .deliver(.peer("c3")))
+    }
+
+    @Test func aPodStreamWaitsOnlyWhileAServerHoldsTheClient() {
+        let silent = [(server: "c2", isResponsive: false)]
+        #expect(StreamRouter.delivery(toNode: "w", in: .unreachable, holders: [], deadline: deadline) == .wait(until: deadline))
+        #expect(StreamRouter.delivery(toNode: "w", in: .absent, holders: silent, deadline: deadline) == .wait(until: deadline))
+        #expect(StreamRouter.delivery(toNode: "w", in: .absent, holders: silent, deadline: nil) == offline)
+        #expect(StreamRouter.delivery(toNode: "w", in: .absent, holders: [], deadline: deadline) == offline)
     }
 }

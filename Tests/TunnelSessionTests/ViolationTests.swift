@@ -144,7 +144,7 @@ import TunnelWire
 
     @Test func typesOfLaterVersionsAreSkippedWhenOptional() throws {
         for (raw, kind) in [(0x85, nil), (0xC5, nil), (0x25, WireError.Kind.unknownFrame)] as [(UInt8, WireError.Kind?)] {
-            var frame = ByteBuffer(integer: FrameHeader(stream: 1, type: FrameType(rawValue: raw), length: 3).packed)
+            var frame = ByteBuffer(integer: FrameHeader(stream: 1, code: raw, length: 3).packed)
             frame.writeBytes([1, 2, 3])
             #expect(try self.kind(frame, Peer.data(1, 1)) == kind)
         }

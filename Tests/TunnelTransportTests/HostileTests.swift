@@ -117,15 +117,16 @@ extension Transport {
 
         /// Oversized and unexpected frames are each reported by their cause.
         @Test(arguments: [
-            (FrameType.hello, 4_097, "too_long"), (.data, 10, "unexpected"), (.register, 20, "unexpected"),
-            (.proof, 66, "unexpected"), (FrameType(rawValue: 0x3F), 5, "unknown_frame"), (.welcome, 2_000, "too_long"),
+            (FrameType?.some(.hello), 4_097, "too_long"), (.data, 10, "unexpected"), (.register, 20, "unexpected"),
+            (.proof, 66, "unexpected"), (nil, 5, "unknown_frame"), (.welcome, 2_000, "too_long"),
         ])
-        func aFrameOutOfPlace(type: FrameType, length: Int, kind: String) async throws {
+        func aFrameOutOfPlace(type: FrameType?, length: Int, kind: String) async throws {
             try await TunnelBed.with { bed in
                 let peer = try await bed.rawPeer()
                 try await peer.waitSecured()
                 var frame = ByteBuffer()
-                frame.writeInteger(FrameHeader(stream: type == .data ? 1 : 0, type: type, length: length).packed)
+                frame.writeInteger(
+                    FrameHeader(stream: type == .data ? 1 : 0, code: type?.rawValue ?? 0x3F, length: length).packed)
                 frame.writeRepeatingByte(1, count: length)
                 peer.send(frame)
                 try await peer.waitClosed()

@@ -10,8 +10,8 @@ import TunnelWire
         #expect(Gossip.fragment(ByteBuffer(bytes: [9]), hasMore: true).frame().bytes == [0, 0, 0, 0, 0x17, 0, 0, 2, 1, 9])
         #expect(Gossip.fragment(ByteBuffer(), hasMore: false).frame().bytes == [0, 0, 0, 0, 0x17, 0, 0, 1, 0])
         #expect(Gossip.credit(65_536).frame().bytes == [0, 0, 0, 0, 0x17, 0, 0, 5, 2, 0, 1, 0, 0])
-        #expect(FrameType.gossip.isSequenced && !FrameType.gossip.isOptional && FrameType.gossip.isKnown)
-        #expect(!FrameType.cluster.isSequenced && !FrameType.cluster.isOptional && FrameType.cluster.isKnown)
+        #expect(FrameType.gossip.header.isSequenced && !FrameType.gossip.header.isOptional)
+        #expect(!FrameType.cluster.header.isSequenced && !FrameType.cluster.header.isOptional)
         #expect(!FrameType.gossip.belongsToHandshake && !FrameType.cluster.belongsToHandshake)
     }
 

@@ -22,11 +22,12 @@ import TunnelWire
     /// fuzzing.
     @Test(arguments: [false, true], [StreamID(0), 1])
     func bothDecodersJudgeEveryTypeAlike(isHandshake: Bool, stream: StreamID) {
-        for type in (UInt8.min...UInt8.max).map(FrameType.init) {
-            for length in [0, type.payloadLimit, type.payloadLimit + 1] {
-                let wire = ByteBuffer(integer: FrameHeader(stream: stream, type: type, length: length).packed).bytes
+        for code in UInt8.min...UInt8.max {
+            let limit = FrameType(rawValue: code)?.payloadLimit ?? Limits.framePayload
+            for length in [0, limit, limit + 1] {
+                let wire = ByteBuffer(integer: FrameHeader(stream: stream, code: code, length: length).packed).bytes
                 let broken = FrameDecoderCheck.compare(wire: wire, steps: [], isHandshake: isHandshake)
-                #expect(broken == nil, "type \(type.rawValue), \(length) bytes")
+                #expect(broken == nil, "type \(code), \(length) bytes")
             }
         }
     }

@@ -42,7 +42,7 @@ import TunnelWire
     func anOverLongPayloadIsRefusedByItsHeader(type: UInt8, limit: Int) throws {
         let stream: StreamID = (0x01...0x08).contains(type) || type == 0x49 ? 1 : 0
         let header = { (length: Int) in
-            ByteBuffer(integer: FrameHeader(stream: stream, type: FrameType(rawValue: type), length: length).packed)
+            ByteBuffer(integer: FrameHeader(stream: stream, code: type, length: length).packed)
         }
         for length in [limit + 1, 0xFF_FFFF] {
             var decoder = FrameDecoder()

@@ -28,7 +28,7 @@ import TunnelWire
         #expect(header.stream == stream && header.type == Message.frameType, sourceLocation: sourceLocation)
         #expect(try Message(reading: &payload) == message, sourceLocation: sourceLocation)
         #expect(payload.readableBytes == 0, sourceLocation: sourceLocation)
-        #expect(decoder.received == (header.type.isSequenced ? UInt64(golden.count) : 0), sourceLocation: sourceLocation)
+        #expect(decoder.received == (header.isSequenced ? UInt64(golden.count) : 0), sourceLocation: sourceLocation)
     }
 
     // MARK: The handshake
@@ -200,8 +200,8 @@ import TunnelWire
             """)
         try self.check(Peers(version: 0, servers: []), "00000000 95 00000a  0000000000000000 0000")
         try self.check(Move(server: "s2"), "00000000 96 000003  02 7332")
-        #expect(FrameType.peers.isOptional && FrameType.peers.isSequenced && FrameType.peers.isKnown)
-        #expect(FrameType.move.isOptional && FrameType.move.isSequenced && FrameType.move.isKnown)
+        #expect(FrameType.peers.header.isOptional && FrameType.peers.header.isSequenced)
+        #expect(FrameType.move.header.isOptional && FrameType.move.header.isSequenced)
     }
 
     /// The frames in section 14 of the protocol specification.

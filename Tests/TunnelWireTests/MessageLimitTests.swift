@@ -193,7 +193,8 @@ import TunnelWire
                 Issue.record("a frame was not taken")
                 continue
             }
-            #expect(try ControlMessage(header.type, payload: payload)?.frame() == frame)
+            let type = try #require(header.type)
+            #expect(try ControlMessage(type, payload: payload)?.frame() == frame)
         }
         let short = Register(
             version: 1, exposures: Array(repeating: .init(name: "a", mappedPort: nil, isHealthy: true), count: 3_000))
@@ -229,7 +230,8 @@ import TunnelWire
                 Issue.record("a frame was not taken")
                 continue
             }
-            #expect(try ControlMessage(header.type, payload: payload) == .peers(peers))
+            let type = try #require(header.type)
+            #expect(try ControlMessage(type, payload: payload) == .peers(peers))
         }
     }
 
@@ -254,7 +256,7 @@ import TunnelWire
     }
 
     @Test func framesThatAreNotSessionControl() throws {
-        for type in [FrameType.open, .data, .ack, .hello, FrameType(rawValue: 0xA9)] {
+        for type in [FrameType.open, .data, .ack, .hello] {
             #expect(try ControlMessage(type, payload: ByteBuffer()) == nil)
         }
     }

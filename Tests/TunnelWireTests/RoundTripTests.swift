@@ -97,7 +97,7 @@ import TunnelWire
         self.each { random in
             let header = FrameHeader(
                 stream: StreamID.random(in: .min ... .max, using: &random),
-                type: FrameType(rawValue: UInt8.random(in: .min ... .max, using: &random)),
+                code: UInt8.random(in: .min ... .max, using: &random),
                 length: Int.random(in: 0...0xFF_FFFF, using: &random))
             #expect(FrameHeader(packed: header.packed) == header)
         }

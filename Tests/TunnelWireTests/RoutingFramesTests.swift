@@ -27,8 +27,9 @@ import TunnelWire
         ]
         for (message, type, payload) in messages {
             #expect(Array(message.frame().readableBytesView) == rawFrame(type, hex(payload)))
-            #expect(try ControlMessage(FrameType(rawValue: type), payload: ByteBuffer(bytes: hex(payload))) == message)
-            #expect(FrameType(rawValue: type).isOptional)
+            let known = try #require(FrameType(rawValue: type))
+            #expect(try ControlMessage(known, payload: ByteBuffer(bytes: hex(payload))) == message)
+            #expect(known.header.isOptional)
         }
     }
 

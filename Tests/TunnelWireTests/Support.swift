@@ -47,7 +47,7 @@ extension ByteBuffer {
 /// The wire encoding of a frame with any type and payload.
 func rawFrame(_ type: UInt8, stream: StreamID = 0, _ payload: [UInt8] = []) -> [UInt8] {
     var buffer = ByteBuffer()
-    buffer.writeInteger(FrameHeader(stream: stream, type: FrameType(rawValue: type), length: payload.count).packed)
+    buffer.writeInteger(FrameHeader(stream: stream, code: type, length: payload.count).packed)
     buffer.writeBytes(payload)
     return buffer.bytes
 }
@@ -84,4 +84,8 @@ func refusal<T>(_ expression: @autoclosure () throws -> T) -> WireError.Kind? {
     } catch {
         return (error as? WireError)?.kind
     }
+}
+
+extension FrameType {
+    var header: FrameHeader { FrameHeader(stream: 0, type: self, length: 0) }
 }

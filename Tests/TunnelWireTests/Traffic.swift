@@ -112,10 +112,10 @@ struct Collector {
                 self.sequenced.append(.data(stream: stream, bytes: piece.bytes))
             }
         case .frame(let header, let payload):
-            if header.type.isSequenced {
-                self.sequenced.append(.frame(stream: header.stream, type: header.type.rawValue, payload: payload.bytes))
+            if header.isSequenced {
+                self.sequenced.append(.frame(stream: header.stream, type: header.code, payload: payload.bytes))
             } else {
-                self.unsequenced.append(rawFrame(header.type.rawValue, stream: header.stream, payload.bytes))
+                self.unsequenced.append(rawFrame(header.code, stream: header.stream, payload.bytes))
             }
         }
     }

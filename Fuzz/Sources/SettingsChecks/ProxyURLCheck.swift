@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 
 /// Reads any bytes as a proxy's URL, and as `$NO_PROXY`.

@@ -90,7 +90,7 @@ private struct Comparison {
         case .frame(let header, let payload):
             guard header.length == payload.readableBytes else { return "a payload that is not as long as its header says" }
             self.items.append(
-                .frame(stream: header.stream, type: header.type.rawValue, payload: Array(payload.readableBytesView)))
+                .frame(stream: header.stream, type: header.code, payload: Array(payload.readableBytesView)))
         }
         return nil
     }

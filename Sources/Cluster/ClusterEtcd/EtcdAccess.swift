@@ -1,6 +1,7 @@
 import Identity
 import NIOSSL
 import Settings
+import Support
 
 /// `server.cluster.etcd` with the contents of its files, so that a reload notices a renewed certificate.
 package struct EtcdAccess: Equatable, Sendable {

@@ -1,7 +1,7 @@
+import Addresses
 import FoundationEssentials
 import Identity
 import NIOCore
-import Settings
 import Support
 import TLSProviders
 import TunnelTransport

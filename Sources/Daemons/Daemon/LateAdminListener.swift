@@ -1,3 +1,4 @@
+import Addresses
 import AdminServer
 import Logging
 import Settings

@@ -1,4 +1,6 @@
+import Addresses
 import Daemon
+import Intercept
 import Logging
 import NIOCore
 import Settings
@@ -7,7 +9,7 @@ import TunnelTransport
 import TunnelWire
 
 /// The client's state on its event loop: links to servers, forwards, and streams to exposures.
-final class ClientWorker: ServerLinksDelegate {
+package final class ClientWorker: ServerLinksDelegate {
     let links: ServerLinks
     let forwards: ForwardListeners
     let intercepted: InterceptListeners
@@ -45,6 +47,18 @@ final class ClientWorker: ServerLinksDelegate {
         self.links.delegate = self
         self.opener.onHold = { [weak links = self.links] in links?.hurry() }
     }
+
+    /// Without state files or exposures.
+    package convenience init(settings: ClientSettings, dialer: LinkDialer, environment: TransportEnvironment, logger: Logger) {
+        self.init(
+            settings: settings, dialer: dialer, servers: nil, exposures: ExposureRegistry(logger: logger),
+            environment: environment,
+            counts: LinkCounts(), inherited: nil, logger: logger)
+    }
+
+    package func start() { self.links.start(learned: []) }
+
+    package var linkedServers: [String] { self.links.connections.filter(\.isUp).compactMap(\.peer?.name) }
 
     func joinPodNetwork(_ pods: PodInterception, inherited: InheritedSockets?) {
         self.links.pods = pods
@@ -114,7 +128,7 @@ final class ClientWorker: ServerLinksDelegate {
             podCIDRs: self.destinations.podCIDRs.map(\.description))
     }
 
-    func stop() {
+    package func stop() {
         self.forwards.close()
         self.intercepted.close()
         self.podListeners?.close()

@@ -1,5 +1,6 @@
 import Daemon
 import Identity
+import Intercept
 import Logging
 import NIOCore
 import NIOPosix
@@ -256,30 +257,5 @@ extension ClientSettings {
     /// Whether anything on this machine is offered to the servers.
     var isReachedByServers: Bool {
         !self.exposures.isEmpty || !self.addresses.isEmpty || !self.routes.isEmpty || self.kubernetes != nil
-    }
-
-    /// These settings, with the values of `running` where a change needs a restart.
-    func keeping(_ running: ClientSettings) -> ClientSettings {
-        var merged = running
-        if self.authenticates(like: running) {
-            merged.token = self.token
-            merged.allowWeakToken = self.allowWeakToken
-        }
-        if let tls = self.tls, let old = running.tls {
-            merged.tls?.rules = tls.ca == old.ca ? tls.rules : old.rules.addingDenials(of: tls.rules)
-        }
-        merged.servers = self.servers
-        merged.proxy = self.proxy
-        merged.websocketCAFile = self.websocketCAFile
-        merged.links = self.links
-        merged.forwards = self.forwards
-        merged.exposures = self.exposures
-        merged.addresses = self.addresses
-        merged.routes = self.routes
-        merged.healthCheckInterval = self.healthCheckInterval
-        merged.log.level = self.log.level
-        merged.dialTimeout = self.dialTimeout
-        merged.memoryBudget = self.memoryBudget
-        return merged
     }
 }

@@ -45,8 +45,7 @@ final class ServerLoop {
         }
         let dispatcher = StreamDispatcher(
             access: shared.access, services: shared.services, directory: directory, sessions: tables, peers: peers,
-            pods: shared.routing.pods, refusals: shared.refusals,
-            environment: environment, isAfterHandoff: shared.inherited?.handoff != nil)
+            refusals: shared.refusals, environment: environment, isAfterHandoff: shared.inherited?.handoff != nil)
         self.routes = ClientRoutes(directory: directory, environment: environment, peers: peers)
         self.ports = LoopPorts(
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,

@@ -1,3 +1,4 @@
+import Addresses
 import Daemon
 import Identity
 import Settings

@@ -2,6 +2,7 @@ import ClusterAPI
 import ClusterRuntime
 import Daemon
 import Identity
+import Intercept
 import Logging
 import Settings
 import Synchronization

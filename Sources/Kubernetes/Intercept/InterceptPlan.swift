@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 
 /// Decides which addresses are intercepted, from what the servers announce and what names resolve to on this machine.
 package struct InterceptPlan: Sendable, Equatable {

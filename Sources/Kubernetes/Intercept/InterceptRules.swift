@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 
 /// The nftables ruleset that diverts TCP connections to certain addresses to a transparent listener.

@@ -1,9 +1,16 @@
 import Glibc
 import Settings
 
+/// What `RuleEnforcer` needs of the kernel, so that it can be tested without root. Every method blocks.
+protocol RuleInstaller: Sendable {
+    /// Makes the kernel have exactly this table. Returns whether another program had removed or changed the rules.
+    mutating func enforce(_ ruleset: Ruleset) throws(InterceptError) -> Bool
+    func remove() throws(InterceptError)
+}
+
 /// The part of interception that lives in the kernel and outlasts the process: the nftables tables and policy routing. Every
 /// method blocks.
-package struct KernelRules: Sendable {
+package struct KernelRules: RuleInstaller {
     private let nftables: Nftables
     private let routing: PolicyRouting
     private let tables: [String]
@@ -29,7 +36,6 @@ package struct KernelRules: Sendable {
         try self.init(settings.intercept, hasIPv6: hasIPv6)
     }
 
-    /// Makes the kernel have exactly this table. Returns whether another program had removed or changed the rules.
     package mutating func enforce(_ ruleset: Ruleset) throws(InterceptError) -> Bool {
         let lackedRouting = try self.routing.install()
         let (before, listing) = (self.installed[ruleset.table], try? self.nftables.run(ruleset.check))

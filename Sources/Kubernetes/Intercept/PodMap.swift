@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 import TunnelWire
 
 /// Looks up the routes of the pod network by address.

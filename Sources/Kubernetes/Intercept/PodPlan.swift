@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 import TunnelWire
 
 /// Decides which destinations of the pod network one Node intercepts, and which source address its connections get.

@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 
 /// The nftables ruleset that diverts TCP and UDP for other Nodes' pods, and TCP for their kubelets, to transparent listeners.

@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 
 /// One nftables table, as a script that replaces it in one transaction.
 package struct Ruleset: Sendable, Equatable {

@@ -10,6 +10,8 @@ package final class KubernetesWatcher: Sendable {
         case loaded(resource: String, count: Int)
         /// A Node or an address of the apiserver has changed.
         case nodesOrApiserverChanged
+        /// Another Service or its endpoints have changed.
+        case servicesChanged
         case failed(resource: String, APIError)
         /// A watch runs again after a failure.
         case recovered(resource: String)
@@ -109,10 +111,10 @@ package final class KubernetesWatcher: Sendable {
             report(.nodesOrApiserverChanged)
         case .upsert(let object):
             let hasChanged = self.state.withLock { $0[keyPath: store].set(object.key, to: object) }
-            if hasChanged, isRelevant(object) { report(.nodesOrApiserverChanged) }
+            if hasChanged { report(isRelevant(object) ? .nodesOrApiserverChanged : .servicesChanged) }
         case .delete(let object):
             let hasChanged = self.state.withLock { $0[keyPath: store].set(object.key, to: nil) }
-            if hasChanged, isRelevant(object) { report(.nodesOrApiserverChanged) }
+            if hasChanged { report(isRelevant(object) ? .nodesOrApiserverChanged : .servicesChanged) }
         }
     }
 }

@@ -31,7 +31,8 @@ extension Session {
     ) throws(WireError) -> SessionEvent? {
         var payload = payload
         let id = header.stream
-        switch header.type {
+        guard let type = header.type else { return nil }
+        switch type {
         case .open: return try self.onOpen(id, Open(reading: &payload), now: now)
         case .accepted: return try self.onAccepted(id)
         case .opened: return try self.onOpened(id)
@@ -55,7 +56,7 @@ extension Session {
         case .hello, .proof, .welcome:
             throw WireError(.unexpected, "a handshake frame inside a session")
         default:
-            return try self.onControl(header.type, payload)
+            return try self.onControl(type, payload)
         }
         return nil
     }

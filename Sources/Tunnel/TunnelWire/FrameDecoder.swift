@@ -49,7 +49,7 @@ package struct FrameDecoder: Sendable {
             }
             guard self.gatherPayload(header) else { return nil }
             self.current = nil
-            if header.type == .data || !header.type.isKnown { continue }  // the end of a DATA frame; a type to skip
+            if header.type == .data || header.type == nil { continue }  // the end of a DATA frame; a type to skip
             let payload = self.gathered
             self.gathered = ByteBuffer()
             return .frame(header, payload: payload)
@@ -59,7 +59,7 @@ package struct FrameDecoder: Sendable {
     /// Discards what cannot continue on the next link. Undecoded input was never counted, so the peer replays it.
     package mutating func linkLost() {
         self.input = ByteBuffer()
-        if let header = self.current, !header.type.isSequenced {
+        if let header = self.current, !header.isSequenced {
             self.current = nil
             self.missing = 0
             self.gathered = ByteBuffer()
@@ -83,12 +83,12 @@ package struct FrameDecoder: Sendable {
         }
         let header = FrameHeader(packed: packed)
         try header.check()
-        guard !self.isHandshake || header.type.belongsToHandshake else {
-            throw WireError(.unexpected, "frame type \(header.type.rawValue) in the handshake")
+        guard !self.isHandshake || header.type?.belongsToHandshake == true else {
+            throw WireError(.unexpected, "frame type \(header.code) in the handshake")
         }
         self.current = header
         self.missing = header.length
-        if header.type.isSequenced { self.received += UInt64(Limits.frameHeader) }
+        if header.isSequenced { self.received += UInt64(Limits.frameHeader) }
         return true
     }
 
@@ -108,8 +108,8 @@ package struct FrameDecoder: Sendable {
         let length = min(self.missing, self.input.readableBytes)
         if length > 0, var bytes = self.input.readSlice(length: length) {
             self.missing -= length
-            if header.type.isSequenced { self.received += UInt64(length) }
-            if header.type.isKnown {
+            if header.isSequenced { self.received += UInt64(length) }
+            if header.type != nil {
                 if self.gathered.readableBytes == 0, self.missing == 0 {
                     self.gathered = bytes
                 } else {
@@ -135,9 +135,9 @@ extension FrameDecoder {
     /// The partly received sequenced frame, which together with `received` restores this decoder. It excludes undecoded input,
     /// which was never counted.
     package var incomplete: IncompleteFrame? {
-        guard let header = self.current, header.type.isSequenced, self.missing > 0 else { return nil }
-        let type = header.type.isKnown ? header.type : .skipped
-        let shown = FrameHeader(stream: header.stream, type: type, length: header.length)
+        guard let header = self.current, header.isSequenced, self.missing > 0 else { return nil }
+        var shown = header
+        if header.type == nil { shown.code = IncompleteFrame.skippedCode }
         return IncompleteFrame(header: shown, missing: self.missing, gathered: self.gathered)
     }
 }

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The files in `Tests/Golden`, which the released programs wrote (`scripts/golden record`).
+/// The files in `Tests/Golden`, which the released programs wrote (see "Compatibility" in docs/testing.md).
 enum Golden {
     /// Each has a directory.
     static let releases = ["0.1.0", "0.2.0"]

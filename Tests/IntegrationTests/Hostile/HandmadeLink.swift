@@ -114,8 +114,12 @@ final class HandmadeLink: Sendable {
     }
 
     static func raw(_ type: FrameType, stream: StreamID = 0, length: Int? = nil, payload: [UInt8] = []) -> ByteBuffer {
+        Self.raw(code: type.rawValue, stream: stream, length: length, payload: payload)
+    }
+
+    static func raw(code: UInt8, stream: StreamID = 0, length: Int? = nil, payload: [UInt8]) -> ByteBuffer {
         var buffer = ByteBuffer()
-        buffer.writeInteger(FrameHeader(stream: stream, type: type, length: length ?? payload.count).packed)
+        buffer.writeInteger(FrameHeader(stream: stream, code: code, length: length ?? payload.count).packed)
         buffer.writeBytes(payload)
         return buffer
     }

@@ -30,7 +30,7 @@ extension Integration.HostileTests {
         Violation("an OPEN of 60 000 bytes", .tooLong) { [raw(.open, 1, length: 60_000)] },
         Violation("DATA of 16 MiB", .tooLong) { [open, raw(.data, 1, length: 0xFF_FFFF)] },
         Violation("a PING of 65 536 bytes", .tooLong) { [raw(.ping, length: 65_536)] },
-        Violation("an unknown critical frame", .unknownFrame) { [raw(FrameType(rawValue: 0x3F), 0, [1, 2, 3])] },
+        Violation("an unknown critical frame", .unknownFrame) { [HandmadeLink.raw(code: 0x3F, payload: [1, 2, 3])] },
         Violation("a count of bytes that were never sent", .impossibleCount) { [LinkFrames.ack(1 << 40)] },
         Violation("a count of all bits", .impossibleCount) { [LinkFrames.ack(.max)] },
         Violation("credit without end", .creditExceeded) {
@@ -152,7 +152,7 @@ extension Integration.HostileTests {
                 burst.writeImmutableBuffer(LinkFrames.ping(UInt64(number)))
                 burst.writeImmutableBuffer(ResumeWindow(milliseconds: .max).frame())
                 burst.writeImmutableBuffer(GoAway(deadlineMilliseconds: UInt32(number), reason: "flood").frame())
-                burst.writeImmutableBuffer(Self.raw(FrameType(rawValue: 0xC5), 0, [UInt8](repeating: 1, count: 64)))
+                burst.writeImmutableBuffer(HandmadeLink.raw(code: 0xC5, payload: [UInt8](repeating: 1, count: 64)))
                 burst.writeImmutableBuffer(Register(version: UInt64(number), exposures: []).frame())
             }
             try await session.link.setReading(false)

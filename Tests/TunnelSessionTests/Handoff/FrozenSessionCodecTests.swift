@@ -56,7 +56,8 @@ import TunnelWire
         for frame in [
             IncompleteFrame(header: FrameHeader(stream: 1, type: .data, length: 65_536), missing: 65_536, gathered: ByteBuffer()),
             IncompleteFrame(header: FrameHeader(stream: 0, type: .peers, length: 65_536), missing: 1, gathered: .zeros(65_535)),
-            IncompleteFrame(header: FrameHeader(stream: 9, type: .skipped, length: 10), missing: 4, gathered: ByteBuffer()),
+            IncompleteFrame(
+                header: FrameHeader(stream: 9, code: IncompleteFrame.skippedCode, length: 10), missing: 4, gathered: ByteBuffer()),
         ] {
             var frozen = FrozenSession.empty()
             frozen.received = 1 << 20

@@ -51,7 +51,8 @@ import TunnelWire
     @Test func incompleteFrame() {
         #expect(
             self.fault { $0.incomplete?.missing = 0 } == "an incomplete frame of 4000 bytes that lacks 0")
-        #expect(self.fault { $0.incomplete?.header.type = .ping } == "an incomplete frame that is not sequenced")
+        #expect(
+            self.fault { $0.incomplete?.header.code = FrameType.ping.rawValue } == "an incomplete frame that is not sequenced")
     }
 
     // MARK: Frames

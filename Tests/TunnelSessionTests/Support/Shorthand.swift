@@ -41,7 +41,7 @@ func label(_ frame: ByteBuffer) -> String {
         .fin: "FIN", .reset: "RESET", .register: "REGISTER", .goAway: "GOAWAY", .resumeWindow: "RESUME_WINDOW", .ack: "ACK",
         .ping: "PING", .pong: "PONG", .quickAck: "QUICK_ACK", .heartbeat: "HEARTBEAT", .datagram: "DATAGRAM",
     ]
-    let name = names[header.type] ?? "\(header.type.rawValue)"
+    let name = header.type.flatMap { names[$0] } ?? "\(header.code)"
     if header.type == .data || header.type == .datagram { return "\(name) \(header.stream) \(header.length)" }
     return header.stream == 0 ? name : "\(name) \(header.stream)"
 }

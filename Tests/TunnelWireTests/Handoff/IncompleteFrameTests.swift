@@ -54,9 +54,11 @@ import Testing
         #expect(
             incomplete
                 == IncompleteFrame(
-                    header: FrameHeader(stream: 7, type: .skipped, length: 9), missing: 7, gathered: ByteBuffer()))
+                    header: FrameHeader(stream: 7, code: IncompleteFrame.skippedCode, length: 9), missing: 7,
+                    gathered: ByteBuffer()))
         #expect(incomplete.taken == 10 && incomplete.fault == nil)
-        #expect(!FrameType.skipped.isKnown && FrameType.skipped.isOptional && FrameType.skipped.isSequenced)
+        let skipped = FrameHeader(stream: 0, code: IncompleteFrame.skippedCode, length: 0)
+        #expect(skipped.type == nil && skipped.isOptional && skipped.isSequenced)
     }
 
     @Test func onlySequencedFramesAreKept() throws {
@@ -72,18 +74,21 @@ import Testing
 
     @Test func faults() {
         func fault(_ type: FrameType, stream: StreamID, length: Int, missing: Int, gathered: Int) -> String? {
+            fault(code: type.rawValue, stream: stream, length: length, missing: missing, gathered: gathered)
+        }
+        func fault(code: UInt8, stream: StreamID, length: Int, missing: Int, gathered: Int) -> String? {
             IncompleteFrame(
-                header: FrameHeader(stream: stream, type: type, length: length), missing: missing,
+                header: FrameHeader(stream: stream, code: code, length: length), missing: missing,
                 gathered: ByteBuffer(repeating: 1, count: gathered)
             ).fault
         }
         #expect(fault(.data, stream: 1, length: 10, missing: 10, gathered: 0) == nil)
         #expect(fault(.data, stream: 1, length: 10, missing: 1, gathered: 0) == nil)
         #expect(fault(.open, stream: 1, length: 10, missing: 4, gathered: 6) == nil)
-        #expect(fault(.skipped, stream: 1, length: 10, missing: 4, gathered: 0) == nil)
+        #expect(fault(code: IncompleteFrame.skippedCode, stream: 1, length: 10, missing: 4, gathered: 0) == nil)
         #expect(fault(.ping, stream: 0, length: 8, missing: 4, gathered: 4) == "an incomplete frame that is not sequenced")
         #expect(
-            fault(FrameType(rawValue: 0x30), stream: 0, length: 8, missing: 4, gathered: 0)
+            fault(code: 0x30, stream: 0, length: 8, missing: 4, gathered: 0)
                 == "an incomplete frame: unknown_frame: frame type 48 is unknown and not optional")
         #expect(
             fault(.open, stream: 1, length: 2_049, missing: 4, gathered: 2_045)

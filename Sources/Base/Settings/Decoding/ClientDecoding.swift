@@ -1,3 +1,5 @@
+import Addresses
+
 /// Decodes the `client` section.
 struct ClientDecoder {
     let section: Section

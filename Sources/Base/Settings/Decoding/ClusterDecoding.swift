@@ -1,3 +1,5 @@
+import Addresses
+
 /// Decodes `cluster`.
 struct ClusterDecoder {
     let section: Section

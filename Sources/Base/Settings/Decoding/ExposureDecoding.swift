@@ -1,3 +1,4 @@
+import Addresses
 import Support
 
 /// Decodes `client.exposures`. An entry with a range of ports becomes one exposure for each port.

@@ -1,3 +1,5 @@
+import Addresses
+
 /// Decodes `server.kubernetes` and `server.egress`.
 extension ServerDecoder {
     func kubernetes(_ section: Section) -> ServerKubernetesSettings {

@@ -1,3 +1,5 @@
+import Addresses
+
 /// The original gotunnel's `local_ports` and `remote_port`, as exposures.
 struct LegacyPorts {
     /// The original's mapped port when `remote_port` was unset or 0.
@@ -121,31 +123,5 @@ extension Section {
     /// Whether it could be from the original gotunnel: it has no newer key.
     func isOriginal(_ role: Role) -> Bool {
         keys.allSatisfy((role == .server ? LegacyNotices.serverKeys : LegacyNotices.clientKeys).contains)
-    }
-}
-
-/// Finds the section that a misplaced key belongs in.
-enum SettingsKeys {
-    private static let server: Set<String> = [
-        "addr", "tokens", "tokens_file", "advertise", "clients", "cluster", "services", "egress", "drain_timeout",
-        "proxy_protocol_from",
-    ]
-    private static let client: Set<String> = [
-        "server_addr", "server_addrs", "links", "forwards", "local_ports", "remote_port", "addresses", "routes",
-        "mirror_addresses", "server_name",
-        "mirror_allow", "heartbeat_interval", "heartbeat_timeout", "server_pins", "health_check_interval",
-        "proxy", "proxy_password", "proxy_password_file", "websocket_ca_file",
-    ]
-    private static let both: Set<String> = [
-        "name", "token", "token_file", "allow_weak_token", "state_dir", "log_level", "log_format", "log_lang", "tls", "exposures",
-        "admin", "kubernetes",
-        "dial_timeout", "replay_buffer", "low_latency", "resume_window", "limits", "congestion_control",
-    ]
-
-    /// Nil for an unknown key.
-    static func place(of key: String) -> String? {
-        if both.contains(key) { return "server: or client:" }
-        if server.contains(key) { return "server:" }
-        return client.contains(key) ? "client:" : nil
     }
 }

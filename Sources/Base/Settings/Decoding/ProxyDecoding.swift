@@ -1,3 +1,6 @@
+import Addresses
+import Support
+
 extension Section {
     /// `proxy`, with `proxy_password` or `proxy_password_file`.
     func proxySettings(_ context: DecodingContext) -> ProxySettings {

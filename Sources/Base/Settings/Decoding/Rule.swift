@@ -1,3 +1,4 @@
+import Addresses
 import Support
 
 /// How one kind of scalar is parsed and described in error messages.
@@ -172,7 +173,7 @@ extension Rule where Value == String {
 
     /// The name of a TCP congestion control algorithm, or `auto` or `system`.
     static let congestionControl = Rule("auto, system, or an algorithm such as bbr or cubic", example: "auto") { text in
-        (1...15).contains(text.utf8.count) && text.utf8.allSatisfy { Names.isLetterOrDigit($0) || $0 == UInt8(ascii: "_") }
+        (1...15).contains(text.utf8.count) && text.utf8.allSatisfy { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "_") }
             ? text.lowercased() : nil
     }
 

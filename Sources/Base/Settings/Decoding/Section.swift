@@ -51,7 +51,7 @@ package final class Section {
     package func keyPath(_ key: String) -> String {
         let isPlain =
             !key.isEmpty && !PrintableText.looksLikeSecret(key)
-            && key.utf8.allSatisfy { Names.isLetterOrDigit($0) || "_-".utf8.contains($0) }
+            && key.utf8.allSatisfy { $0.isASCIILetterOrDigit || "_-".utf8.contains($0) }
         let shown = isPlain ? PrintableText.clean(key, limit: 64) : PrintableText.quoted(key)
         return path.isEmpty ? shown : "\(path).\(shown)"
     }

@@ -1,3 +1,5 @@
+import Addresses
+
 /// The `client` section of `config.yaml`, complete: what the file leaves out has its default.
 package struct ClientSettings: Sendable, Equatable {
     /// By default the host's name.

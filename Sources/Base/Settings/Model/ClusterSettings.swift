@@ -1,3 +1,5 @@
+import Addresses
+
 /// `server.cluster`.
 package struct ClusterSettings: Sendable, Equatable {
     /// The consensus implementation.

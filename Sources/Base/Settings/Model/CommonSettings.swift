@@ -1,3 +1,5 @@
+import Addresses
+
 package enum LogLevel: String, Sendable, CaseIterable {
     case trace, debug, info, notice, warning, error, critical
 }

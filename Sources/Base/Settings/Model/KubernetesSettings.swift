@@ -1,3 +1,5 @@
+import Addresses
+
 /// `server.kubernetes`: the cluster whose Nodes, Services and EndpointSlices the server routes by.
 package struct ServerKubernetesSettings: Sendable, Equatable {
     /// The path of a kubeconfig file.

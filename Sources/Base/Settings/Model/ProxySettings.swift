@@ -1,3 +1,4 @@
+import Addresses
 import Support
 
 /// `client.proxy` and its password.
@@ -37,14 +38,7 @@ package enum ProxySettings: Sendable, Equatable {
     }
 }
 
-/// Which proxy a worker's links go through.
-package enum ProxyPolicy: Sendable, Equatable {
-    case direct
-    /// Configured, and so the only way out.
-    case required(ProxyURL)
-    /// From the environment, which may be meant for other programs: if it fails, a direct dial follows.
-    case preferred(ProxyURL, except: NoProxyList)
-
+extension ProxyPolicy {
     /// A variable whose value cannot be used. Never contains the value.
     package struct VariableError: Error, CustomStringConvertible {
         package let description: String
@@ -64,15 +58,4 @@ package enum ProxyPolicy: Sendable, Equatable {
             throw VariableError(description: "$\(name) is ignored: \(error)")
         }
     }
-
-    /// - Parameter host: a name, or an IP address without brackets.
-    package func proxy(for host: String) -> ProxyURL? {
-        switch self {
-        case .direct: nil
-        case .required(let url): url
-        case .preferred(let url, let exceptions): Host(host).map(exceptions.contains) == true ? nil : url
-        }
-    }
-
-    package var isRequired: Bool { if case .required = self { true } else { false } }
 }

@@ -1,3 +1,4 @@
+import Addresses
 import Support
 
 /// The `server` section of `config.yaml`, complete: what the file leaves out has its default.

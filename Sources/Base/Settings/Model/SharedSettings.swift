@@ -1,3 +1,5 @@
+import Addresses
+
 /// The keys of a server that the cluster can store for all of its servers: `gotunnelctl settings`. Nil stands for a key that is
 /// not set.
 package struct SharedSettings: Sendable, Equatable {

@@ -5,10 +5,6 @@ package enum Names {
     /// The longest name of a process, in bytes: it must fit whole wherever text from outside is bounded.
     package static let longest = 200
 
-    static func isLetterOrDigit(_ byte: UInt8) -> Bool {
-        (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte) || (0x41...0x5a).contains(byte)
-    }
-
     /// The lower-cased name of a server or client (labels joined by dots, as in a host's full name), or nil if it is invalid.
     package static func processName(_ text: String) -> String? {
         guard text.utf8.count <= longest,
@@ -20,7 +16,7 @@ package enum Names {
     /// The lower-cased name of a service or an exposure (one label of at most 63 bytes), or nil if it is invalid.
     package static func label(_ text: String) -> String? {
         guard (1...63).contains(text.utf8.count), text.first != "-", text.last != "-",
-            text.utf8.allSatisfy({ isLetterOrDigit($0) || $0 == UInt8(ascii: "-") })
+            text.utf8.allSatisfy({ $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") })
         else { return nil }
         return text.lowercased()
     }
@@ -29,7 +25,7 @@ package enum Names {
     static func suggestion(for text: String) -> String {
         if PrintableText.looksLikeSecret(text) { return "worker-1" }
         let mapped = text.lowercased().unicodeScalars.map { scalar -> Character in
-            guard scalar.isASCII, isLetterOrDigit(UInt8(scalar.value)) else { return "-" }
+            guard scalar.isASCII, UInt8(scalar.value).isASCIILetterOrDigit else { return "-" }
             return Character(scalar)
         }
         let trimmed = String(mapped.prefix(60)).split(separator: "-").joined(separator: "-")

@@ -1,3 +1,5 @@
+import Addresses
+
 /// What an exposure or a service dials: `host:port` or `unix:PATH`.
 package enum TargetAddress: Sendable, Hashable, CustomStringConvertible {
     case network(HostPort)

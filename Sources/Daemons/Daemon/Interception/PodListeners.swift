@@ -1,3 +1,4 @@
+import Addresses
 import Intercept
 import NIOCore
 import Settings
@@ -12,7 +13,6 @@ package final class PodListeners {
 
     /// The rules outlast a handoff, so traffic arrives before the new process has the routes.
     private static let loadTime = Duration.seconds(10)
-    private static let retryInterval = TimeAmount.milliseconds(20)
 
     private let interception: PodInterception
     private let environment: TransportEnvironment
@@ -80,12 +80,13 @@ package final class PodListeners {
     }
 
     private func route(_ end: any LocalEnd, from caller: HostPort, to target: HostPort, until deadline: Instant) {
+        let (changes, environment) = (self.interception.planChanges, self.environment)
+        let version = changes.version
         guard let plan = self.interception.plan else {
-            guard self.environment.now < deadline else { return end.abandon() }
-            self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.retryInterval) {
+            guard environment.now < deadline else { return end.abandon() }
+            return changes.wait(since: version, timeout: deadline - environment.now, on: environment.eventLoop) {
                 self.route(end, from: caller, to: target, until: deadline)
             }
-            return
         }
         guard let route = plan.map.route(to: target), let source = plan.source(for: caller) else { return end.abandon() }
         var open = Open(destination: Destination(target), source: "\(source)")

@@ -1,3 +1,4 @@
+import Addresses
 import Daemon
 import Identity
 import NIOCore
@@ -8,9 +9,9 @@ import TunnelSession
 import TunnelTransport
 
 /// Loads a client's token or certificates.
-enum ClientCredentials {
+package enum ClientCredentials {
     /// How the client authenticates itself (a certificate if `tls` is set, otherwise the token) and verifies servers.
-    struct Proof {
+    package struct Proof: Sendable {
         /// When its own certificate and its CA expire.
         let expiries: [CertificateExpiry]
         /// Verifies server certificates; nil with a token.
@@ -23,7 +24,7 @@ enum ClientCredentials {
         private let proxy: ProxyPolicy
         private let frontCAs: FrontAuthorities
 
-        init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
+        package init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
             (self.tls, self.credential, self.expiries, self.trust, self.certificate) = try ClientCredentials.load(
                 settings, configEnvironment)
@@ -57,7 +58,7 @@ enum ClientCredentials {
             return link
         }
 
-        func dialer(
+        package func dialer(
             _ settings: ClientSettings, party: LocalParty, eventLoop: any EventLoop, localAddress: SocketAddress? = nil
         ) -> LinkDialer {
             var dialer = LinkDialer(

@@ -1,4 +1,6 @@
+import Addresses
 import Daemon
+import Intercept
 import Logging
 import NIOCore
 import Observability

@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import Daemon
 import Intercept

@@ -2,12 +2,14 @@ import ClusterAPI
 import Logging
 import NIOCore
 import Synchronization
+import TunnelTransport
 import TunnelWire
 
 /// Carries the cluster's decisions to the event loops and the operator's hooks. Called on the control plane's event loop.
 final class ClusterEffects: Sendable {
     private let engine: any ClusterEngine
     private let directory: ClusterDirectory
+    private let signal: ChangeSignal
     private let rotation: SecretRotation
     private let loops: PerLoop<ServerLoop>
     private let hooks: LeaderHooks
@@ -19,12 +21,14 @@ final class ClusterEffects: Sendable {
 
     /// - Parameter onClusterID: called when the cluster's id becomes known.
     init(
-        engine: any ClusterEngine, directory: ClusterDirectory, rotation: SecretRotation, loops: PerLoop<ServerLoop>,
+        engine: any ClusterEngine, directory: ClusterDirectory, signal: ChangeSignal, rotation: SecretRotation,
+        loops: PerLoop<ServerLoop>,
         hooks: LeaderHooks,
         electionTimeout: Duration, control: any EventLoop, logger: Logger, onClusterID: @escaping @Sendable (WireID) -> Void
     ) {
         self.engine = engine
         self.directory = directory
+        self.signal = signal
         self.rotation = rotation
         self.loops = loops
         self.hooks = hooks
@@ -36,6 +40,7 @@ final class ClusterEffects: Sendable {
 
     func apply(_ update: ClusterUpdate) {
         self.directory.apply(update)
+        self.signal.notify()
         switch update {
         case .memberChanged(let member): self.loops.post { $0.relay.memberChanged(member) }
         case .leadershipChanged(let leadership): self.leadershipChanged(leadership)

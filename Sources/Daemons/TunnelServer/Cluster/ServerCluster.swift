@@ -31,7 +31,7 @@ final class ServerCluster: Sendable {
             onLeader: settings.cluster?.onLeader ?? [], onFollower: settings.cluster?.onFollower ?? [], server: settings.name,
             logger: logger)
         let effects = ClusterEffects(
-            engine: engine, directory: directory, rotation: rotation, loops: loops, hooks: hooks,
+            engine: engine, directory: directory, signal: shared.routing.signal, rotation: rotation, loops: loops, hooks: hooks,
             electionTimeout: plan.configuration.electionTimeout,
             control: engine.eventLoop, logger: logger
         ) { [proof = shared.proof] cluster in

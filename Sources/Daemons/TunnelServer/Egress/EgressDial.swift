@@ -1,3 +1,4 @@
+import Addresses
 import NIOCore
 import Settings
 import Support
@@ -19,7 +20,6 @@ final class EgressDial {
     private static let holdTime = Duration.seconds(2)
     /// How long a request waits for a new process to load its Kubernetes view.
     private static let loadTime = Duration.seconds(10)
-    private static let retryInterval = TimeAmount.milliseconds(50)
     private static let timeout = TimeAmount.seconds(15)
 
     private let target: HostPort
@@ -56,12 +56,14 @@ final class EgressDial {
     }
 
     private func route() {
+        let version = self.table.signal.version
         switch self.table.routes(to: self.target, direct: self.rules.current.direct) {
         case .success(let routes):
             self.remaining = routes[...]
             self.tryNext()
         case .failure(.unavailable) where self.environment.now < self.holdUntil:
-            self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.retryInterval) { self.route() }
+            let timeout = self.holdUntil - self.environment.now
+            self.table.signal.wait(since: version, timeout: timeout, on: self.environment.eventLoop) { self.route() }
         case .failure(.unavailable(let reason)): self.finish(.failure(ConnectError(503, reason)))
         case .failure(.ambiguous(let reason)): self.finish(.failure(ConnectError(409, reason)))
         case .failure(.forbidden(let reason)): self.finish(.failure(ConnectError(403, reason)))

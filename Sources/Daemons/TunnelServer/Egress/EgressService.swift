@@ -1,3 +1,4 @@
+import Addresses
 import Logging
 import NIOCore
 import Observability

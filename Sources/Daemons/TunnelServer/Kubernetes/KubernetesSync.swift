@@ -45,10 +45,12 @@ struct KubernetesSync: Sendable {
     }
 
     private func handle(_ event: KubernetesWatcher.Event) {
+        self.table.signal.notify()
         switch event {
         case .loaded(let resource, let count):
             self.logger.info("Kubernetes objects are loaded", metadata: ["resource": "\(resource)", "count": "\(count)"])
         case .nodesOrApiserverChanged: self.table.changes.continuation.yield()
+        case .servicesChanged: break
         case .recovered(let resource):
             self.logger.notice("Kubernetes watch has recovered", metadata: ["resource": "\(resource)"])
         case .failed(let resource, let error):
@@ -70,6 +72,7 @@ struct KubernetesSync: Sendable {
         var saved = try? file.load()
         for await _ in self.table.changes.stream {
             onChange()
+            self.table.signal.notify()
             let nodes = self.table.pruneTunnelled()
             var pause = Duration.milliseconds(100)
             if nodes != saved {

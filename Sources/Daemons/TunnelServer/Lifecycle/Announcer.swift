@@ -30,7 +30,10 @@ final class Announcer: Sendable {
 
     func publishServices() {
         self.publishedServices.withLock { published in
-            self.loops.post { for session in $0.sessions.all { session.announceServices() } }
+            self.loops.post { loop in
+                loop.dispatcher.signal.notify()
+                for session in loop.sessions.all { session.announceServices() }
+            }
             let services = self.services.snapshot
             let names = Set(services.map(\.settings.name))
             for name in published.subtracting(names).sorted() { self.directory.publish(service: name, nil) }

@@ -1,3 +1,4 @@
+import Addresses
 import Identity
 import NIOCore
 import Settings
@@ -8,7 +9,7 @@ extension AccessPolicy {
         self.init(
             entries: settings.clients?.map(Entry.init), ports: settings.exposures.ports?.map(\.wireRange),
             cluster: Layer(entries: cluster.clients?.map(Entry.init), ports: cluster.ports?.map(\.wireRange)),
-            protectedPorts: settings.addingServices(of: cluster).protectedPorts(localHosts: Settings.Host.ofThisMachine))
+            protectedPorts: settings.addingServices(of: cluster).protectedPorts(localHosts: Addresses.Host.ofThisMachine))
     }
 }
 
@@ -29,7 +30,7 @@ extension ServerSettings {
     ///
     /// Addresses are not compared with `exposures.bind`: a program that is dialled at one address often listens on all of them,
     /// and then cannot start while any is taken.
-    func protectedPorts(localHosts: Set<Settings.Host>) -> [UInt16: String] {
+    func protectedPorts(localHosts: Set<Addresses.Host>) -> [UInt16: String] {
         var ports = AccessPolicy.kubernetesPorts
         let advertised = self.advertise.filter { $0.webSocketPath == nil }
         let own = localHosts.union(([self.address] + advertised + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
@@ -47,15 +48,15 @@ extension ServerSettings {
     }
 }
 
-extension Settings.Host {
+extension Addresses.Host {
     /// The addresses of this machine's interfaces, and its name.
-    fileprivate static var ofThisMachine: Set<Settings.Host> {
+    fileprivate static var ofThisMachine: Set<Addresses.Host> {
         let addresses = ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress }
-        return Set((addresses + [MachineName.current]).compactMap { Settings.Host($0) })
+        return Set((addresses + [MachineName.current]).compactMap { Addresses.Host($0) })
     }
 
     /// Names are not resolved: the rules are built at start and on reload, which must not wait for DNS.
-    fileprivate func isLocal(among own: Set<Settings.Host>) -> Bool {
+    fileprivate func isLocal(among own: Set<Addresses.Host>) -> Bool {
         switch self {
         case .address(let address):
             address.unmapped.isLoopback || address.unmapped.isAny || own.contains(.address(address.unmapped))

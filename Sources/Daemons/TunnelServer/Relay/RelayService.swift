@@ -41,15 +41,22 @@ final class RelayService: PeerHost {
         self.dispatcher = dispatcher
         self.environment = environment
         outbound.events = PeerPool.Events(
-            began: { [weak routes] name in
+            began: { [weak routes, signal = dispatcher.signal] name in
                 routes?.allOwnersChanged()
+                signal.notify()
                 // Cluster messages use the sessions of the first loop.
                 if loop == 0 { cluster.post(.dataLinked(name)) }
             },
-            linked: { [weak routes] name in routes?.each { $0.relayLinked(name) } },
+            linked: { [weak routes, signal = dispatcher.signal] name in
+                routes?.each { $0.relayLinked(name) }
+                signal.notify()
+            },
             lost: { [weak routes] name in routes?.each { $0.relayLost(name) } },
             ended: { [weak routes] name in routes?.each { $0.relayEnded(name) } },
-            heartbeat: { [weak routes] name, report in routes?.each { $0.relayHeartbeat(name, report) } },
+            heartbeat: { [weak routes, signal = dispatcher.signal] name, report in
+                routes?.each { $0.relayHeartbeat(name, report) }
+                if !report.isLate { signal.notify() }
+            },
             asks: { [weak dispatcher] in dispatcher?.serve($1, of: $0, $2, forPeer: $3) },
             received: { cluster.post(.received($0, from: $1)) })
     }

@@ -1,8 +1,10 @@
+import Addresses
 import Kubernetes
 import Logging
 import Observability
 import Settings
 import Synchronization
+import TunnelTransport
 import TunnelWire
 
 /// The inputs of `AddressRouter`, shared by all event loops: the Kubernetes view, the clients' claims and the tunnelled Nodes.
@@ -20,6 +22,8 @@ final class RoutingTable: Sendable {
     let pods: PodTable?
     /// Yields when the tunnelled Nodes may have changed.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    /// Notified when a stream that waits may have a route now: the view, a claim, the registry or a session has changed.
+    let signal = ChangeSignal()
     /// Taken inside the watcher's lock, never around it.
     private let state: Mutex<State>
     private let logger: Logger
@@ -56,6 +60,7 @@ final class RoutingTable: Sendable {
             self.state.withLock { $0.onTunnelled }(client)
         }
         if isNew || claims == nil { self.changes.continuation.yield() }
+        self.signal.notify()
     }
 
     /// `handler` is called when a Node is first reached through its client.

@@ -1,3 +1,4 @@
+import Addresses
 import Daemon
 import Identity
 import NIOCore
@@ -5,7 +6,8 @@ import Support
 import TunnelTransport
 import TunnelWire
 
-/// Serves the streams that clients and other servers ask for on one event loop: the driver of `StreamRouter`. Bound to the loop.
+/// Serves the streams that clients and other servers ask for on one event loop: the driver of `StreamRouter` and
+/// `PodRouter`. Bound to the loop.
 final class StreamDispatcher {
     /// A stream that was asked for and is not answered yet.
     private final class Request {
@@ -16,6 +18,10 @@ final class StreamDispatcher {
         /// The client or server that asked, for the log.
         let asker: String
         let dispatcher: StreamDispatcher
+        /// Until when a pod stream waits for a client's link to come back, or for a new process to load the Nodes.
+        let holdUntil: Instant
+        /// Of the signal, before the latest decision.
+        var version = 0
         /// The servers to ask when no target here can be dialled.
         var fallback: [ServerName] = []
 
@@ -25,10 +31,9 @@ final class StreamDispatcher {
         ) {
             (self.id, self.driver, self.open) = (id, driver, open)
             (self.origin, self.asker, self.dispatcher) = (origin, asker, dispatcher)
+            self.holdUntil = driver.environment.now + .seconds(2)
         }
     }
-
-    private static let retryInterval = TimeAmount.milliseconds(10)
 
     /// Takes the links that peers forward. It is made after the event loops.
     weak var links: LinkServer?
@@ -40,12 +45,11 @@ final class StreamDispatcher {
     private let refusals: RefusalLog
     private let environment: TransportEnvironment
     private let learningUntil: Instant
-    private let pods: PodDispatcher.Dependencies
 
     /// - Parameter isAfterHandoff: the process has taken over open sessions and has yet to learn what the other servers offer.
     init(
         access: AccessSource, services: ServiceRegistry, directory: ClusterDirectory, sessions: PerLoop<SessionTable>,
-        peers: PeerPool, pods: PodTable?, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
+        peers: PeerPool, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
     ) {
         self.source = access
         self.services = services
@@ -54,36 +58,53 @@ final class StreamDispatcher {
         self.peers = peers
         self.refusals = refusals
         self.environment = environment
-        self.pods = PodDispatcher.Dependencies(
-            table: pods, rules: access.rules, directory: directory, sessions: sessions, peers: peers, refusals: refusals)
         self.learningUntil = environment.now + (isAfterHandoff ? .seconds(2) : .zero)
     }
 
+    var signal: ChangeSignal { self.source.routing.signal }
+
     func serve(_ id: StreamID, of driver: SessionDriver, _ open: Open, forClient client: String) {
-        if open.isPod { return PodDispatcher(id, of: driver, open, from: .client(client), asker: client, self.pods).dispatch() }
         self.dispatch(Request(id, driver, open, .client(client), client, self))
     }
 
     func serve(_ id: StreamID, of driver: SessionDriver, _ open: Open, forPeer server: ServerName) {
-        // One that names a client has been routed already.
-        if open.isPod, open.client == nil {
-            return PodDispatcher(id, of: driver, open, from: .peer, asker: server, self.pods).dispatch()
-        }
         self.dispatch(Request(id, driver, open, .peer, server, self))
     }
 
     private func dispatch(_ request: Request) {
         guard request.driver.isWanted(request.id) else { return }
+        request.version = self.signal.version
+        // A relayed pod stream that names a client has been routed already.
+        if request.open.isPod, request.origin != .peer || request.open.client == nil { return self.dispatchPod(request) }
         switch StreamRouter.route(request.open, from: request.origin, self) {
         case .dial(let service): self.dial(self.services.targets(for: service)[...], of: service, request)
         case .tryUnhealthy(let service, let peers):
             request.fallback = peers
             self.dial(self.services.targets(for: service)[...], of: service, request)
         case .relayToPeers(let servers): self.relay(request, to: servers[...])
-        case .relayToClient(let client): self.relay(request, toClient: client)
+        case .relayToClient(let client): self.relay(request, toClient: client, podTarget: nil)
         case .acceptLink: self.acceptLink(request)
-        case .wait: self.retry(request)
+        case .wait: self.wait(request, until: self.learningUntil)
         case .refuse(let refusal): self.refuse(request, refusal)
+        }
+    }
+
+    private func dispatchPod(_ request: Request) {
+        guard let table = self.source.routing.pods else {
+            return self.refuse(request, Refusal(.forbidden, "server.kubernetes.pod_network is off"))
+        }
+        guard let map = table.map else {
+            if self.environment.now < request.holdUntil { return self.wait(request, until: request.holdUntil) }
+            return self.refuse(request, Refusal(.busy, "the server has not loaded the Nodes yet"))
+        }
+        switch PodRouter(map: map, server: self.directory.name).route(request.open, from: request.origin) {
+        case .dial(let target, let source): self.dial(DialTarget(target, from: source), request)
+        case .relayToClient(let client, let target): self.relay(request, toClient: client, podTarget: target)
+        case .relayToServer(let server, let target): self.relay(request, to: server, orDial: DialTarget(target, from: nil))
+        case .refuse(let refusal): self.refuse(request, refusal)
+        case .dropSource(let refusal):
+            table.countSourceDrop()
+            self.refuse(request, refusal)
         }
     }
 
@@ -92,8 +113,9 @@ final class StreamDispatcher {
         links.accept(forwarded: request.id, of: request.driver, source: request.open.source)
     }
 
-    private func retry(_ request: Request) {
-        self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.retryInterval) { self.dispatch(request) }
+    private func wait(_ request: Request, until deadline: Instant) {
+        let timeout = deadline - self.environment.now
+        self.signal.wait(since: request.version, timeout: timeout, on: self.environment.eventLoop) { self.dispatch(request) }
     }
 
     private func refuse(_ request: Request, _ refusal: Refusal) {
@@ -108,6 +130,18 @@ final class StreamDispatcher {
         if request.driver.mayDial { return true }
         self.refuse(request, Refusal(.busy, "too many connection attempts to targets are in progress"))
         return false
+    }
+
+    // MARK: Dialling
+
+    private func dial(_ target: DialTarget, _ request: Request) {
+        guard self.mayAttempt(request) else { return }
+        request.driver.dial(target, timeout: self.source.rules.current.dialTimeout, for: request.id) { result in
+            switch result {
+            case .success(let end): request.driver.serve(request.id, with: end)
+            case .failure(let refusal): self.refuse(request, refusal)
+            }
+        }
     }
 
     /// Tries one target after the other, each within the dial timeout.
@@ -144,41 +178,97 @@ final class StreamDispatcher {
         }
     }
 
+    // MARK: Relaying
+
+    /// - Parameter client: the one that asks for a service, or that is to get a pod stream.
+    private func join(
+        _ request: Request, to peer: SessionDriver, _ open: Open, client: String?, refused: @escaping (Refusal) -> Void
+    ) {
+        guard self.mayAttempt(request) else { return }
+        var relayed = open
+        (relayed.isRelayed, relayed.client) = (true, client)
+        Relay.join(request.id, of: request.driver, to: Relay.FarSession(peer), as: relayed, refused: refused)
+    }
+
     private func relay(_ request: Request, to servers: ArraySlice<ServerName>, after failure: Refusal? = nil) {
         guard let server = servers.first else {
             return self.refuse(request, failure ?? Refusal(.unreachable, "no other server is available"))
         }
         guard let peer = self.peers.driver(server) else { return self.relay(request, to: servers.dropFirst(), after: failure) }
-        guard self.mayAttempt(request) else { return }
-        var relayed = request.open
-        (relayed.isRelayed, relayed.client) = (true, request.asker)
-        Relay.join(request.id, of: request.driver, to: Relay.FarSession(peer), as: relayed) { [weak self] refusal in
-            self?.relay(request, to: servers.dropFirst(), after: refusal)
+        self.join(request, to: peer, request.open, client: request.asker) {
+            self.relay(request, to: servers.dropFirst(), after: $0)
         }
     }
 
-    private func relay(_ request: Request, toClient client: String) {
+    private func relay(_ request: Request, to server: ServerName, orDial target: DialTarget) {
+        guard let peer = self.peers.driver(server), peer.isResponsive else { return self.dial(target, request) }
+        self.join(request, to: peer, request.open, client: nil) { refusal in
+            if refusal.code == .connectionRefused { self.refuse(request, refusal) } else { self.dial(target, request) }
+        }
+    }
+
+    /// A stream on its way to a client.
+    private struct Handover {
+        let client: String
+        let open: Open
+        /// Whether another server may carry it.
+        let mayRelay: Bool
+        let local: Relay.FarSession?
+    }
+
+    /// - Parameter podTarget: what the client is to dial for a pod stream; nil for a stream that a peer has relayed.
+    private func relay(_ request: Request, toClient client: String, podTarget: HostPort?) {
+        var open = request.open
+        if let podTarget { open.destination = Destination(podTarget) }
         // The client may live on another event loop; what is found there comes back to this one.
-        let (bound, destination) = (NIOLoopBound(request, eventLoop: self.environment.eventLoop), request.open.destination)
-        self.sessions.home(of: client).run { table in
+        let bound = NIOLoopBound(request, eventLoop: self.environment.eventLoop)
+        self.sessions.home(of: client).run { [open] table in
             // The next process answers.
             if table.isFrozen { return }
             let session = table.session(named: client)
-            let delivery = StreamRouter.delivery(to: client, in: session?.state(for: destination) ?? .unreachable)
-            let far = session.map { Relay.FarSession($0.driver) }
-            bound.run { $0.dispatcher.deliver($0, delivery, to: far) }
+            let state = session?.state(for: open.destination) ?? .absent
+            let handover = Handover(
+                client: client, open: open, mayRelay: podTarget != nil, local: session.map { Relay.FarSession($0.driver) })
+            bound.run { $0.dispatcher.deliver($0, handover, in: state, excluding: []) }
         }
     }
 
-    private func deliver(_ request: Request, _ delivery: StreamRouter.Delivery, to far: Relay.FarSession?) {
-        switch (delivery, far) {
-        case (.refuse(let refusal), _): self.refuse(request, refusal)
-        case (.deliver, let far?):
-            Relay.join(request.id, of: request.driver, to: far, as: request.open) { refusal in
-                // The client is stopping, and a backup may take over: the requester should wait, or look elsewhere.
-                self.refuse(request, refusal.code == .draining ? Refusal(.notHere, refusal.reason) : refusal)
+    /// - Parameter refused: the hops that have said that they cannot reach the client.
+    private func deliver(
+        _ request: Request, _ handover: Handover, in state: StreamRouter.ClientState, excluding refused: Set<StreamRouter.Hop>
+    ) {
+        let (client, state) = (handover.client, refused.contains(.localSession) ? .unreachable : state)
+        let delivery: StreamRouter.Delivery
+        if handover.mayRelay {
+            let holders = self.directory.owners(of: client).map(\.server).map {
+                (server: $0, isResponsive: self.peers.driver($0)?.isResponsive == true && !refused.contains(.peer($0)))
             }
-        case (.wait, _), (.deliver, nil): self.retry(request)
+            let deadline = self.environment.now < request.holdUntil ? request.holdUntil : nil
+            delivery = StreamRouter.delivery(toNode: client, in: state, holders: holders, deadline: deadline)
+        } else {
+            delivery = StreamRouter.delivery(to: client, in: state)
+        }
+        switch delivery {
+        case .refuse(let refusal): self.refuse(request, refusal)
+        case .wait(let deadline): self.wait(request, until: deadline)
+        case .deliver(let hop):
+            self.offer(request, handover, to: hop) { refusal in
+                // A client that is stopping may have a backup, on this server or another.
+                guard refusal.code == .notHere || refusal.code == .draining else { return self.refuse(request, refusal) }
+                self.deliver(request, handover, in: state, excluding: refused.union([hop]))
+            }
+        }
+    }
+
+    private func offer(_ request: Request, _ handover: Handover, to hop: StreamRouter.Hop, refused: @escaping (Refusal) -> Void) {
+        if case .peer(let server) = hop, let peer = self.peers.driver(server) {
+            self.join(request, to: peer, handover.open, client: handover.client, refused: refused)
+        } else if hop == .localSession, let local = handover.local {
+            // A peer's session carries the streams of many clients, and is not limited in its attempts.
+            guard !handover.mayRelay || self.mayAttempt(request) else { return }
+            Relay.join(request.id, of: request.driver, to: local, as: handover.open, refused: refused)
+        } else {
+            refused(Refusal(.notHere, "the session has ended"))
         }
     }
 }

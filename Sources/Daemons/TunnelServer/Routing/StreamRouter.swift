@@ -1,4 +1,5 @@
 import Identity
+import Support
 import TunnelWire
 
 /// What `StreamRouter` decides by. Each is asked only when it matters, because the real answers take a lock.
@@ -36,7 +37,7 @@ enum StreamRouter {
         case relayToClient(String)
         /// It is a client's link that a peer forwards: start its handshake.
         case acceptLink
-        /// Ask again in a moment.
+        /// Ask again when this process has learned more.
         case wait
         case refuse(Refusal)
     }
@@ -84,29 +85,50 @@ enum StreamRouter {
 
     // MARK: On the client's event loop
 
-    /// The session that a relayed stream is for.
+    /// A client's session on this server.
     enum ClientState: Equatable {
         case responsive
         /// The client is on its way back to a process that has just taken over.
-        case awaited
-        /// There is no session, or it has no link, or that is silent.
+        case awaited(until: Instant)
+        /// It has no link, or that is silent.
         case unreachable
+        case absent
         /// It may not have this stream, and why.
         case prohibited(String)
     }
 
+    enum Hop: Hashable {
+        case localSession
+        case peer(ServerName)
+    }
+
     enum Delivery: Equatable {
-        case deliver
-        case wait
+        case deliver(Hop)
+        /// Decide again when something has changed, or at that time.
+        case wait(until: Instant)
         case refuse(Refusal)
     }
 
+    /// For a stream that another server has relayed, and that is never relayed again.
     static func delivery(to client: String, in state: ClientState) -> Delivery {
         switch state {
-        case .responsive: .deliver
-        case .awaited: .wait
-        case .unreachable: .refuse(Refusal(.notHere, "client \(client) is not linked to this server"))
+        case .responsive: .deliver(.localSession)
+        case .awaited(let deadline): .wait(until: deadline)
+        case .unreachable, .absent: .refuse(Refusal(.notHere, "client \(client) is not linked to this server"))
         case .prohibited(let reason): .refuse(Refusal(.forbidden, reason))
         }
+    }
+
+    /// For a pod stream, which may take any path to the Node's client.
+    /// - Parameters:
+    ///   - holders: the other servers that hold the client.
+    ///   - deadline: until when to wait for a path to come back; nil if that time has passed.
+    static func delivery(
+        toNode client: String, in state: ClientState, holders: [(server: ServerName, isResponsive: Bool)], deadline: Instant?
+    ) -> Delivery {
+        if state == .responsive { return .deliver(.localSession) }
+        if let holder = holders.first(where: \.isResponsive) { return .deliver(.peer(holder.server)) }
+        if let deadline, state != .absent || !holders.isEmpty { return .wait(until: deadline) }
+        return .refuse(Refusal(.unreachable, "Node \(client) is offline: its gotunnel-client has no link to any server"))
     }
 }

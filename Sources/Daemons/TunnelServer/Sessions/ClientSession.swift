@@ -52,6 +52,7 @@ final class ClientSession: SessionDelegate {
     let routing: SessionRouting
     /// When the last PING that the client answered was sent.
     private(set) var answeredPing: Instant?
+    private var isLate = false
     /// After a handoff: until when relayed streams wait for the client to resume.
     private var awaitedUntil: Instant?
     var onEnd: (ClientSession, SessionEnd) -> Void = { _, _ in }
@@ -137,7 +138,7 @@ final class ClientSession: SessionDelegate {
         if case .exposure(_, let exposure) = destination, let reason = self.registration?.prohibition(of: exposure) {
             return .prohibited(reason)
         }
-        if let until = self.awaitedUntil, until > self.driver.environment.now { return .awaited }
+        if let until = self.awaitedUntil, until > self.driver.environment.now { return .awaited(until: until) }
         return self.driver.isResponsive ? .responsive : .unreachable
     }
 
@@ -147,6 +148,7 @@ final class ClientSession: SessionDelegate {
         self.awaitedUntil = nil
         self.routing.resumed(by: peer)
         self.route?.localLinked()
+        self.dependencies.routing.signal.notify()
         // The client may be a new process by now.
         if let reason = self.backupReason { self.driver.send(.backup(Backup(reason: reason))) }
     }
@@ -259,6 +261,7 @@ final class ClientSession: SessionDelegate {
         self.registration = registration
         self.routing.holdsName = true
         self.route?.localBegan(self.driver)
+        self.dependencies.routing.signal.notify()
         return registration
     }
 
@@ -268,6 +271,7 @@ final class ClientSession: SessionDelegate {
         self.registration = nil
         registration.close()
         self.routing.holdsName = false
+        self.dependencies.routing.signal.notify()
     }
 
     private func received(_ register: Register) {
@@ -312,6 +316,7 @@ final class ClientSession: SessionDelegate {
     func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
         self.answeredPing = heartbeat.answeredPing
         self.route?.localHeartbeat(heartbeat)
+        if exchange(&self.isLate, with: heartbeat.isLate), !self.isLate { self.dependencies.routing.signal.notify() }
     }
 
     func session(_ session: SessionDriver, ended end: SessionEnd) {

@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import Daemon
 import Kubernetes

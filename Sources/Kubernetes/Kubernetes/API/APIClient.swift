@@ -2,7 +2,6 @@ import AsyncHTTPClient
 import Foundation
 import NIOCore
 import NIOSSL
-import Settings
 
 /// Lists and watches over HTTPS with the credentials of one kubeconfig.
 struct APIClient: Sendable {

@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 
 /// A kind of object that is listed and watched, reduced to what routing needs.
 package protocol APIObject: Decodable, Sendable, Equatable {

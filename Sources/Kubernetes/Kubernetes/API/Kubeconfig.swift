@@ -1,5 +1,7 @@
+import Addresses
 import Foundation
 import Settings
+import Support
 import Yams
 
 /// The current context of a kubeconfig file, with the files that it names read.

@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 
 /// A server's cache of its Kubernetes cluster. It only answers lookups; which claims to trust is the router's decision.
 package struct KubernetesView: Sendable {

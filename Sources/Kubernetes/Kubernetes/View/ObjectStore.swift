@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 
 /// The lookups that are kept beside the objects of one collection.
 package protocol ObjectIndex: Sendable {

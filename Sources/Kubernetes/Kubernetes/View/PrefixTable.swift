@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 
 /// Names filed under address ranges. A lookup costs one hash for each prefix length in use, and there are few.
 package struct PrefixTable: Sendable {

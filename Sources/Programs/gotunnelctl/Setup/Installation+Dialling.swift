@@ -1,3 +1,4 @@
+import Addresses
 import Enrolment
 import Identity
 import Provisioning

@@ -1,9 +1,11 @@
+import Addresses
+import Enrolment
 import KubernetesSetup
 import Provisioning
 import Settings
 
-/// The part of `gotunnelctl join` that changes this machine, once it has a credential.
-struct JoinSetup {
+/// Connects `Joining` with the options, the terminal and the network, and carries out its result.
+struct JoinSetup: JoinHost {
     let existing: Installation
     /// Nil for a worker.
     let addresses: ControllerAddresses?
@@ -13,11 +15,30 @@ struct JoinSetup {
     let proxy: ProxySettings?
     let report: SetupReport
 
-    /// Repeats an earlier join, without asking the servers.
+    func join(_ invitation: Invitation, _ request: JoinRequest, deadline: ContinuousClock.Instant, isDryRun: Bool) async throws {
+        defer { report.eraseAnnouncement() }
+        try await setUp(Joining(existing, host: self).run(invitation, request, deadline: deadline, isDryRun: isDryRun))
+    }
+
     func `repeat`(_ earlier: SetupRecord, secret: String) async throws {
-        var record = earlier
-        record.podNetwork = try await pods.choice(for: existing)
-        try await run(existing, record, secret: secret, extra: kubernetesSteps(record, kubeconfig: nil))
+        try await setUp(Joining(existing, host: self).repeat(earlier, secret: secret))
+    }
+
+    var console: any SetupConsole { report }
+
+    func podNetwork(inherited: Bool) async throws -> SetupRecord.PodNetwork? {
+        try await pods.choice(for: existing, inherited: inherited)
+    }
+
+    func makeSender() throws -> Sender {
+        let settings = existing.role == .client ? proxy ?? existing.proxy : .direct
+        if settings == .environment {
+            do { _ = try ProxyPolicy(ConfigSource.configEnvironment) } catch { Console.remark("\(error)") }
+        }
+        let (client, further) = (
+            try existing.enrolmentClient(proxy: settings), existing.record == nil ? [] : existing.knownAddresses
+        )
+        return { (try await client.join($0, name: $1, credential: $2, further: further), client.usedProxy) }
     }
 
     func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps {
@@ -30,26 +51,13 @@ struct JoinSetup {
         return try await ControllerSteps.join(existing.machine, kubeconfig: kubeconfig) + podSteps
     }
 
-    func run(
-        _ existing: Installation, _ record: SetupRecord, secret: String, etcd: EtcdProfile? = nil,
-        inheritedProxy: ProxySettings? = nil, extra: ExtraSteps
-    ) async throws {
-        let plan =
-            try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret, etcd: etcd) }
-            ?? SetupPlan.worker(
-                existing, record: record, token: secret, proxy: proxy ?? inheritedProxy,
-                websocketCA: record.websocketCAFromEnvironment,
-                explicit: proxy == nil ? [] : ["client.proxy", "client.proxy_password", "client.proxy_password_file"])
-        var paragraphs = [try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)]
-        if case .url(let url, _) = inheritedProxy, existing.configuration == nil {
-            paragraphs.append("The proxy \(url) from the environment is now client.proxy in \(existing.configurationPath).")
-        }
-        if let former = plan.formerName {
-            paragraphs.append(
-                "\(former) stays enrolled. If no other machine uses that name, run gotunnelctl revoke \(former) on a controller.")
-        }
+    private func setUp(_ joined: Joined) async throws {
+        let plan = try joined.plan(addresses: addresses, proxy: proxy, websocketCA: joined.record.websocketCAFromEnvironment)
+        report.summary.advice = joined.advice
+        var paragraphs = [try await report.setUp(plan, with: joined.extra, over: joined.existing, startCommand: startCommand)]
+        paragraphs += joined.remarks(after: plan)
         if let addresses, existing.record == nil { report.warn(about: addresses) }
-        if addresses == nil, record.kubernetes, !existing.machine.isKubernetesNode {
+        if addresses == nil, joined.record.kubernetes, !existing.machine.isKubernetesNode {
             paragraphs.append("To make it a node, run kubeadm join as usual.")
         }
         try report.finish(paragraphs)

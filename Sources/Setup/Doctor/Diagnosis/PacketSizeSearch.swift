@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 
 /// Tells a path MTU black hole from a server that hangs. Both accept a TCP connection and then fall silent: a ClientHello with a

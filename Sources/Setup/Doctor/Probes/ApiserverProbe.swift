@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Kubernetes
 import Yams
 
 /// Looks at the running kube-apiserver through /proc. Unlike its manifest, that shows what it really uses and sees.
@@ -9,23 +10,15 @@ enum ApiserverProbe {
         let pids = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).filter { Int($0) != nil }
         for process in pids.lazy.map({ "/proc/\($0)" }) where Self.isSameFile("\(process)/ns/net", "/proc/self/ns/net") {
             let arguments = HostProbe.text(of: "\(process)/cmdline")?.split(separator: "\0").map(String.init) ?? []
-            guard arguments.first?.split(separator: "/").last == "kube-apiserver" else { continue }
+            guard let flags = ApiserverFlags(arguments) else { continue }
             let owner = HostProbe.text(of: "\(process)/status")?.firstMatch(of: /Uid:\s+\d+\s+(\d+)/).flatMap { Int($0.1) }
-            let file = Self.value(of: "egress-selector-config-file", in: arguments)
+            let file = flags[ApiserverFlags.selector]
             return ApiserverFacts(
                 selector: file.map { Self.selector(file: $0, root: "\(process)/root", socket: socket) } ?? .unset,
                 userID: owner ?? 0,
-                dialsByName: Self.value(of: "kubelet-preferred-address-types", in: arguments)?.hasPrefix("Hostname") ?? true)
+                dialsByName: flags.dialsKubeletsByName)
         }
         return nil
-    }
-
-    /// The last value of `--flag=VALUE` or `--flag VALUE`.
-    static func value(of flag: String, in arguments: [String]) -> String? {
-        let name = "--\(flag)"
-        guard let index = arguments.lastIndex(where: { $0 == name || $0.hasPrefix(name + "=") }) else { return nil }
-        if arguments[index] == name { return arguments.dropFirst(index + 1).first ?? "" }
-        return String(arguments[index].dropFirst(name.count + 1))
     }
 
     /// - Parameter root: the apiserver's root directory, as seen from here.

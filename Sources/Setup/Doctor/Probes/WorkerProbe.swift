@@ -1,3 +1,4 @@
+import Addresses
 import AdminClient
 import AdminModel
 import Intercept

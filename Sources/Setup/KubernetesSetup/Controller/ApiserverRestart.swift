@@ -1,5 +1,6 @@
 import Glibc
 import Identity
+import Kubernetes
 import Provisioning
 import Support
 
@@ -69,9 +70,9 @@ struct ApiserverRestart: Sendable {
         let matches = directoryEntries("/proc").filter { entry in
             guard Int(entry) != nil, let file = try? StateFile.read("/proc/\(entry)/cmdline", as: .open) else { return false }
             let command = file.text.split(separator: "\0").map(String.init)
-            guard command.first?.split(separator: "/").last == "kube-apiserver" else { return false }
-            return [ApiserverFlag.selector, ApiserverFlag.addressTypes].allSatisfy { name in
-                wanted.map { ApiserverManifest.flag(name, in: $0) == ApiserverManifest.flag(name, in: command) } ?? true
+            guard let flags = ApiserverFlags(command) else { return false }
+            return [ApiserverFlags.selector, ApiserverFlags.addressTypes].allSatisfy { name in
+                wanted.map { ApiserverFlags($0)?[name] == flags[name] } ?? true
             }
         }
         return Set(matches)

@@ -1,3 +1,4 @@
+import Kubernetes
 import Provisioning
 import Support
 
@@ -19,7 +20,7 @@ struct ControlPlane: Sendable {
         self.machine = machine
         self.manifest = try ApiserverManifest(text)
         self.kubectl = Kubectl(machine, address: self.manifest.localAddress)
-        self.selectorPath = self.manifest.flag(ApiserverFlag.selector) ?? EgressSelector.path
+        self.selectorPath = self.manifest.flag(ApiserverFlags.selector) ?? EgressSelector.path
         self.selector = EgressSelector(path: self.selectorPath, text: try machine.text(at: self.selectorPath))
     }
 

@@ -1,6 +1,7 @@
 import AdminClient
 import AdminModel
 import Identity
+import Kubernetes
 import Provisioning
 import Settings
 import Support
@@ -85,13 +86,13 @@ package enum ControllerSteps {
     }
 
     private static func removeEgress(_ plane: ControlPlane, isLast: Bool) async throws -> ExtraSteps {
-        guard plane.selector != .shared || plane.manifest.flag(ApiserverFlag.selector) == nil else {
+        guard plane.selector != .shared || plane.manifest.flag(ApiserverFlags.selector) == nil else {
             throw SetupError(
                 .configuration,
                 "your egress selector \(plane.selectorPath) sends \"cluster\" to gotunnel; change that, then repeat this command")
         }
         let original = try plane.machine.readWorkFile(ControlPlane.originalManifest).flatMap { try? ApiserverManifest($0) }
-        let (includesSelector, addressTypes) = (plane.selector == .own, original?.flag(ApiserverFlag.addressTypes))
+        let (includesSelector, addressTypes) = (plane.selector == .own, original?.flag(ApiserverFlags.addressTypes))
         let manifest = try plane.manifest.removingEgress(includingSelector: includesSelector, addressTypes: addressTypes)
         let revert: @Sendable (ClusterConfiguration) throws -> ClusterConfiguration = {
             try $0.removingEgress(includingSelector: includesSelector, addressTypes: addressTypes)

@@ -1,6 +1,8 @@
 import Provisioning
 import Yams
 
+import struct Kubernetes.ApiserverFlags
+
 /// A directory or file of the host that the apiserver's pod mounts at the same path.
 struct HostVolume {
     let name: String
@@ -12,14 +14,6 @@ struct HostVolume {
     /// The directory and not the socket: the apiserver must start before the socket exists, and see a new one.
     static let socket = HostVolume(
         name: "gotunnel-egress", path: EgressSelector.socketDirectory, type: "DirectoryOrCreate", isReadOnly: false)
-}
-
-enum ApiserverFlag {
-    static let selector = "egress-selector-config-file"
-    static let addressTypes = "kubelet-preferred-address-types"
-    /// By name, because workers in different networks can have the same address.
-    static let addressTypesByName = "Hostname,InternalIP"
-    static let kubeadmAddressTypes = "InternalIP,ExternalIP,Hostname"
 }
 
 /// A YAML document that gives the apiserver its flags and mounts.
@@ -44,12 +38,12 @@ extension ApiserverDocument {
     func addingEgress(includingSelector: Bool) throws -> Self {
         var document = self
         if includingSelector {
-            if let other = self.flag(ApiserverFlag.selector), other != EgressSelector.path {
+            if let other = self.flag(ApiserverFlags.selector), other != EgressSelector.path {
                 throw SetupError(.configuration, "\(Self.title) names another egress selector, \(other); remove that flag")
             }
-            try document.setFlag(ApiserverFlag.selector, to: EgressSelector.path)
+            try document.setFlag(ApiserverFlags.selector, to: EgressSelector.path)
         }
-        try document.setFlag(ApiserverFlag.addressTypes, to: ApiserverFlag.addressTypesByName)
+        try document.setFlag(ApiserverFlags.addressTypes, to: ApiserverFlags.addressTypesByName)
         for volume in includingSelector ? [HostVolume.selector, .socket] : [.socket] {
             guard !self.mounts.contains(where: { $0["mountPath"]?.string == volume.path }) else { continue }
             guard !self.mounts.contains(where: { $0["name"]?.string == volume.name }) else {
@@ -63,14 +57,14 @@ extension ApiserverDocument {
     /// - Parameter addressTypes: the flag's value before `addingEgress`, if it is known.
     func removingEgress(includingSelector: Bool, addressTypes: String?) throws -> Self {
         var document = self
-        if includingSelector, self.flag(ApiserverFlag.selector) == EgressSelector.path {
-            try document.setFlag(ApiserverFlag.selector, to: nil)
+        if includingSelector, self.flag(ApiserverFlags.selector) == EgressSelector.path {
+            try document.setFlag(ApiserverFlags.selector, to: nil)
             if self.mounts(.selector) { try document.remove(.selector) }
         }
         guard self.mountsSocket else { return document }
         try document.remove(.socket)
-        if self.flag(ApiserverFlag.addressTypes) == ApiserverFlag.addressTypesByName {
-            try document.setFlag(ApiserverFlag.addressTypes, to: addressTypes ?? ApiserverFlag.kubeadmAddressTypes)
+        if self.flag(ApiserverFlags.addressTypes) == ApiserverFlags.addressTypesByName {
+            try document.setFlag(ApiserverFlags.addressTypes, to: addressTypes ?? ApiserverFlags.kubeadmAddressTypes)
         }
         return document
     }

@@ -1,6 +1,8 @@
 import Provisioning
 import Yams
 
+import struct Kubernetes.ApiserverFlags
+
 /// The apiserver's static pod. Edits give the text that kubeadm would write, so an upgrade finds nothing to undo.
 struct ApiserverManifest: ApiserverDocument {
     static let title = "/etc/kubernetes/manifests/kube-apiserver.yaml"
@@ -34,11 +36,7 @@ struct ApiserverManifest: ApiserverDocument {
         return "\(bound.contains(":") ? "[\(bound)]" : bound):\(self.flag("secure-port") ?? "6443")"
     }
 
-    func flag(_ name: String) -> String? { Self.flag(name, in: self.command) }
-
-    static func flag(_ name: String, in command: [String]) -> String? {
-        command.last { $0.hasPrefix("--\(name)=") }.map { String($0.dropFirst("--\(name)=".count)) }
-    }
+    func flag(_ name: String) -> String? { ApiserverFlags(self.command)?[name] }
 
     mutating func setFlag(_ name: String, to value: String?) throws {
         guard self.flag(name) != value else { return }

@@ -1,6 +1,9 @@
+import Addresses
 import Provisioning
 import Settings
 import Yams
+
+import struct Kubernetes.ApiserverFlags
 
 /// The document in the ConfigMap `kubeadm-config`, from which kubeadm regenerates the manifests at each join and upgrade.
 struct ClusterConfiguration: ApiserverDocument {
@@ -40,7 +43,7 @@ struct ClusterConfiguration: ApiserverDocument {
 
     mutating func setFlag(_ name: String, to value: String?) throws {
         // Only what differs from kubeadm's default belongs here.
-        let value = name == ApiserverFlag.addressTypes && value == ApiserverFlag.kubeadmAddressTypes ? nil : value
+        let value = name == ApiserverFlags.addressTypes && value == ApiserverFlags.kubeadmAddressTypes ? nil : value
         guard self.flag(name) != value else { return }
         guard self.hasArgumentList else {
             return try self.editApiserver { $0[section: "extraArgs"].mapping?[name] = value.map { Node($0) } }

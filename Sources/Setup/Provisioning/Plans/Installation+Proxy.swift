@@ -1,4 +1,5 @@
 import Settings
+import Support
 
 extension Installation {
     /// The proxy in a worker's configuration.

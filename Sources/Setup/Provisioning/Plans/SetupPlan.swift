@@ -1,6 +1,7 @@
 import AdminClient
 import Identity
 import Settings
+import Support
 
 /// Writes a daemon's files, starts it and waits until it works: the common part of `init` and `join`.
 package struct SetupPlan: Sendable {

@@ -6,7 +6,8 @@ import Identity
 struct FileChanges {
     private enum Undo {
         case removeDirectory(String)
-        case restore(String, bytes: [UInt8]?, mode: UInt32)
+        case removeFile(String)
+        case restore(String, bytes: [UInt8], stat)
     }
 
     static let marker = " # added by gotunnelctl"
@@ -40,8 +41,10 @@ struct FileChanges {
         if old?.text == contents { return .unchanged }
         if old != nil, ifDifferent == .keep { return .skipped("kept the existing file") }
         _ = try createDirectory(Self.parent(of: path), mode: 0o755)
+        var status = stat()
+        let before = stat(path, &status) == 0 ? old.map { (bytes: $0.bytes, status: status) } : nil
         let outcome = try change { try StateFile.write(Array(contents.utf8), to: path, mode: mode) }
-        if outcome == .done { undo.append(.restore(path, bytes: old?.bytes, mode: mode)) }
+        if outcome == .done { undo.append(before.map { .restore(path, bytes: $0.bytes, $0.status) } ?? .removeFile(path)) }
         return outcome
     }
 
@@ -107,8 +110,10 @@ struct FileChanges {
         while let last = undo.popLast() {
             switch last {
             case .removeDirectory(let path): rmdir(path)
-            case .restore(let path, nil, _): unlink(path)
-            case .restore(let path, let bytes?, let mode): try StateFile.write(bytes, to: path, mode: mode)
+            case .removeFile(let path): unlink(path)
+            case .restore(let path, let bytes, let status):
+                try StateFile.write(bytes, to: path, mode: status.st_mode & 0o777)
+                try Self.check(chown(path, status.st_uid, status.st_gid) == 0, "keep the owner of", path)
             }
         }
     }

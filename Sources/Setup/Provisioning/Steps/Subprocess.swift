@@ -27,7 +27,12 @@ package struct Subprocess: Sendable {
         }
         let deadline = ContinuousClock.now + timeout
         var status: CInt = 0
-        while waitpid(process, &status, WNOHANG) == 0 {
+        while case let result = waitpid(process, &status, WNOHANG), result != process {
+            // With SIGCHLD ignored, the kernel discards the exit status.
+            guard result == 0 else {
+                let reason = String(cString: strerror(errno))
+                throw SetupError(.unavailable, "cannot get the exit status of \(command.joined(separator: " ")): \(reason)")
+            }
             guard ContinuousClock.now < deadline else {
                 kill(-process, SIGKILL)
                 waitpid(process, &status, 0)

@@ -125,7 +125,7 @@ extension ByteBuffer {
         guard header.length == self.readableBytes - Limits.frameHeader else {
             return "is \(self.readableBytes) bytes long, but its header declares a payload of \(header.length)"
         }
-        guard header.type.isSequenced else { return "is not sequenced" }
+        guard header.isSequenced else { return "is not sequenced" }
         do throws(WireError) { try header.check() } catch { return "is invalid: \(error)" }
         return nil
     }

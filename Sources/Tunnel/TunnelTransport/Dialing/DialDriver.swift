@@ -1,5 +1,5 @@
+import Addresses
 import NIOCore
-import Settings
 
 /// Tries the routes of a `DialPlan` until one gives a link.
 struct DialDriver {

@@ -1,4 +1,4 @@
-import Settings
+import Addresses
 
 /// One way of connecting to a server.
 package struct DialRoute: Equatable, Sendable {

@@ -1,6 +1,6 @@
+import Addresses
 import FoundationEssentials
 import NIOCore
-import Settings
 import TunnelWire
 
 /// Connects through an HTTP or SOCKS5 proxy, which resolves the server's name. Nothing of it stays in the pipeline.

@@ -153,7 +153,7 @@ extension DecodedFrame {
                 throw HandshakeError.from(close)
             }
             guard header.type == Message.frameType else {
-                throw WireError(.unexpected, "frame type \(header.type.rawValue) in the handshake")
+                throw WireError(.unexpected, "frame type \(header.code) in the handshake")
             }
             return (try Message(reading: &payload), bytes)
         } catch let error as HandshakeError {

@@ -1,6 +1,6 @@
+import Addresses
 import Identity
 import NIOCore
-import Settings
 import TunnelWire
 
 /// Dials links of one client, or of one server to its peers: TCP, TLS, handshake.

@@ -176,7 +176,7 @@ extension PeerLink: LinkOwner {
             let close = try Close(reading: &payload)
             self.end(.announced(close)) { $0.close(nil, cause: .closedByPeer(close)) }
         default:
-            throw WireError(.unexpected, "frame type \(header.type.rawValue) on a control link")
+            throw WireError(.unexpected, "frame type \(header.code) on a control link")
         }
     }
 

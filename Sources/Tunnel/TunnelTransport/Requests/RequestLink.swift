@@ -1,7 +1,7 @@
+import Addresses
 import Identity
 import NIOCore
 import NIOPosix
-import Settings
 import Support
 import TunnelWire
 

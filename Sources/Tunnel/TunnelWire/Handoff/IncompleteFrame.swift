@@ -19,12 +19,12 @@ package struct IncompleteFrame: Equatable, Sendable {
 
     /// Why a decoder cannot continue this frame; nil if it can.
     package var fault: String? {
-        guard self.header.type.isSequenced else { return "an incomplete frame that is not sequenced" }
+        guard self.header.isSequenced else { return "an incomplete frame that is not sequenced" }
         do throws(WireError) { try self.header.check() } catch { return "an incomplete frame: \(error)" }
         guard (1...max(1, self.header.length)).contains(self.missing), self.header.length > 0 else {
             return "an incomplete frame of \(self.header.length) bytes that lacks \(self.missing)"
         }
-        let isGathered = self.header.type != .data && self.header.type.isKnown
+        let isGathered = self.header.type != .data && self.header.type != nil
         guard self.gathered.readableBytes == (isGathered ? self.header.length - self.missing : 0) else {
             return "an incomplete frame that lacks \(self.missing) of \(self.header.length) bytes, with "
                 + "\(self.gathered.readableBytes) bytes gathered"
@@ -33,8 +33,8 @@ package struct IncompleteFrame: Equatable, Sendable {
     }
 }
 
-extension FrameType {
+extension IncompleteFrame {
     /// Optional, sequenced, and permanently reserved. A frame of unknown type is frozen as this type: its start was skipped, so a
     /// newer program that knows the type must skip the rest too.
-    package static let skipped = FrameType(rawValue: 0xBF)
+    package static let skippedCode: UInt8 = 0xBF
 }

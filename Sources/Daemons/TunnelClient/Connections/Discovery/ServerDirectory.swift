@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 
 /// What a server announces of itself and its peers (PEERS on the wire).

@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 
 /// One dial target: a configured or learned address, and for a DNS name one of its IP addresses.

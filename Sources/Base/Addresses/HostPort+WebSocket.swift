@@ -1,5 +1,3 @@
-import Support
-
 /// The addresses at which clients dial servers: `host:port`, or the URL `wss://host[:port][/path]` of a WebSocket front.
 extension HostPort {
     static let webSocketScheme = "wss://"
@@ -12,7 +10,7 @@ extension HostPort {
         isWebSocketURL(text) ? try? parse(webSocketURL: text).get() : HostPort(text)
     }
 
-    static func isWebSocketURL(_ text: String) -> Bool { text.lowercased().hasPrefix(Self.webSocketScheme) }
+    package static func isWebSocketURL(_ text: String) -> Bool { text.lowercased().hasPrefix(Self.webSocketScheme) }
 
     /// `host:port`; of a URL, without the default port.
     package var authority: String {
@@ -20,7 +18,7 @@ extension HostPort {
         return webSocketPath != nil && port == Self.webSocketPort ? host : "\(host):\(port)"
     }
 
-    static func parse(webSocketURL text: String) -> Result<HostPort, ParseError> {
+    package static func parse(webSocketURL text: String) -> Result<HostPort, ParseError> {
         let rest = text.dropFirst(webSocketScheme.count)
         let authority = rest.prefix { !"/?#".contains($0) }
         let path = rest.dropFirst(authority.count)
@@ -39,29 +37,6 @@ extension HostPort {
                 return .failure(ParseError(message: "it is longer than \(longestURL) bytes", hint: "shorten the path"))
             }
             return .success(address)
-        }
-    }
-}
-
-extension Rule where Value == HostPort {
-    /// Like `address`, or a WebSocket URL.
-    static func serverAddress(listKey: String? = nil) -> Rule {
-        let plain = Rule.address("203.0.113.11:17000", listKey: listKey)
-        return Rule(plain.expected, example: plain.example) { text, quoted in
-            guard HostPort.isWebSocketURL(text) else {
-                guard text.hasPrefix("ws://") || text.hasPrefix("https://"),
-                    let url = HostPort.server("wss" + text.drop(while: { $0 != ":" }))
-                else {
-                    return plain.parse(text, quoted)
-                }
-                let hint = "write \"\(url)\" for a WebSocket front, or HOST:PORT for the server itself"
-                return .failure(Rejection(message: "\(PrintableText.quoted(text)): a URL must start with wss://", hint: hint))
-            }
-            return HostPort.parse(webSocketURL: text).mapError { error in
-                // What precedes an @ may be a password.
-                let shown = text.contains("@") ? "" : "\(PrintableText.quoted(text)): "
-                return Rejection(message: shown + error.message, hint: error.hint ?? "write \"wss://HOST[:PORT]/PATH\"")
-            }
         }
     }
 }

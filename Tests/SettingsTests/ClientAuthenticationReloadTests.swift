@@ -1,10 +1,8 @@
 import Settings
 import Testing
 
-@testable import TunnelClient
-
 /// A reload that changes the client's authentication method takes effect only after a restart.
-@Suite struct AuthenticationReloadTests {
+@Suite struct ClientAuthenticationReloadTests {
     private static let token = "allow_weak_token: true, token: weak"
     private static let other = "token_file: /other"
     private static let certificate = "tls: {certificate: /c.crt, key: /c.key, ca: /ca.crt}"

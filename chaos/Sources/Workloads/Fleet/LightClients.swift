@@ -1,10 +1,8 @@
-import Daemon
-import Identity
 import Logging
 import NIOCore
 import NIOPosix
 import Settings
-import TunnelSession
+import TunnelClient
 import TunnelTransport
 import TunnelWire
 
@@ -57,7 +55,7 @@ package final class LightClients: Sendable {
                 let share = LoopShare()
                 let turns = dialsAtATime.map(DialLimiter.init)
                 share.clients = try Self.make(mine, settings, configEnvironment, environment, turns, logger, source)
-                for client in share.clients { client.links.start(learned: []) }
+                for client in share.clients { client.start() }
                 return NIOLoopBound(share, eventLoop: loop)
             }.get()
             loops.append(share)
@@ -80,10 +78,7 @@ package final class LightClients: Sendable {
                 software: "gotunnel light client")
             var dialer = proof.dialer(own, party: party, eventLoop: environment.eventLoop, localAddress: source(number))
             dialer.limiter = turns
-            return ClientWorker(
-                settings: own, dialer: dialer, servers: nil, exposures: ExposureRegistry(logger: logger),
-                environment: environment,
-                counts: LinkCounts(), inherited: nil, logger: logger)
+            return ClientWorker(settings: own, dialer: dialer, environment: environment, logger: logger)
         }
     }
 
@@ -101,7 +96,7 @@ package final class LightClients: Sendable {
     private static func snapshot(of clients: [ClientWorker]) -> Snapshot {
         var snapshot = Snapshot()
         for client in clients {
-            let servers = client.links.connections.filter(\.isUp).compactMap(\.peer?.name)
+            let servers = client.linkedServers
             while snapshot.byLinks.count <= servers.count { snapshot.byLinks.append(0) }
             snapshot.byLinks[servers.count] += 1
             for server in servers { snapshot.byServer[server, default: 0] += 1 }

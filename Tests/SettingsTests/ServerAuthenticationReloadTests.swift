@@ -1,10 +1,8 @@
 import Settings
 import Testing
 
-@testable import TunnelServer
-
 /// A reload that changes the authentication method locks no client out before the restart.
-@Suite struct AuthenticationReloadTests {
+@Suite struct ServerAuthenticationReloadTests {
     private static let tokens = "allow_weak_token: true, tokens: [{id: a, token: weak}]"
     private static let others = "tokens: [{id: b, token_file: /b}]"
     private static let authority = "tls: {client_ca: /ca.crt}"

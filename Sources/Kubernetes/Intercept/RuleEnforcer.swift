@@ -1,4 +1,3 @@
-import Intercept
 import Logging
 import NIOPosix
 import Observability
@@ -9,7 +8,7 @@ import Synchronization
 package final class RuleEnforcer: Sendable {
     package let settings: InterceptSettings
     package let hasIPv6 = TransparentSocket.hasIPv6
-    private let rules: KernelRules
+    private let rules: any RuleInstaller
     private let marker: InterceptMarker
     private let logger: Logger
     /// By table. Until a table's contents are known, the previous process's stay in place.
@@ -21,10 +20,14 @@ package final class RuleEnforcer: Sendable {
     package static let checkInterval = Duration.milliseconds(1_500)
 
     /// Throws if this machine lacks a prerequisite. Changes nothing.
-    package init(_ settings: InterceptSettings, marker: InterceptMarker, logger: Logger) throws(InterceptError) {
+    package convenience init(_ settings: InterceptSettings, marker: InterceptMarker, logger: Logger) throws(InterceptError) {
+        self.init(settings, rules: try KernelRules(settings, hasIPv6: TransparentSocket.hasIPv6), marker: marker, logger: logger)
+    }
+
+    init(_ settings: InterceptSettings, rules: any RuleInstaller, marker: InterceptMarker, logger: Logger) {
         self.settings = settings
+        self.rules = rules
         self.marker = marker
-        self.rules = try KernelRules(settings, hasIPv6: self.hasIPv6)
         self.logger = logger
     }
 
@@ -58,7 +61,7 @@ package final class RuleEnforcer: Sendable {
         }
     }
 
-    private func enforce(_ ruleset: Ruleset, by rules: inout KernelRules) async {
+    private func enforce(_ ruleset: Ruleset, by rules: inout any RuleInstaller) async {
         do {
             let wasRestored: Bool
             (rules, wasRestored) = try await NIOThreadPool.singleton.runIfActive { [rules] in

@@ -1,3 +1,5 @@
+import Support
+
 /// An outbound proxy: `[SCHEME://][USER[:PASSWORD]@]HOST[:PORT]`, with curl's defaults.
 package struct ProxyURL: Sendable, Hashable, CustomStringConvertible {
     package enum Scheme: String, Sendable {
@@ -18,7 +20,7 @@ package struct ProxyURL: Sendable, Hashable, CustomStringConvertible {
     package var password: Secret?
 
     /// In bytes, for the user name and for the password (RFC 1929).
-    static let longestCredential = 255
+    package static let longestCredential = 255
     private static let longestText = 2_048
     private static let defaultPort = 1_080
     private static let form = "write http://HOST:PORT or socks5://HOST:PORT"
@@ -72,14 +74,14 @@ package struct ProxyURL: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Nil unless the bytes are valid as a user name or password.
-    static func credential(_ bytes: some Collection<UInt8>) -> String? {
+    package static func credential(_ bytes: some Collection<UInt8>) -> String? {
         guard bytes.count <= longestCredential, bytes.allSatisfy({ $0 >= 0x20 }) else { return nil }
         return String(validating: bytes, as: UTF8.self)
     }
 
     private static func encode(_ text: String) -> String {
         text.utf8.map { byte in
-            let isPlain = Names.isLetterOrDigit(byte) || "-._".utf8.contains(byte)
+            let isPlain = byte.isASCIILetterOrDigit || "-._".utf8.contains(byte)
             return isPlain ? String(Unicode.Scalar(byte)) : "%" + String(byte, radix: 16, uppercase: true)
         }.joined()
     }

@@ -1,3 +1,5 @@
+import Support
+
 /// The host of an address: a name, to be looked up at each use, or an IP address.
 package enum Host: Sendable, Hashable, CustomStringConvertible {
     /// A DNS name, lower-cased.
@@ -23,7 +25,7 @@ package enum Host: Sendable, Hashable, CustomStringConvertible {
     /// A label of a DNS name: letters, digits, hyphens and, since real names hold them, underscores.
     private static func isLabel(_ label: Substring) -> Bool {
         guard (1...63).contains(label.utf8.count), label.first != "-", label.last != "-" else { return false }
-        return label.utf8.allSatisfy { Names.isLetterOrDigit($0) || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
+        return label.utf8.allSatisfy { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
     }
 
     /// The name or address, without brackets: what a resolver takes.
@@ -51,8 +53,8 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
         self.port = port
     }
 
-    /// For constants of this module.
-    init(unchecked host: Host, port: Int) {
+    /// For constants.
+    package init(unchecked host: Host, port: Int) {
         self.host = host
         self.port = port
     }
@@ -75,17 +77,17 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Why a text is not a valid address.
-    struct ParseError: Error, Equatable {
-        let message: String
+    package struct ParseError: Error, Equatable {
+        package let message: String
         /// The corrected address, if it can be inferred.
-        var suggestion: String?
+        package var suggestion: String?
         /// A hint for when there is no single correction.
-        var hint: String?
+        package var hint: String?
     }
 
     /// Parses, with a reason for what fails. `allowingAnyHost` takes `:17000` as every IPv4 address, as the original did.
     /// - Parameter usualPort: for advice on a text without a port.
-    static func parse(_ text: String, allowingAnyHost: Bool, usualPort: Int = 17_000) -> Result<HostPort, ParseError> {
+    package static func parse(_ text: String, allowingAnyHost: Bool, usualPort: Int = 17_000) -> Result<HostPort, ParseError> {
         if let scheme = text.firstRange(of: "://") { return .failure(parseError(ofURL: text[scheme.upperBound...])) }
         guard let colon = text.lastIndex(of: ":") else { return .failure(ParseError(message: "it has no port")) }
         let portText = text[text.index(after: colon)...]

@@ -1,10 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// An IPv4 or IPv6 address, without a zone.
 package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
@@ -33,7 +27,7 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     package static let loopback = IPAddress(bytes: [127, 0, 0, 1])
 
     /// 0.0.0.0: every address of the machine.
-    static let any = IPAddress(bytes: [0, 0, 0, 0])
+    package static let any = IPAddress(bytes: [0, 0, 0, 0])
 
     /// Whether it has 16 bytes.
     package var isIPv6: Bool { bytes.count == 16 }
@@ -70,7 +64,7 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// The first `length` bits, the others cleared.
-    func masked(to length: Int) -> IPAddress {
+    package func masked(to length: Int) -> IPAddress {
         IPAddress(
             bytes: bytes.enumerated().map { index, byte in
                 let bits = min(8, max(0, length - index * 8))
@@ -89,8 +83,8 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
     /// The range of a text such as `10.244.0.0/16`; nil if it is malformed, or if bits after the length are set.
     package init?(_ text: String) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.count == 2, let address = IPAddress(String(parts[0])), let length = ByteSize.parse(String(parts[1])),
-            String(length) == parts[1], length <= address.bytes.count * 8, address.masked(to: length) == address
+        guard parts.count == 2, let address = IPAddress(String(parts[0])), let length = Int(parts[1]),
+            String(length) == parts[1], (0...address.bytes.count * 8).contains(length), address.masked(to: length) == address
         else { return nil }
         network = address
         self.length = length

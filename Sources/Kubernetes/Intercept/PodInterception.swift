@@ -1,15 +1,17 @@
+import Addresses
 import AdminModel
-import Intercept
 import Logging
 import Observability
-import Settings
 import Synchronization
+import TunnelTransport
 import TunnelWire
 
 /// Keeps the `PodPlan` of this machine's Node, and the kernel's rules, in line with the pod routes. On servers and clients.
 package final class PodInterception: Sendable {
     private typealias Input = (tables: [[String: PodRoute]], links: [HostPort])
 
+    /// Notified when there is a new plan.
+    package let planChanges = ChangeSignal()
     private let node: String
     private let logger: Logger
     private let current = Mutex<(plan: PodPlan, count: Int)?>(nil)
@@ -23,7 +25,7 @@ package final class PodInterception: Sendable {
     }
 
     /// Nil until the routes are known.
-    var plan: PodPlan? { self.current.withLock { $0?.plan } }
+    package var plan: PodPlan? { self.current.withLock { $0?.plan } }
 
     /// See `PodPlan.init`. Cheap: the plan of a large cluster is not made on the caller's event loop.
     package func update(tables: [[String: PodRoute]], links: [HostPort] = []) { self.inputs.continuation.yield((tables, links)) }
@@ -35,6 +37,7 @@ package final class PodInterception: Sendable {
             let plan = PodPlan(node: self.node, tables: tables, links: links)
             let (ranges, kubelets) = (plan.ranges, plan.kubelets)
             self.current.withLock { $0 = (plan, ranges.count + kubelets.count) }
+            self.planChanges.notify()
             let rules = PodRules(ranges: ranges, kubelets: kubelets, settings: enforcer.settings, hasIPv6: enforcer.hasIPv6)
             if enforcer.set(rules.ruleset) {
                 self.logger.info(
@@ -82,5 +85,5 @@ package final class PodInterception: Sendable {
         registry.onScrape { routes.set(self.current.withLock { $0?.count } ?? 0) }
     }
 
-    func count(_ transport: TransportProtocol) { self.connections.withLock { $0[transport] }?.increment(by: 1) }
+    package func count(_ transport: TransportProtocol) { self.connections.withLock { $0[transport] }?.increment(by: 1) }
 }

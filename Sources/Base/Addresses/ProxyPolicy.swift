@@ -1,0 +1,19 @@
+/// Which proxy a worker's links go through.
+package enum ProxyPolicy: Sendable, Equatable {
+    case direct
+    /// Configured, and so the only way out.
+    case required(ProxyURL)
+    /// From the environment, which may be meant for other programs: if it fails, a direct dial follows.
+    case preferred(ProxyURL, except: NoProxyList)
+
+    /// - Parameter host: a name, or an IP address without brackets.
+    package func proxy(for host: String) -> ProxyURL? {
+        switch self {
+        case .direct: nil
+        case .required(let url): url
+        case .preferred(let url, let exceptions): Host(host).map(exceptions.contains) == true ? nil : url
+        }
+    }
+
+    package var isRequired: Bool { if case .required = self { true } else { false } }
+}

@@ -1,0 +1,82 @@
+import Logging
+import Settings
+import Synchronization
+import TestKit
+import Testing
+
+@testable import Intercept
+
+@Suite struct RuleEnforcerTests {
+    private final class Kernel: RuleInstaller {
+        let tables = Mutex<[String: Ruleset]>([:])
+        let failure = Mutex<InterceptError?>(nil)
+
+        func enforce(_ ruleset: Ruleset) throws(InterceptError) -> Bool {
+            if let error = failure.withLock({ $0 }) { throw error }
+            return tables.withLock { $0.updateValue(ruleset, forKey: ruleset.table) == nil }
+        }
+
+        func remove() throws(InterceptError) {
+            if let error = failure.withLock({ $0 }) { throw error }
+            tables.withLock { $0 = [:] }
+        }
+
+        func has(_ ruleset: Ruleset) -> Bool { tables.withLock { $0[ruleset.table] == ruleset } }
+    }
+
+    private let kernel = Kernel()
+    private let first = Ruleset(table: "inet a", blocks: [["one"]], check: "")
+    private let second = Ruleset(table: "inet a", blocks: [["two"]], check: "")
+
+    /// Runs an enforcer during `body`. Returns whether the marker file outlasts it.
+    @discardableResult
+    private func running(_ body: (RuleEnforcer) async throws -> Void) async throws -> Bool {
+        try await TemporaryFolder.with { folder in
+            let (marker, settings) = (InterceptMarker(directory: folder.path), InterceptSettings(includesApiserver: true))
+            let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+            marker.replace(with: settings, logger: logger)
+            let enforcer = RuleEnforcer(settings, rules: kernel, marker: marker, logger: logger)
+            let task = Task { await enforcer.run() }
+            defer { task.cancel() }
+            try await body(enforcer)
+            task.cancel()
+            await task.value
+            return marker.exists
+        }
+    }
+
+    @Test func theLatestRulesAreInstalledAndRemovedAtTheEnd() async throws {
+        let isMarked = try await running { enforcer in
+            #expect(enforcer.set(first))
+            #expect(!enforcer.set(first))
+            #expect(enforcer.set(second))
+            try await eventually("the rules are installed", within: .seconds(600)) { kernel.has(second) }
+        }
+        #expect(!kernel.has(second))
+        #expect(!isMarked)
+    }
+
+    @Test func flushedRulesComeBack() async throws {
+        try await running { enforcer in
+            enforcer.set(first)
+            try await eventually("the rules are installed", within: .seconds(600)) { kernel.has(first) }
+            try kernel.remove()
+            try await eventually("the rules are restored", within: .seconds(600)) { kernel.has(first) }
+        }
+    }
+
+    @Test func aFailureIsShownUntilARetrySucceeds() async throws {
+        try await running { enforcer in
+            kernel.failure.withLock { $0 = InterceptError("no module") }
+            enforcer.set(first)
+            try await eventually("the failure shows", within: .seconds(600)) { enforcer.problem(with: "inet a") == "no module" }
+            kernel.failure.withLock { $0 = nil }
+            try await eventually("the failure is gone", within: .seconds(600)) { enforcer.problem(with: "inet a") == nil }
+            #expect(kernel.has(first))
+        }
+    }
+
+    @Test func theMarkerStaysIfTheRulesCannotBeRemoved() async throws {
+        #expect(try await running { _ in kernel.failure.withLock { $0 = InterceptError("busy") } })
+    }
+}
