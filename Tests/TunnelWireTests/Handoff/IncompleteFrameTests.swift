@@ -40,7 +40,7 @@ import Testing
             // The count excludes unsequenced frames.
             let sequenced = Self.frames[..<ping.lowerBound] + Self.frames[ping.upperBound...]
             frames += try second.take(sequenced.dropFirst(Int(first.received)))
-            let wanted = cut >= ping.upperBound ? expected : expected.filter { !$0.contains("rawValue: 66") }
+            let wanted = cut >= ping.upperBound ? expected : expected.filter { !$0.contains("code: 66,") }
             #expect(Self.meaning(frames) == wanted, "cut behind byte \(cut)")
             #expect(second.received == reference.received)
         }
