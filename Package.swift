@@ -111,6 +111,7 @@ let package = Package(
         // Base
         .systemLibrary(name: "CEpoll", path: "Sources/Base/CEpoll"),
         .systemLibrary(name: "CMemory", path: "Sources/Base/CMemory"),
+        .systemLibrary(name: "CNetlink", path: "Sources/Base/CNetlink"),
         .systemLibrary(name: "COpenSSL", path: "Sources/Base/COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CSpawn", path: "Sources/Base/CSpawn"),
         .systemLibrary(
@@ -183,8 +184,8 @@ let package = Package(
         library(
             "Intercept", in: .kubernetes,
             [
-                "Addresses", "AdminModel", "Identity", "Observability", "Settings", "TunnelTransport", "TunnelWire", "Logging",
-                "NIOCore", "NIOPosix",
+                "Addresses", "AdminModel", "CNetlink", "Identity", "Observability", "Settings", "TunnelTransport", "TunnelWire",
+                "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
             "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
@@ -217,9 +218,9 @@ let package = Package(
         library(
             "Doctor", in: .setup,
             [
-                "Addresses", "AdminClient", "AdminModel", "Daemon", "Identity", "Intercept", "Kubernetes", "Settings", "Support",
-                "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL",
-                "NIOTLS", "X509", "Yams",
+                "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Identity", "Intercept", "Kubernetes",
+                "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport",
+                "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
             ]),
         library(
             "KubernetesSetup", in: .setup,
@@ -282,7 +283,9 @@ let package = Package(
         tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
         tests("ClusterCoreTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("ClusterEtcdTests", ["ClusterAPI", "ClusterCore", "ClusterEtcd", "Support", "TunnelWire", "NIOCore"]),
-        tests("DoctorTests", ["Addresses", "AdminModel", "Doctor", "Kubernetes", "Settings", "Support", "TunnelWire"]),
+        tests(
+            "DoctorTests",
+            ["Addresses", "AdminModel", "Doctor", "Kubernetes", "Provisioning", "Settings", "Support", "TunnelWire"]),
         tests("EnrolmentTests", ["ClusterAPI", "Enrolment", "Identity", "Support", "TunnelWire"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(

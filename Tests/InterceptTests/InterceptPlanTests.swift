@@ -42,14 +42,4 @@ import Testing
         plan.record(self.addresses("127.0.0.1"), for: "api")
         #expect(plan.targets.isEmpty)
     }
-
-    @Test func theScriptTakesPortsOfAddressesAndLeavesIPv6OutWhereThereIsNone() {
-        let targets = self.plan(["10.0.0.11:6443", "[fd00::11]:6443"]).targets
-        var settings = InterceptSettings()
-        (settings.mark, settings.port) = (0x20, 9)
-        let both = InterceptRules(targets: targets, settings: settings, hasIPv6: true).ruleset.script
-        #expect(both.contains("elements = { 10.0.0.11 . 6443 }") && both.contains("elements = { fd00::11 . 6443 }"))
-        #expect(both.hasPrefix(Ruleset.removal(of: "inet gotunnel")) && both.contains("0x20 == 0x20 tproxy ip6 to [100::1]:9"))
-        #expect(!InterceptRules(targets: targets, settings: settings, hasIPv6: false).ruleset.script.contains("ip6"))
-    }
 }

@@ -32,6 +32,37 @@ import TunnelWire
         #expect(self.plan(node).kubelets.map(\.description) == (expected.contains("c1") ? ["10.0.0.11:10250"] : []))
     }
 
+    private func plan(onHostWith address: String, in subnet: String, gateway: String? = nil) throws -> PodPlan {
+        let host = HostNetworks(
+            addresses: [.init(try #require(IPAddress(address)), subnet: try #require(CIDR(subnet)))],
+            gateways: Set(gateway.flatMap { IPAddress($0) }.map { [$0] } ?? []))
+        return PodPlan(
+            node: "w2", tables: [Dictionary(uniqueKeysWithValues: Self.routes.map { ($0.destination, $0) })], host: host)
+    }
+
+    @Test(arguments: [
+        ("10.244.0.200", "10.244.0.0/24", ["10.244.2.0/24"]),
+        ("10.244.0.200", "10.244.0.192/26", ["10.244.0.0/25", "10.244.0.128/26", "10.244.2.0/24"]),
+        ("10.1.2.3", "10.0.0.0/8", []),
+    ])
+    func theHostsNetworksAreNeverIntercepted(address: String, subnet: String, expected: [String]) throws {
+        let plan = try self.plan(onHostWith: address, in: subnet)
+        #expect(plan.ranges.map(\.description) == expected)
+        #expect(plan.isShadowed(try #require(IPAddress("10.244.0.201"))))
+    }
+
+    @Test func aGatewayOutsideTheSubnetLeavesAGap() throws {
+        let plan = try self.plan(onHostWith: "192.0.2.7", in: "192.0.2.7/32", gateway: "10.244.0.9")
+        let gateway = try #require(IPAddress("10.244.0.9"))
+        #expect(plan.gaps(in: try #require(CIDR("10.244.0.0/24"))) == [CIDR(gateway)])
+        #expect(plan.ranges.count == 9 && !plan.ranges.contains { $0.contains(gateway) })
+    }
+
+    @Test func aKubeletAtTheHostsOwnAddressIsNotIntercepted() throws {
+        #expect(try self.plan(onHostWith: "10.0.0.11", in: "10.0.0.0/24").kubelets.isEmpty)
+        #expect(try self.plan(onHostWith: "10.0.0.12", in: "10.0.0.0/24").kubelets.count == 1)
+    }
+
     @Test func aLinkOfTheTunnelIsNeverIntercepted() {
         let plan = self.plan("w2", links: ["10.244.0.7:17000", "10.0.0.11:10250"])
         #expect(self.nodes(plan) == ["w1"] && plan.kubelets.isEmpty)

@@ -25,8 +25,8 @@ import Testing
     }
 
     private let kernel = Kernel()
-    private let first = Ruleset(table: "inet a", blocks: [["one"]], check: "")
-    private let second = Ruleset(table: "inet a", blocks: [["two"]], check: "")
+    private let first = Ruleset(table: "a", chains: [.init("one", [])])
+    private let second = Ruleset(table: "a", chains: [.init("two", [])])
 
     /// Runs an enforcer during `body`. Returns whether the marker file outlasts it.
     @discardableResult
@@ -69,9 +69,9 @@ import Testing
         try await running { enforcer in
             kernel.failure.withLock { $0 = InterceptError("no module") }
             enforcer.set(first)
-            try await eventually("the failure shows", within: .seconds(600)) { enforcer.problem(with: "inet a") == "no module" }
+            try await eventually("the failure shows", within: .seconds(600)) { enforcer.problem(with: "a") == "no module" }
             kernel.failure.withLock { $0 = nil }
-            try await eventually("the failure is gone", within: .seconds(600)) { enforcer.problem(with: "inet a") == nil }
+            try await eventually("the failure is gone", within: .seconds(600)) { enforcer.problem(with: "a") == nil }
             #expect(kernel.has(first))
         }
     }

@@ -35,7 +35,23 @@ func decode<Value: Decodable>(_ json: String, as type: Value.Type = Value.self) 
         #expect(self.reflector.next == .watch(resourceVersion: "9"))
         #expect(try self.reflector.received(self.event("BOOKMARK", version: 20)) == nil)
         _ = self.reflector.failed(APIError("connection reset"), using: &self.rng)
+        self.reflector.received(currentVersion: "100")
         #expect(self.reflector.next == .watch(resourceVersion: "20"))
+    }
+
+    @Test(arguments: [("7", false), ("12", false), ("6", true)])
+    mutating func aSilentWatchIsComparedWithTheCurrentVersion(current: String, isRestored: Bool) throws {
+        _ = try self.reflector.received(self.page([]))
+        _ = self.reflector.watchEnded(after: .seconds(60), using: &self.rng)
+        #expect(self.reflector.next == .verify(resourceVersion: "7"))
+        self.reflector.received(currentVersion: current)
+        #expect(self.reflector.next == (isRestored ? .list(continueToken: nil) : .watch(resourceVersion: "7")))
+    }
+
+    @Test mutating func anApiserverThatWasDownIsListedAgain() throws {
+        _ = try self.reflector.received(self.page([]))
+        for _ in 0..<2 { _ = self.reflector.failed(APIError("connection refused"), using: &self.rng) }
+        #expect(self.reflector.next == .list(continueToken: nil))
     }
 
     @Test(arguments: [410, 504]) mutating func aVersionThatTheApiserverDoesNotHaveIsListedAgain(code: Int) throws {

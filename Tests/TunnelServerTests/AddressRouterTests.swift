@@ -43,6 +43,7 @@ import TunnelWire
                 switch route {
                 case .dial(let target): "dial \(target)"
                 case .client(let name, let target): "\(name) \(target)"
+                case .resolve(let name): "resolve \(name)"
                 }
             }.joined(separator: ", ")
         } catch {
@@ -68,6 +69,24 @@ import TunnelWire
                 IPAddress(entry.address).map { .init(address: $0, node: entry.node, isReady: entry.isReady) }
             })
         self.router.view?.slices.set(slice.key, to: slice)
+    }
+
+    @Test mutating func onlyTheNameOfAnExternalNameServiceIsResolved() {
+        #expect(self.route("policy.example:8443") == "403")
+        let service = KubernetesService(key: "n/outside", clusterIPs: [], ports: [], externalName: Host("policy.example"))
+        self.router.view?.services.set(service.key, to: service)
+        #expect(self.route("policy.example:8443") == "resolve policy.example:8443")
+    }
+
+    @Test mutating func terminatingEndpointsServeWhenNoOtherIsReady() throws {
+        let draining = EndpointSlice.Endpoint(
+            address: try #require(IPAddress("10.244.0.8")), node: "c1", isReady: false, isDraining: true)
+        let slice = EndpointSlice(
+            key: "n/hook-2", service: "n/hook", ports: [NamedPort(name: "https", number: 8443)], endpoints: [draining])
+        self.router.view?.slices.set(slice.key, to: slice)
+        #expect(self.route("10.96.0.5:443") == "dial 10.244.0.8:8443")
+        self.setEndpoints(("10.244.0.9", "c1", true))
+        #expect(self.route("10.96.0.5:443") == "dial 10.244.0.9:8443")
     }
 
     @Test(arguments: [

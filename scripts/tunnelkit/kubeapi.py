@@ -137,6 +137,16 @@ class FakeAPI:
             self._oldest[path] = self._version
             self._changed.notify_all()
 
+    def back_up(self) -> tuple[int, dict[str, Object]]:
+        with self._changed:
+            return self._version, dict(self._objects[NODES])
+
+    def restore(self, backup: tuple[int, dict[str, Object]]) -> None:
+        """The Nodes and the version go back, as with etcd's snapshot. A watch from a later version stays silent."""
+        with self._changed:
+            self._version, self._objects[NODES] = backup
+            self._events[NODES] = [event for event in self._events[NODES] if event[0] <= self._version]
+
     def is_watched(self, path: str) -> bool:
         with self._changed:
             return path in self._watches.values()

@@ -23,6 +23,12 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
         self.bytes = bytes
     }
 
+    /// Nil unless there are 4 or 16 bytes.
+    package init?(packed bytes: some Collection<UInt8>) {
+        guard bytes.count == 4 || bytes.count == 16 else { return nil }
+        self.bytes = Array(bytes)
+    }
+
     /// 127.0.0.1, where mapped ports listen unless the configuration says otherwise.
     package static let loopback = IPAddress(bytes: [127, 0, 0, 1])
 
@@ -96,6 +102,9 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
         network = address.masked(to: self.length)
     }
 
+    /// The range of one address.
+    package init(_ address: IPAddress) { self.init(around: address, length: 128) }
+
     /// The address after the network's, which CNI plugins give to the gateway; the only one if there is no other.
     package var firstHost: IPAddress {
         var bytes = network.bytes
@@ -105,6 +114,29 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
 
     /// Whether all of another range lies within.
     package func contains(_ other: CIDR) -> Bool { other.length >= length && contains(other.network) }
+
+    package func overlaps(_ other: CIDR) -> Bool { contains(other) || other.contains(self) }
+
+    /// The addresses that are in none of `others`, as the fewest ranges, in ascending order.
+    package func subtracting(_ others: [CIDR]) -> [CIDR] {
+        let overlapping = others.filter(overlaps)
+        guard !overlapping.isEmpty else { return [self] }
+        guard !overlapping.contains(where: { $0.contains(self) }) else { return [] }
+        var upper = network.bytes
+        upper[length / 8] |= 0x80 >> UInt8(length % 8)
+        return [network, IPAddress(bytes: upper)].flatMap { CIDR(around: $0, length: length + 1).subtracting(overlapping) }
+    }
+
+    /// The first address after the range; nil if there is none.
+    package var end: IPAddress? {
+        guard length > 0 else { return nil }
+        var (bytes, carry) = (network.bytes, UInt8(0x80) >> UInt8((length - 1) % 8))
+        for index in (0...(length - 1) / 8).reversed() {
+            let (sum, overflow) = bytes[index].addingReportingOverflow(carry)
+            (bytes[index], carry) = (sum, overflow ? 1 : 0)
+        }
+        return carry == 0 ? IPAddress(bytes: bytes) : nil
+    }
 
     /// Whether an address lies within.
     package func contains(_ address: IPAddress) -> Bool {

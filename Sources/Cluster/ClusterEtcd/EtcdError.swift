@@ -56,6 +56,10 @@ struct EtcdError: Error, Equatable, CustomStringConvertible {
     static let unauthenticated = EtcdError("it requires authentication: set server.cluster.etcd.user and password_file")
     static let leaseNotFound = EtcdError("the lease has expired")
 
+    /// The gateway is a gRPC client of its own etcd.
+    private static let gatewayCertificate =
+        "its JSON gateway cannot connect to etcd itself: the certificate in etcd's --cert-file needs the key usage clientAuth"
+
     private static let explanations: [(message: String, explanation: String)] = [
         ("user name is empty", Self.unauthenticated.description),
         ("invalid auth token", Self.unauthenticated.description),
@@ -64,6 +68,9 @@ struct EtcdError: Error, Equatable, CustomStringConvertible {
         ("CommonName of client", "with authentication on, it refuses a certificate with a common name (CN): issue one without"),
         ("invalid user ID or password", "it refuses server.cluster.etcd.user or its password"),
         ("permission denied", "permission denied: grant the user's role readwrite on the prefix"),
+        ("tls: bad certificate", Self.gatewayCertificate),
+        ("tls: unsupported certificate", Self.gatewayCertificate),
+        ("error reading server preface", Self.gatewayCertificate),
         ("no leader", "it has no quorum"),
     ]
 }

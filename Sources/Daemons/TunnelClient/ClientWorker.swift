@@ -174,6 +174,7 @@ package final class ClientWorker: ServerLinksDelegate {
         }
         if open.isPod {
             let (target, source) = try self.destinations.podTarget(of: open)
+            if source != nil, let refusal = self.links.pods?.refusal(toDial: target, from: source) { throw refusal }
             return DialTarget(target, from: source)
         }
         let target = try self.destinations.target(host: host, port: port, isOwn: Self.isOwn)

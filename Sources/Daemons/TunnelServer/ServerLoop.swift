@@ -45,7 +45,8 @@ final class ServerLoop {
         }
         let dispatcher = StreamDispatcher(
             access: shared.access, services: shared.services, directory: directory, sessions: tables, peers: peers,
-            refusals: shared.refusals, environment: environment, isAfterHandoff: shared.inherited?.handoff != nil)
+            pods: shared.podInterception, refusals: shared.refusals, environment: environment,
+            isAfterHandoff: shared.inherited?.handoff != nil)
         self.routes = ClientRoutes(directory: directory, environment: environment, peers: peers)
         self.ports = LoopPorts(
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,

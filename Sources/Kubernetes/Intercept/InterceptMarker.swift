@@ -21,10 +21,10 @@ package struct InterceptMarker: Sendable {
         guard found != wanted else { return }
         if let old = found.flatMap(Self.parse) {
             do { try Self.remove(old, keeping: settings) } catch {
-                let table = old.includesApiserver ? InterceptRules.table : PodRules.table
+                let table = old.includesApiserver ? InterceptRules.apiserverTable : InterceptRules.podTable
                 logger.warning(
                     "cannot remove the previous process's interception rules",
-                    metadata: ["reason": "\(error)", "mend": "nft delete table \(table)"])
+                    metadata: ["reason": "\(error)", "mend": "nft delete table inet \(table)"])
             }
         }
         self.clear()

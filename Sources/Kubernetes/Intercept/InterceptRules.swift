@@ -1,46 +1,72 @@
 import Addresses
 import Settings
 
-/// The nftables ruleset that diverts TCP connections to certain addresses to a transparent listener.
+/// The nftables rulesets that divert traffic to the transparent listeners.
 ///
-/// `prerouting` and `output` run just after kube-proxy's DNAT (priority -100), so they see real endpoints. `output` only marks the
-/// host's own packets; policy routing then sends them through `lo` into `prerouting`, where TPROXY assigns them to the listener.
+/// `prerouting` and `output` run just after kube-proxy's DNAT (priority -100), so they see real endpoints, and they leave the
+/// destination as it is, so NetworkPolicy does too. `output` only marks the host's own packets; policy routing then sends them
+/// through `lo` into `prerouting`, where TPROXY assigns them to the listener. Only a packet's destination leads to a listener,
+/// never a mark, which any program can set.
 ///
-/// That assignment is lost for packets that come from a bridge with br_netfilter, which is how flannel and the bridge plugin attach
-/// pods. So `forwarded` rewrites the destination of whatever comes from another network namespace to the listener's own address.
+/// With br_netfilter, `prerouting` runs while the packet is still on the bridge, and the socket that TPROXY assigns is dropped on
+/// the way to the IP layer. br_netfilter then skips the IP layer's prerouting hooks with a hook of the lowest priority. `bridged`
+/// has the same priority, so it runs before that hook if it was registered later, and assigns the socket again. Otherwise `input`
+/// drops the packet, which a listener of the host on the same port would get, and its counter makes `KernelRules` register the
+/// chains again.
 package struct InterceptRules: Sendable {
-    package static let table = "inet gotunnel"
+    package static let apiserverTable = "gotunnel"
+    package static let podTable = "gotunnel_pods"
 
-    private let targets: [HostPort]
     private let settings: InterceptSettings
     private let families: [AddressFamily]
 
-    /// - Parameter targets: those with a name instead of an address are ignored.
-    package init(targets: [HostPort], settings: InterceptSettings, hasIPv6: Bool) {
-        self.targets = targets
+    package init(_ settings: InterceptSettings, hasIPv6: Bool) {
         self.settings = settings
         self.families = AddressFamily.all(hasIPv6: hasIPv6)
     }
 
-    /// A connection is marked in conntrack when it begins and diverted by that mark from then on. An apiserver's address leaves
-    /// the list whenever that apiserver restarts, and connections that were made to it, but are served by another, must not go
-    /// silent.
-    package var ruleset: Ruleset {
-        let (mark, port) = ("0x" + String(self.settings.mark, radix: 16), self.settings.port)
-        let selecting = { (family: AddressFamily) in
-            "\(family.keyword) daddr . tcp dport @apiserver_\(family.keyword) ct mark set ct mark or \(mark)"
+    /// For TCP connections to the apiserver.
+    ///
+    /// An apiserver's address leaves the list whenever that apiserver restarts. Connections that were made to it, but are served
+    /// by another, must not go silent. So they have a conntrack mark, which keeps them routed to their sockets.
+    package func apiserver(at targets: [HostPort]) -> Ruleset {
+        let mark = self.settings.mark
+        let sets = self.families.map { Ruleset.NamedSet("apiserver", $0, endpoints: targets) }
+        let chains = self.chains(
+            matching: sets.map { [.transport(.tcp), .destination(in: $0)] }, port: self.settings.port,
+            marking: [.setConnectionMark(mark), .setMark(mark)],
+            otherwise: [[.transport(.tcp), .connectionMark(mark), .setMark(mark)]])
+        return Ruleset(table: Self.apiserverTable, sets: sets, chains: chains)
+    }
+
+    /// For TCP and UDP to other Nodes' pods, and TCP to their kubelets.
+    ///
+    /// The rules do not depend on what conntrack remembers. They also deliver a local pod's replies to the socket that dialled it
+    /// with a remote pod's address.
+    package func pods(in ranges: [CIDR], kubelets: [HostPort]) -> Ruleset {
+        let pods = self.families.map { Ruleset.NamedSet("pods", $0, ranges: ranges) }
+        let kubelets = self.families.map { Ruleset.NamedSet("kubelets", $0, endpoints: kubelets) }
+        let tcp: [Ruleset.Rule] = (pods + kubelets).map { [.transport(.tcp), .destination(in: $0)] }
+        let udp: [Ruleset.Rule] = pods.map { [.transport(.udp), .destination(in: $0)] }
+        let chains = self.chains(matching: tcp + udp, port: self.settings.podPort, marking: [.setMark(self.settings.mark)])
+        return Ruleset(table: Self.podTable, sets: pods + kubelets, chains: chains)
+    }
+
+    private func chains(
+        matching matches: [Ruleset.Rule], port: Int, marking: Ruleset.Rule, otherwise: [Ruleset.Rule] = []
+    ) -> [Ruleset.Chain] {
+        func rules(_ action: Ruleset.Rule, ifMarked: Bool = false) -> [Ruleset.Rule] {
+            matches.map { (ifMarked ? [.mark(self.settings.mark)] : []) + $0 + action }
         }
-        let isSelected = "ct direction original ct mark and \(mark) == \(mark)"
-        let marking = self.families.map(selecting) + ["\(isSelected) meta mark set meta mark or \(mark)"]
-        let diverting = self.families.map { "meta l4proto tcp \(isSelected) tproxy \($0.listener(port: port)) accept" }
-        let chains = [
-            Ruleset.chain(
-                "forwarded", "nat hook prerouting priority -110",
-                self.families.map { "\(selecting($0)) dnat \($0.listener(port: port))" }),
-            Ruleset.chain("prerouting", "filter hook prerouting priority -90", marking + diverting),
-            Ruleset.chain("output", "route hook output priority -90", marking),
+        let exemptingOwnSockets: [Ruleset.Rule] = [[.transparentSocket, .return]]
+        return [
+            .init("divert", [marking] + self.families.map { [.tproxy($0, port: port)] }),
+            .init("bridged", .filter, .prerouting, priority: .min, rules([.goto("divert")], ifMarked: true)),
+            .init("prerouting", .filter, .prerouting, priority: -90, rules([.goto("divert")]) + otherwise),
+            // A route that is changing must not make a loop.
+            .init("output", .route, .output, priority: -90, exemptingOwnSockets + rules(marking) + otherwise),
+            .init("unassigned", exemptingOwnSockets + [[.counter, .drop]]),
+            .init("input", .filter, .input, priority: -90, rules([.goto("unassigned")], ifMarked: true)),
         ]
-        let sets = self.families.map { Ruleset.set("apiserver_\($0.keyword)", of: self.targets, $0) }
-        return Ruleset(table: Self.table, blocks: sets + chains, check: "list table \(Self.table)")
     }
 }

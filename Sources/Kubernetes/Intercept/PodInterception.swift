@@ -15,7 +15,9 @@ package final class PodInterception: Sendable {
     private let node: String
     private let logger: Logger
     private let current = Mutex<(plan: PodPlan, count: Int)?>(nil)
-    private let inputs = AsyncStream.makeStream(of: Input.self, bufferingPolicy: .bufferingNewest(1))
+    /// Taken by the next check.
+    private let newInput = Mutex<Input?>(nil)
+    private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let enforcer = Mutex<RuleEnforcer?>(nil)
     private let connections = Mutex<[TransportProtocol: MetricsRegistry.Counter]>([:])
 
@@ -28,24 +30,59 @@ package final class PodInterception: Sendable {
     package var plan: PodPlan? { self.current.withLock { $0?.plan } }
 
     /// See `PodPlan.init`. Cheap: the plan of a large cluster is not made on the caller's event loop.
-    package func update(tables: [[String: PodRoute]], links: [HostPort] = []) { self.inputs.continuation.yield((tables, links)) }
+    package func update(tables: [[String: PodRoute]], links: [HostPort] = []) {
+        self.newInput.withLock { $0 = (tables, links) }
+        self.checksDue.continuation.yield()
+    }
 
     /// Runs until cancelled.
     package func run(_ enforcer: RuleEnforcer) async {
         self.enforcer.withLock { $0 = enforcer }
-        for await (tables, links) in self.inputs.stream {
-            let plan = PodPlan(node: self.node, tables: tables, links: links)
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.follow(enforcer) }
+            repeat { self.checksDue.continuation.yield() } while (try? await Task.sleep(for: RuleEnforcer.checkInterval)) != nil
+        }
+    }
+
+    private func follow(_ enforcer: RuleEnforcer) async {
+        var (watch, input) = (HostWatch(), Input?.none)
+        for await _ in self.checksDue.stream {
+            let (isNewHost, newInput) = (watch.refresh(), self.newInput.withLock { $0.take() })
+            input = newInput ?? input
+            guard isNewHost || newInput != nil else { continue }
+            guard let (tables, links) = input else {
+                self.dropHarmfulRules(enforcer, host: watch.host)
+                continue
+            }
+            let plan = PodPlan(node: self.node, tables: tables, links: links, host: watch.host)
             let (ranges, kubelets) = (plan.ranges, plan.kubelets)
             self.current.withLock { $0 = (plan, ranges.count + kubelets.count) }
             self.planChanges.notify()
-            let rules = PodRules(ranges: ranges, kubelets: kubelets, settings: enforcer.settings, hasIPv6: enforcer.hasIPv6)
-            if enforcer.set(rules.ruleset) {
+            if enforcer.set(enforcer.builder.pods(in: ranges, kubelets: kubelets)) {
                 self.logger.info(
                     "intercepting the pod network", metadata: ["pod_cidrs": "\(ranges.count)", "kubelets": "\(kubelets.count)"])
             }
             // The work grows with the cluster, so a large one handles its changes in batches.
             try? await Task.sleep(for: .microseconds(100 * plan.map.ranges.count))
         }
+    }
+
+    /// The previous process's rules stay until the routes arrive. If the host has moved into their ranges, they never would.
+    private func dropHarmfulRules(_ enforcer: RuleEnforcer, host: HostNetworks) {
+        let routing = PolicyRouting(enforcer.settings, hasIPv6: enforcer.hasIPv6)
+        let ranges = ((try? routing.destinations(of: .pods)) ?? []).filter { $0 != CIDR($0.network) }
+        guard host.ranges.contains(where: { ranges.contains(where: $0.overlaps) }) else { return }
+        enforcer.set(enforcer.builder.pods(in: [], kubelets: []))
+    }
+
+    /// Why a stream of the pod network must not be dialled from this machine; nil if it may be. Not for the kubelet.
+    package func refusal(toDial target: HostPort, from source: HostPort?) -> Refusal? {
+        if target.address.map(HostNetworks.isOwn) != false {
+            return Refusal(.forbidden, "\(target.host) is an address of the host \(self.node), not of a pod")
+        }
+        guard let address = source?.address, self.plan?.isShadowed(address) == true else { return nil }
+        return Refusal(
+            .forbidden, "the source \(address) is also in a network of the host \(self.node), which would get the replies")
     }
 
     package var rows: [RouteRow] {
@@ -59,9 +96,15 @@ package final class PodInterception: Sendable {
             return unavailable("no pod routes yet: they come from a server that has pod_network: true and has read the cluster")
         }
         guard plan.hasPodCIDR else { return unavailable("the cluster has no Node \(self.node) with a usable podCIDR") }
-        let problem = enforcer.problem(with: PodRules.table)
-        let verdicts =
+        let problem = enforcer.problem(with: InterceptRules.podTable)
+        var verdicts =
             plan.map.ranges.map { ($1, plan.verdict(on: $0, $1)) } + plan.map.kubelets.map { ($1, plan.verdict(on: $0, $1)) }
+        for (range, route) in plan.map.ranges where plan.verdict(on: range, route) == .intercepted {
+            for gap in plan.gaps(in: range) {
+                let part = PodRoute(destination: "\(gap)", node: route.node, site: route.site, isTunnelled: route.isTunnelled)
+                verdicts.append((part, .skipped(PodPlan.explanation(ofGap: gap, node: route.node))))
+            }
+        }
         return verdicts.sorted { ($0.0.node, $0.0.destination) < ($1.0.node, $1.0.destination) }.map { route, verdict in
             let (via, state, reason): (String?, RouteRow.State, String?) =
                 switch verdict {

@@ -31,6 +31,8 @@ package final class RuleEnforcer: Sendable {
         self.logger = logger
     }
 
+    package var builder: InterceptRules { InterceptRules(self.settings, hasIPv6: self.hasIPv6) }
+
     /// Returns whether the table has changed.
     @discardableResult
     package func set(_ ruleset: Ruleset) -> Bool {

@@ -57,6 +57,9 @@ package final class KubernetesWatcher: Sendable {
                 switch reflector.next {
                 case .list(let token):
                     self.apply(try reflector.received(await api.list(continueToken: token)), to: store, report, isRelevant)
+                case .verify:
+                    let page: ListPage<Index.Object> = try await api.list(continueToken: nil, limit: 1)
+                    reflector.received(currentVersion: page.resourceVersion)
                 case .watch(let version):
                     let began = ContinuousClock.now
                     try await api.watch(from: version) {

@@ -11,12 +11,17 @@ package struct Reflector<Object: APIObject>: Sendable {
     package enum Request: Sendable, Equatable {
         case list(continueToken: String?)
         case watch(resourceVersion: String)
+        /// Asks for the collection's current version. After etcd is restored from a backup, this one lies in the future, and an
+        /// apiserver accepts a watch from there but sends nothing.
+        case verify(resourceVersion: String)
     }
 
     package private(set) var next = Request.list(continueToken: nil)
     /// The pages so far. The view gets them all at once, so that it never holds half a list.
     private var listed: [Object] = []
     private var failures = 0
+    /// Whether the current watch has had no event or bookmark.
+    private var isSilent = true
     private let maximumObjects: Int
 
     package init(maximumObjects: Int = 500_000) { self.maximumObjects = maximumObjects }
@@ -51,8 +56,18 @@ package struct Reflector<Object: APIObject>: Sendable {
         }
     }
 
+    /// The answer to `verify`.
+    package mutating func received(currentVersion: String) {
+        guard case .verify(let version) = self.next else { return }
+        // Versions are decimal numbers without leading zeros.
+        let isAhead = (currentVersion.count, currentVersion) < (version.count, version)
+        if isAhead { self.startOver() } else { self.next = .watch(resourceVersion: version) }
+    }
+
     /// The apiserver ended the watch normally, as it does after `timeoutSeconds`. Returns how long to wait.
     package mutating func watchEnded(after duration: Duration, using rng: inout some RandomNumberGenerator) -> Duration {
+        if self.isSilent, case .watch(let version) = self.next { self.next = .verify(resourceVersion: version) }
+        self.isSilent = true
         // A proxy that closes every watch at once must not be asked in a tight loop.
         guard duration >= .seconds(1) else { return self.backoff(using: &rng) }
         self.failures = 0
@@ -62,13 +77,19 @@ package struct Reflector<Object: APIObject>: Sendable {
     /// Returns how long to wait.
     package mutating func failed(_ error: APIError, using rng: inout some RandomNumberGenerator) -> Duration {
         // 410: the version or continue token has expired. 504: the version is ahead of this apiserver, as after a restore of etcd.
-        if error.status == 410 || error.status == 504 { self.startOver() }
+        // Repeated failures to connect: the apiserver was down, and etcd may have been restored and have passed the version again.
+        if error.status == 410 || error.status == 504 || error.status == nil && self.failures > 0 {
+            self.startOver()
+        } else if error.status == nil, case .watch(let version) = self.next {
+            self.next = .verify(resourceVersion: version)
+        }
+        self.isSilent = true
         return max(self.backoff(using: &rng), min(error.retryAfter ?? .zero, .seconds(60)))
     }
 
     /// Only a watch event resets the backoff. Otherwise a watch that is always refused would cause lists in a tight loop.
     private mutating func advance(to version: String) {
-        self.failures = 0
+        (self.failures, self.isSilent) = (0, false)
         if !version.isEmpty { self.next = .watch(resourceVersion: version) }
     }
 

@@ -5,10 +5,12 @@ from tunnelkit.kubeapi import SLICES, endpoint_slice
 
 from support.processes import wait_for
 
+from .flow import start_echo
 from .site import APISERVER, APISERVER_V6, CLUSTER_IP, CONTROL_PLANE_ENDPOINT, SECOND_APISERVER
 
 pytestmark = pytest.mark.root
 
+NETWORKD = "/lib/systemd/systemd-networkd"
 ALL_KERNEL_STATE = ["table", "rule -4", "route -4", "rule -6", "route -6"]
 
 
@@ -62,6 +64,47 @@ def test_what_is_removed_is_put_back(site, commands):
         site.on_worker(command)
     for host in (APISERVER, APISERVER_V6):
         site.wait_for_peer(host, "apiserver")
+
+
+@pytest.mark.parametrize("mark", ["0x1bd10", "0x1000"])
+def test_foreign_marks_lead_to_no_listener(site, mark):
+    site.on_worker("nft add table ip vpn ; add chain ip vpn in { type filter hook prerouting priority -150 ; }")
+    try:
+        site.on_worker(f"nft add rule ip vpn in ct mark set {mark} meta mark set {mark}")
+        with site.sandbox.network("worker"):
+            port = start_echo("sshd", "0.0.0.0").port
+        site.dial("10.244.1.1", port, "pod").assert_reaches("sshd")
+    finally:
+        site.on_worker("nft delete table ip vpn")
+
+
+def test_egress_policy_sees_the_real_destination(site):
+    site.on_worker("nft add table ip egress ; add chain ip egress in { type filter hook input priority 0 ; }")
+    try:
+        site.on_worker(f"nft add rule ip egress in iifname pod ip daddr != {APISERVER} reject")
+        site.dial(APISERVER, source="pod").assert_reaches("apiserver")
+    finally:
+        site.on_worker("nft delete table ip egress")
+
+
+def test_routing_survives_systemd_networkd(site):
+    network = site.sandbox.path("/etc/systemd/network/managed.network")
+    network.parent.mkdir(exist_ok=True)
+    network.write_text("[Match]\nName=managed\n")
+    # Otherwise the client would put them back.
+    site.run("systemctl kill --signal=STOP gotunnel-client")
+    try:
+        site.on_worker("ip rule add priority 91 fwmark 7 lookup 7")
+        site.run(f"systemd-run --unit=networkd --property=NetworkNamespacePath=/run/netns/worker {NETWORKD}")
+        wait_for("networkd has started", lambda: "Enumeration completed" in site.run("journalctl --unit=networkd"))
+        # It removes foreign rules whenever it configures a link, as it does after a reload.
+        site.on_worker("ip link add managed up type veth peer name cable")
+        site.on_worker("ip link set cable up")
+        wait_for("networkd has deleted a foreign rule", lambda: "lookup 7" not in site.on_worker("ip rule"))
+        assert kernel_state(site) == ALL_KERNEL_STATE
+    finally:
+        site.sandbox.attempt("systemctl", "kill", "--signal=CONT", "gotunnel-client")
+        site.sandbox.attempt("systemctl", "stop", "networkd")
 
 
 def test_turning_it_off_removes_the_rules(site):

@@ -77,9 +77,19 @@ def test_retry_after_is_obeyed(site, api):
 
 
 def test_dropped_watch_is_resumed(site, api):
-    [request] = requests_after_end_of_watch(api, abruptly=True)
-    assert request.query.get("watch") == "true"
+    add_node(site, "before-drop")
+    version_check, watch = requests_after_end_of_watch(api, count=2, abruptly=True)
+    assert (version_check.query.get("limit"), watch.query.get("watch")) == ("1", "true")
     add_node(site, "after-drop")
+
+
+def test_restored_etcd_leads_to_a_new_list(site, api):
+    backup = api.back_up()
+    add_node(site, "after-backup")
+    api.restore(backup)
+    api.end_watches(NODES, abruptly=True)
+    site.wait_for_status("after-backup:10250", 403)
+    add_node(site, "after-restore")
 
 
 def test_view_stays_in_use_while_the_api_is_down_and_catches_up(site, api):

@@ -44,7 +44,7 @@ final class Interception: Sendable {
     }
 
     var rows: [RouteRow] {
-        let (plan, problem) = (self.plan.withLock { $0 }, self.enforcer.problem(with: InterceptRules.table))
+        let (plan, problem) = (self.plan.withLock { $0 }, self.enforcer.problem(with: InterceptRules.apiserverTable))
         return (plan.announced ?? []).map { address in
             switch plan.verdict(on: address) {
             case .skipped(let reason): RouteRow(destination: "\(address)", kind: .intercept, state: .refused, reason: reason)
@@ -84,8 +84,7 @@ final class Interception: Sendable {
 
     private func publish() {
         guard let targets = self.plan.withLock({ $0.isComplete ? $0.targets : nil }) else { return }
-        let rules = InterceptRules(targets: targets, settings: self.enforcer.settings, hasIPv6: self.enforcer.hasIPv6)
-        guard self.enforcer.set(rules.ruleset) else { return }
+        guard self.enforcer.set(self.enforcer.builder.apiserver(at: targets)) else { return }
         let list = targets.map(\.description).joined(separator: " ")
         self.logger.notice("intercepting the apiserver's addresses", metadata: ["addresses": "\(list)"])
     }

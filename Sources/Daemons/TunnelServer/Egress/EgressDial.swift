@@ -21,6 +21,7 @@ final class EgressDial {
     /// How long a request waits for a new process to load its Kubernetes view.
     private static let loadTime = Duration.seconds(10)
     private static let timeout = TimeAmount.seconds(15)
+    private static let addressesToTry = 4
 
     private let target: HostPort
     private let source: String
@@ -64,9 +65,22 @@ final class EgressDial {
         case .failure(.unavailable) where self.environment.now < self.holdUntil:
             let timeout = self.holdUntil - self.environment.now
             self.table.signal.wait(since: version, timeout: timeout, on: self.environment.eventLoop) { self.route() }
-        case .failure(.unavailable(let reason)): self.finish(.failure(ConnectError(503, reason)))
-        case .failure(.ambiguous(let reason)): self.finish(.failure(ConnectError(409, reason)))
-        case .failure(.forbidden(let reason)): self.finish(.failure(ConnectError(403, reason)))
+        case .failure(let failure): self.finish(.failure(ConnectError(failure)))
+        }
+    }
+
+    /// Whoever may create a Service chooses the name, so its addresses get no route that they would not get by themselves.
+    private func resolve(_ name: HostPort) {
+        let lookup = NameResolver.ofTargets.addresses(host: "\(name.host)", port: name.port, on: self.environment.eventLoop)
+        lookup.assumeIsolated().whenComplete { result in
+            let targets = ((try? result.get()) ?? []).compactMap { HostPort($0.shortText) }.prefix(Self.addressesToTry)
+            let routes = targets.map { self.table.routes(to: $0, direct: self.rules.current.direct) }
+            self.remaining = routes.flatMap { (try? $0.get()) ?? [] }[...]
+            guard self.remaining.isEmpty else { return self.tryNext() }
+            guard case .failure(let failure)? = routes.first else {
+                return self.finish(.failure(ConnectError(502, "the server cannot resolve \(name.host)")))
+            }
+            self.finish(.failure(ConnectError(failure)))
         }
     }
 
@@ -78,6 +92,7 @@ final class EgressDial {
                 self.attempted(result.map { Connected(socket: $0, path: "\(target) directly") }, by: "the server")
             }
         case .client(let client, let target)?: self.openStream(to: target, of: client)
+        case .resolve(let name)?: self.resolve(name)
         case nil: break
         }
     }
@@ -166,6 +181,16 @@ extension RefusalCode {
         case .connectionRefused, .unreachable, .other: 502
         case .busy, .draining, .unhealthy, .notHere: 503
         case .timedOut: 504
+        }
+    }
+}
+
+extension ConnectError {
+    fileprivate init(_ failure: AddressRouter.Failure) {
+        switch failure {
+        case .unavailable(let reason): self.init(503, reason)
+        case .ambiguous(let reason): self.init(409, reason)
+        case .forbidden(let reason): self.init(403, reason)
         }
     }
 }

@@ -12,6 +12,8 @@ struct AddressRouter {
         case dial(HostPort)
         /// A stream to a client, which dials it. The client's own name stands for its kubelet.
         case client(String, HostPort)
+        /// A Service's `externalName`. The server resolves it, and routes its addresses.
+        case resolve(HostPort)
     }
 
     enum Failure: Error, Equatable {
@@ -56,9 +58,14 @@ struct AddressRouter {
             throw .forbidden("Service \(service.key) has no TCP port \(port)")
         }
         let slices = self.view?.endpoints(of: service, port: named) ?? []
-        let ready = slices.flatMap { slice in
-            slice.endpoints.lazy.filter { $0.isReady && $0.address.isIPv6 == isIPv6 }.map { (endpoint: $0, port: slice.port) }
+        func endpoints(where isUsable: (EndpointSlice.Endpoint) -> Bool) -> [(endpoint: EndpointSlice.Endpoint, port: Int)] {
+            slices.flatMap { slice in
+                slice.endpoints.filter { isUsable($0) && $0.address.isIPv6 == isIPv6 }.map { ($0, slice.port) }
+            }
         }
+        var ready = endpoints(where: \.isReady)
+        // As kube-proxy does.
+        if ready.isEmpty { ready = endpoints(where: \.isDraining) }
         var routes: [Route] = []
         var failure = Failure.unavailable("Service \(service.key) has no ready endpoint")
         for offset in ready.indices where routes.count < Self.endpointsToTry {
@@ -86,6 +93,7 @@ struct AddressRouter {
         if let node = nodes.first(where: { !self.isTunnelled($0) }) { return try self.route(toNode: node, port: port) }
         let clients = self.claims.claimants(of: .name(name))
         guard let owner = try self.only(clients + nodes.map(\.name), at: name) else {
+            if self.view?.isExternalName(name) == true { return .resolve(try self.target(.name(name), port)) }
             throw .forbidden("\(name) is neither a Node nor in any client's addresses")
         }
         if clients.isEmpty, let node = nodes.first { return try self.route(toNode: node, port: port) }

@@ -1,6 +1,7 @@
 import Addresses
 import Daemon
 import Identity
+import Intercept
 import NIOCore
 import Support
 import TunnelTransport
@@ -42,6 +43,7 @@ final class StreamDispatcher {
     private let directory: ClusterDirectory
     private let sessions: PerLoop<SessionTable>
     private let peers: PeerPool
+    private let pods: PodInterception?
     private let refusals: RefusalLog
     private let environment: TransportEnvironment
     private let learningUntil: Instant
@@ -49,13 +51,14 @@ final class StreamDispatcher {
     /// - Parameter isAfterHandoff: the process has taken over open sessions and has yet to learn what the other servers offer.
     init(
         access: AccessSource, services: ServiceRegistry, directory: ClusterDirectory, sessions: PerLoop<SessionTable>,
-        peers: PeerPool, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
+        peers: PeerPool, pods: PodInterception?, refusals: RefusalLog, environment: TransportEnvironment, isAfterHandoff: Bool
     ) {
         self.source = access
         self.services = services
         self.directory = directory
         self.sessions = sessions
         self.peers = peers
+        self.pods = pods
         self.refusals = refusals
         self.environment = environment
         self.learningUntil = environment.now + (isAfterHandoff ? .seconds(2) : .zero)
@@ -98,14 +101,20 @@ final class StreamDispatcher {
             return self.refuse(request, Refusal(.busy, "the server has not loaded the Nodes yet"))
         }
         switch PodRouter(map: map, server: self.directory.name).route(request.open, from: request.origin) {
-        case .dial(let target, let source): self.dial(DialTarget(target, from: source), request)
+        case .dial(let target, let source?): self.dialPod(target, from: source, request)
+        case .dial(let kubelet, nil): self.dial(DialTarget(kubelet, from: nil), request)
         case .relayToClient(let client, let target): self.relay(request, toClient: client, podTarget: target)
-        case .relayToServer(let server, let target): self.relay(request, to: server, orDial: DialTarget(target, from: nil))
+        case .relayToServer(let server, let target): self.relay(request, to: server, orDial: target)
         case .refuse(let refusal): self.refuse(request, refusal)
         case .dropSource(let refusal):
             table.countSourceDrop()
             self.refuse(request, refusal)
         }
+    }
+
+    private func dialPod(_ target: HostPort, from source: HostPort?, _ request: Request) {
+        if let refusal = self.pods?.refusal(toDial: target, from: source) { return self.refuse(request, refusal) }
+        self.dial(DialTarget(target, from: source), request)
     }
 
     private func acceptLink(_ request: Request) {
@@ -200,10 +209,14 @@ final class StreamDispatcher {
         }
     }
 
-    private func relay(_ request: Request, to server: ServerName, orDial target: DialTarget) {
-        guard let peer = self.peers.driver(server), peer.isResponsive else { return self.dial(target, request) }
+    private func relay(_ request: Request, to server: ServerName, orDial target: HostPort) {
+        guard let peer = self.peers.driver(server), peer.isResponsive else { return self.dialPod(target, from: nil, request) }
         self.join(request, to: peer, request.open, client: nil) { refusal in
-            if refusal.code == .connectionRefused { self.refuse(request, refusal) } else { self.dial(target, request) }
+            if refusal.code == .connectionRefused {
+                self.refuse(request, refusal)
+            } else {
+                self.dialPod(target, from: nil, request)
+            }
         }
     }
 

@@ -9,7 +9,7 @@ struct APIClient: Sendable {
     private let http: HTTPClient
     private let baseURL: String
 
-    private static let pageSize = 500
+    static let pageSize = 500
     private static let largestPage = 256 << 20
     /// The apiserver ends a watch after this long, so a connection that is silent for longer is dead.
     private static let watchSeconds: Int64 = 60
@@ -32,8 +32,8 @@ struct APIClient: Sendable {
 
     func shutdown() async { try? await self.http.shutdown() }
 
-    func list<Object>(continueToken: String?) async throws -> ListPage<Object> {
-        let body = try await self.get(Object.self, [("limit", "\(Self.pageSize)"), ("continue", continueToken)])
+    func list<Object>(continueToken: String?, limit: Int = Self.pageSize) async throws -> ListPage<Object> {
+        let body = try await self.get(Object.self, [("limit", "\(limit)"), ("continue", continueToken)])
         return try JSONDecoder().decode(
             ListPage<Object>.self, from: Data(await body.collect(upTo: Self.largestPage).readableBytesView))
     }

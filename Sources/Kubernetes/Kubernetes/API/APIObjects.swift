@@ -130,8 +130,11 @@ package struct KubernetesService: Sendable, Equatable {
     /// Empty for a headless Service.
     package var clusterIPs: [IPAddress]
     package var ports: [NamedPort]
+    /// The host that a Service of type ExternalName stands for.
+    package var externalName: Host?
 
-    package init(key: String, clusterIPs: [IPAddress], ports: [NamedPort]) {
+    package init(key: String, clusterIPs: [IPAddress], ports: [NamedPort], externalName: Host? = nil) {
+        self.externalName = externalName
         self.key = key
         self.clusterIPs = clusterIPs
         self.ports = ports
@@ -144,6 +147,7 @@ extension KubernetesService: APIObject {
     private struct Document: Decodable {
         struct Spec: Decodable {
             var clusterIPs: [String]?
+            var externalName: String?
             var ports: [NamedPort.Document]?
         }
         var metadata: ObjectMeta
@@ -154,7 +158,7 @@ extension KubernetesService: APIObject {
         let document = try Document(from: decoder)
         self.init(
             key: document.metadata.key, clusterIPs: (document.spec?.clusterIPs ?? []).compactMap { IPAddress($0) },
-            ports: (document.spec?.ports ?? []).compactMap(\.tcp))
+            ports: (document.spec?.ports ?? []).compactMap(\.tcp), externalName: document.spec?.externalName.flatMap { Host($0) })
     }
 }
 
@@ -163,8 +167,11 @@ package struct EndpointSlice: Sendable, Equatable {
         package var address: IPAddress
         package var node: String?
         package var isReady: Bool
+        /// Its pod is terminating, but still answers.
+        package var isDraining: Bool
 
-        package init(address: IPAddress, node: String?, isReady: Bool = true) {
+        package init(address: IPAddress, node: String?, isReady: Bool = true, isDraining: Bool = false) {
+            self.isDraining = isDraining
             self.address = address
             self.node = node
             self.isReady = isReady
@@ -190,7 +197,7 @@ extension EndpointSlice: APIObject {
     package static let path = "/apis/discovery.k8s.io/v1/endpointslices"
 
     private struct Document: Decodable {
-        struct Conditions: Decodable { var ready: Bool? }
+        struct Conditions: Decodable { var ready, serving, terminating: Bool? }
         struct Entry: Decodable {
             var addresses: [String]?
             var conditions: Conditions?
@@ -207,7 +214,9 @@ extension EndpointSlice: APIObject {
         // The API defines no meaning for addresses after the first, and says that unknown readiness counts as ready.
         let endpoints = (document.endpoints ?? []).compactMap { entry in
             entry.addresses?.first.flatMap { IPAddress($0) }.map {
-                Endpoint(address: $0.unmapped, node: entry.nodeName, isReady: entry.conditions?.ready ?? true)
+                Endpoint(
+                    address: $0.unmapped, node: entry.nodeName, isReady: entry.conditions?.ready ?? true,
+                    isDraining: entry.conditions?.terminating == true && entry.conditions?.serving != false)
             }
         }
         self.init(

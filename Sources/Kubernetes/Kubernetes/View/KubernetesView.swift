@@ -34,6 +34,8 @@ package struct KubernetesView: Sendable {
         self.services.index.byClusterIP[clusterIP].first.flatMap { self.services.objects[$0] }
     }
 
+    package func isExternalName(_ name: String) -> Bool { self.services.index.byExternalName[.name(name)].first != nil }
+
     /// The endpoints behind a port of a Service, slice by slice, each with the port that they listen on.
     package func endpoints(
         of service: KubernetesService, port: NamedPort

@@ -54,15 +54,18 @@ package struct NodeIndex: ObjectIndex {
 
 package struct ServiceIndex: ObjectIndex {
     var byClusterIP = MultiMap<IPAddress>()
+    var byExternalName = MultiMap<Host>()
 
     package init() {}
 
     package mutating func add(_ service: KubernetesService) {
         for address in service.clusterIPs { self.byClusterIP.insert(service.key, at: address) }
+        if let host = service.externalName { self.byExternalName.insert(service.key, at: host) }
     }
 
     package mutating func remove(_ service: KubernetesService) {
         for address in service.clusterIPs { self.byClusterIP.remove(service.key, at: address) }
+        if let host = service.externalName { self.byExternalName.remove(service.key, at: host) }
     }
 }
 

@@ -1,0 +1,66 @@
+import CNetlink
+import Glibc
+
+/// nf_tables, by netlink.
+///
+/// nft(8) and libnftables read the tables of all other programs before they change one, and crash on sets that a newer version
+/// has written.
+package enum Nftables {
+    /// What the kernel has of a table.
+    struct Listing: Equatable {
+        /// With their counters.
+        var rules: [[UInt8]] = []
+        var elementCount = 0
+    }
+
+    /// Reading larger sets at every check would be too expensive.
+    private static let largestListedSet = 64
+
+    /// - Parameter isDryRun: the kernel checks the table, and changes nothing.
+    static func install(_ ruleset: Ruleset, isDryRun: Bool = false) throws(InterceptError) {
+        try Self.transact(ruleset.replacement, commits: !isDryRun)
+    }
+
+    static func remove(table: String) throws(InterceptError) { try Self.transact(Ruleset.removal(of: table), commits: true) }
+
+    static func listing(of ruleset: Ruleset) throws(InterceptError) -> Listing {
+        let socket = try NetlinkSocket(NETLINK_NETFILTER)
+        var listing = Listing()
+        // The header has a number that changes with any program's rules.
+        try socket.dump(.nftables(NFT_MSG_GETRULE, of: ruleset.table)) { listing.rules.append(Array($0.dropFirst(4))) }
+        for set in ruleset.sets where set.count <= Self.largestListedSet {
+            try socket.dump(.nftables(NFT_MSG_GETSETELEM, of: ruleset.table, [.init(NFTA_SET_ELEM_LIST_SET, .text(set.name))])) {
+                let elements = NetlinkAttributes($0.dropFirst(4))[NFTA_SET_ELEM_LIST_ELEMENTS]
+                listing.elementCount += NetlinkAttributes.records(in: elements ?? []).count
+            }
+        }
+        return listing
+    }
+
+    /// The input chains that drop by default, as `TABLE CHAIN`. Those of iptables-nft are among them.
+    package static func droppingInputChains() throws(InterceptError) -> [String] {
+        var (request, chains) = (NetlinkMessage.nftables(NFT_MSG_GETCHAIN, of: ""), Set<String>())
+        (request.header, request.attributes) = ([0, 0, 0, 0], [])
+        try NetlinkSocket(NETLINK_NETFILTER).dump(request) { body in
+            let chain = NetlinkAttributes(body.dropFirst(4))
+            let hook = NetlinkAttributes(chain[NFTA_CHAIN_HOOK])[NFTA_HOOK_HOOKNUM]?.integer(UInt32.self).bigEndian
+            guard hook == UInt32(Ruleset.Chain.Hook.input.rawValue), chain[NFTA_CHAIN_POLICY]?.integer(UInt32.self) == 0 else {
+                return
+            }
+            chains.insert("\(chain[NFTA_CHAIN_TABLE]?.text ?? "") \(chain[NFTA_CHAIN_NAME]?.text ?? "")")
+        }
+        return chains.sorted()
+    }
+
+    /// The kernel rolls back a batch that has no end, and answers only the messages that fail.
+    private static func transact(_ messages: [NetlinkMessage], commits: Bool) throws(InterceptError) {
+        let header: [UInt8] = [0, 0] + .port(Int(NFNL_SUBSYS_NFTABLES))
+        let begin = NetlinkMessage(type: UInt16(NFNL_MSG_BATCH_BEGIN), header: header)
+        let end = commits ? [NetlinkMessage(type: begin.type + 1, header: header)] : []
+        let answers = try NetlinkSocket(NETLINK_NETFILTER).exchange([begin] + messages + end)
+        guard let code = answers.compactMap(\.code).first(where: { $0 != 0 }) else { return }
+        guard code != EPERM else { throw InterceptError("change nftables", errno: code) }
+        throw InterceptError(
+            "nftables: \(String(cString: strerror(code))); the kernel needs nf_tables, nft_ct, nft_socket and nft_tproxy")
+    }
+}

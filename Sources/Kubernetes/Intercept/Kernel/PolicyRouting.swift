@@ -1,0 +1,114 @@
+import Addresses
+import CNetlink
+import Glibc
+import Settings
+
+/// The routing rule and the routes that deliver intercepted packets to this machine:
+///
+///     ip rule add priority 90 fwmark MARK lookup TABLE
+///     ip route add local DESTINATION dev lo table TABLE metric OWNER
+///
+/// The rule matches the whole mark, and the table has only the intercepted destinations. So the marks of other programs divert
+/// nothing, and with `src_valid_mark` the check of a packet's source finds no local route.
+package struct PolicyRouting: Sendable {
+    /// The routes' metric says which ruleset they belong to.
+    enum Owner: UInt32 {
+        case apiserver = 1
+        case pods = 2
+    }
+
+    private let mark: UInt32
+    private let table: UInt32
+    private let families: [AddressFamily]
+
+    /// Ahead of the rules that CNIs and VPNs add.
+    private static let priority: UInt32 = 90
+    private static let loopback: UInt32 = 1
+    /// How many former addresses of the apiserver keep their route, for the connections that were made to them.
+    private static let formerAddressLimit = 256
+
+    package init(_ settings: InterceptSettings, hasIPv6: Bool) {
+        (self.mark, self.table, self.families) = (settings.mark, UInt32(settings.routeTable), AddressFamily.all(hasIPv6: hasIPv6))
+    }
+
+    /// The kernel checks the capability before it parses a request, so one that is too short to do anything shows whether it is there.
+    static func checkPermission() throws(InterceptError) {
+        let request = NetlinkMessage(type: UInt16(RTM_NEWROUTE), header: [AddressFamily.ipv4.code, 0, 0, 0])
+        if try NetlinkSocket(NETLINK_ROUTE).request(request) == EPERM {
+            throw InterceptError("change routing and firewall rules", errno: EPERM)
+        }
+    }
+
+    /// Gives the owner these routes. Returns whether a route or the rule was missing.
+    func install(_ destinations: [CIDR], of owner: Owner) throws(InterceptError) -> Bool {
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        let (found, wanted) = (try self.destinations(of: owner), Set(destinations))
+        var missing = wanted.subtracting(found).map { self.route(to: $0, of: owner).message(RTM_NEWROUTE) }
+        for family in self.families where try !RoutingRule.all(family).contains(self.rule(family)) {
+            missing.append(self.rule(family).message(RTM_NEWRULE))
+        }
+        for var message in missing {
+            message.flags = NLM_F_CREATE | NLM_F_EXCL
+            try socket.change(message, to: "set up policy routing", unless: EEXIST)
+        }
+        let stale = found.subtracting(wanted).dropFirst(owner == .apiserver ? Self.formerAddressLimit : 0)
+        try Self.delete(stale.map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
+        return !missing.isEmpty
+    }
+
+    func destinations(of owner: Owner) throws(InterceptError) -> Set<CIDR> {
+        var found = Set<CIDR>()
+        for family in self.families {
+            found.formUnion(try Route.all(in: self.table, family) { $0.metric == owner.rawValue }.map(\.destination))
+        }
+        return found
+    }
+
+    /// Version 0.2 had a local default route, for any packet with the mark's bits. It rewrote the destination of pods'
+    /// connections to the listener's address, which therefore needs a route while those last.
+    func removeLegacyRouting() throws(InterceptError) {
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        for family in self.families {
+            guard try !Route.all(in: self.table, family, where: { $0.isLocal && $0.destination.length == 0 }).isEmpty else {
+                continue
+            }
+            let listener = self.route(to: CIDR(family.listenerAddress), of: .apiserver)
+            try socket.change(listener.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_EXCL), to: "add a route", unless: EEXIST)
+            var rule = self.rule(family)
+            rule.mask = self.mark
+            let route = Route(destination: family.everything, table: self.table, isLocal: true, interface: Self.loopback)
+            try Self.delete([rule.message(RTM_DELRULE), route.message(RTM_DELROUTE)])
+        }
+    }
+
+    func remove() throws(InterceptError) {
+        try self.removeLegacyRouting()
+        try Self.delete(self.families.map { self.rule($0).message(RTM_DELRULE) })
+        for owner in [Owner.apiserver, .pods] { try self.removeRoutes(of: owner) }
+    }
+
+    func removeRoutes(of owner: Owner) throws(InterceptError) {
+        try Self.delete(try self.destinations(of: owner).map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
+    }
+
+    private static func delete(_ messages: [NetlinkMessage]) throws(InterceptError) {
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        for message in messages { try socket.change(message, to: "remove policy routing", unless: ENOENT, ESRCH) }
+    }
+
+    /// Other programs' rules that take intercepted packets first, or that use the same table; as `ip rule` shows them.
+    package func conflicts() throws(InterceptError) -> [String] {
+        try RoutingRule.all(.ipv4).filter { rule in
+            let takesOurs = rule.mask != 0 && self.mark & rule.mask == rule.mark && rule.priority < Self.priority
+            return takesOurs || rule.table == self.table && rule.priority != Self.priority
+        }.map { "\($0.priority): fwmark 0x\(String($0.mark, radix: 16))/0x\(String($0.mask, radix: 16)) lookup \($0.table)" }
+    }
+
+    private func rule(_ family: AddressFamily) -> RoutingRule {
+        RoutingRule(family: family, priority: Self.priority, table: self.table, mark: self.mark, mask: .max)
+    }
+
+    private func route(to destination: CIDR, of owner: Owner) -> Route {
+        Route(destination: destination, table: self.table, metric: owner.rawValue, isLocal: true, interface: Self.loopback)
+    }
+}

@@ -1,0 +1,79 @@
+import Addresses
+import CNetlink
+import Glibc
+
+/// An entry of a routing table, as in ip-route(8).
+struct Route: Hashable {
+    var destination: CIDR
+    var table: UInt32
+    var metric: UInt32 = 0
+    /// Whether packets are delivered to this machine.
+    var isLocal = false
+    var interface: UInt32?
+    /// More than one only in a route that was read.
+    var gateways: [IPAddress] = []
+    /// The preferred source address.
+    var source: IPAddress?
+
+    static let mainTable = RT_TABLE_MAIN.rawValue
+    private static let headerLength = MemoryLayout<rtmsg>.size
+
+    /// A new route has the protocol `kernel`, because systemd-networkd deletes all other routes and rules that it does not know.
+    /// A deletion matches any protocol.
+    func message(_ type: Int, flags: CInt = 0) -> NetlinkMessage {
+        let scope = self.isLocal ? RT_SCOPE_HOST : self.gateways.isEmpty ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE
+        let header: [UInt8] = [
+            AddressFamily(self.destination.network).code, UInt8(self.destination.length), 0, 0, 0,
+            UInt8(type == RTM_NEWROUTE ? RTPROT_KERNEL : RTPROT_UNSPEC),
+            UInt8(scope.rawValue), UInt8(self.isLocal ? RTN_LOCAL : RTN_UNICAST), 0, 0, 0, 0,
+        ]
+        let attributes: [NetlinkAttribute?] = [
+            .init(RTA_DST, self.destination.network.bytes), .init(RTA_TABLE, .host(self.table)),
+            .init(RTA_PRIORITY, .host(self.metric)), self.interface.map { .init(RTA_OIF, .host($0)) },
+            self.gateways.first.map { .init(RTA_GATEWAY, $0.bytes) }, self.source.map { .init(RTA_PREFSRC, $0.bytes) },
+        ]
+        return NetlinkMessage(type: UInt16(type), flags: flags, header: header, attributes: attributes.compactMap(\.self))
+    }
+
+    static func all(
+        in table: UInt32, _ family: AddressFamily, where isWanted: (Route) -> Bool = { _ in true }
+    )
+        throws(InterceptError) -> [Route]
+    {
+        var routes: [Route] = []
+        let request = NetlinkMessage(
+            type: UInt16(RTM_GETROUTE), header: Self.header(family), attributes: [.init(RTA_TABLE, .host(table))])
+        try NetlinkSocket(NETLINK_ROUTE).dump(request) { body in
+            if let route = Route(body, family), route.table == table, isWanted(route) { routes.append(route) }
+        }
+        return routes
+    }
+
+    /// The route that an unmarked packet from this machine takes; nil if there is none.
+    static func lookUp(_ address: IPAddress) throws(InterceptError) -> Route? {
+        let family = AddressFamily(address)
+        let request = NetlinkMessage(
+            type: UInt16(RTM_GETROUTE), header: Self.header(family, length: 8 * family.addressLength),
+            attributes: [.init(RTA_DST, address.bytes)])
+        return try NetlinkSocket(NETLINK_ROUTE).exchange([request]).first { $0.code == nil }.flatMap { Route($0.body, family) }
+    }
+
+    private static func header(_ family: AddressFamily, length: Int = 0) -> [UInt8] {
+        [family.code, UInt8(length)] + [UInt8](repeating: 0, count: Self.headerLength - 2)
+    }
+}
+
+extension Route {
+    fileprivate init?(_ body: ArraySlice<UInt8>, _ family: AddressFamily) {
+        let (header, attributes) = (Array(body.prefix(Self.headerLength)), NetlinkAttributes(body.dropFirst(Self.headerLength)))
+        guard header.count == Self.headerLength, header[0] == family.code else { return nil }
+        let address = { (bytes: ArraySlice<UInt8>?) in bytes.flatMap { IPAddress(packed: $0) } }
+        let hops = NetlinkAttributes.records(in: attributes[RTA_MULTIPATH] ?? [])
+            .map { NetlinkAttributes($0.dropFirst(MemoryLayout<rtnexthop>.size)) }
+        self.init(
+            destination: address(attributes[RTA_DST]).map { CIDR(around: $0, length: Int(header[1])) } ?? family.everything,
+            table: attributes[RTA_TABLE]?.integer(UInt32.self) ?? 0, metric: attributes[RTA_PRIORITY]?.integer(UInt32.self) ?? 0,
+            isLocal: header[7] == RTN_LOCAL, interface: attributes[RTA_OIF]?.integer(UInt32.self),
+            gateways: ([attributes] + hops).compactMap { address($0[RTA_GATEWAY]) }, source: address(attributes[RTA_PREFSRC]))
+    }
+}

@@ -1,0 +1,106 @@
+import Addresses
+import CNetlink
+
+extension Ruleset {
+    /// The messages of a transaction that replaces the table.
+    var replacement: [NetlinkMessage] {
+        var messages = Self.removal(of: self.table) + [.nftables(NFT_MSG_NEWTABLE, of: self.table)]
+        // Before any rule, which may jump to them.
+        messages += self.chains.map { .nftables(NFT_MSG_NEWCHAIN, of: self.table, $0.attributes) }
+        for (index, set) in self.sets.enumerated() { messages += set.messages(table: self.table, id: index) }
+        for chain in self.chains {
+            messages += chain.rules.map { rule in
+                let expressions = NetlinkAttribute(NFTA_RULE_EXPRESSIONS, nesting: rule.flatMap(\.expressions))
+                var message = NetlinkMessage.nftables(
+                    NFT_MSG_NEWRULE, of: self.table, [.init(NFTA_RULE_CHAIN, .text(chain.name)), expressions])
+                message.flags = NLM_F_CREATE | NLM_F_APPEND
+                return message
+            }
+        }
+        return messages
+    }
+
+    /// Adding the table first makes deleting it succeed whether or not it was there.
+    static func removal(of table: String) -> [NetlinkMessage] {
+        [.nftables(NFT_MSG_NEWTABLE, of: table), .nftables(NFT_MSG_DELTABLE, of: table)]
+    }
+}
+
+extension NetlinkMessage {
+    private static let inet: UInt8 = 1
+
+    /// Every kind of object has its table as attribute 1.
+    static func nftables(_ type: nf_tables_msg_types, of table: String, _ attributes: [NetlinkAttribute] = []) -> Self {
+        NetlinkMessage(
+            type: UInt16(NFNL_SUBSYS_NFTABLES << 8) | UInt16(type.rawValue), header: [Self.inet, 0, 0, 0],
+            attributes: [.init(NFTA_TABLE_NAME, .text(table))] + attributes)
+    }
+}
+
+extension Ruleset.Chain {
+    fileprivate var attributes: [NetlinkAttribute] {
+        let name = NetlinkAttribute(NFTA_CHAIN_NAME, .text(self.name))
+        guard let base else { return [name] }
+        let hook: [NetlinkAttribute] = [
+            .init(NFTA_HOOK_HOOKNUM, .network(base.hook.rawValue)), .init(NFTA_HOOK_PRIORITY, .network(base.priority)),
+        ]
+        return [name, .init(NFTA_CHAIN_HOOK, nesting: hook), .init(NFTA_CHAIN_TYPE, .text(base.kind.rawValue))]
+    }
+}
+
+extension Ruleset.NamedSet {
+    /// So that the list fits into one attribute.
+    private static let elementsPerMessage = 1_000
+
+    /// The set has no user data. That is where nft keeps the notes whose newer forms crash its older versions.
+    fileprivate func messages(table: String, id: Int) -> [NetlinkMessage] {
+        // The kernel ignores the type, by which nft shows the elements: ipv4_addr, ipv6_addr, and inet_service.
+        let (address, port) = (self.family == .ipv4 ? 7 : 8, 13)
+        let (type, length, flags, elements): (Int, Int, UInt32, [NetlinkAttribute]) =
+            switch self.elements {
+            case .ranges(let ranges):
+                (address, self.family.addressLength, NFT_SET_INTERVAL.rawValue, Self.intervals(of: ranges).flatMap(Self.elements))
+            case .endpoints(let endpoints):
+                (
+                    address << 6 | port, self.family.addressLength + 4, 0,
+                    endpoints.map { Self.element(($0.address?.bytes ?? []) + [UInt8].port($0.port).padded) }
+                )
+            }
+        let definition: [NetlinkAttribute] = [
+            .init(NFTA_SET_NAME, .text(self.name)), .init(NFTA_SET_ID, .network(id)), .init(NFTA_SET_FLAGS, .network(flags)),
+            .init(NFTA_SET_KEY_TYPE, .network(type)), .init(NFTA_SET_KEY_LEN, .network(length)),
+        ]
+        var messages = [NetlinkMessage.nftables(NFT_MSG_NEWSET, of: table, definition)]
+        for start in stride(from: 0, to: elements.count, by: Self.elementsPerMessage) {
+            let list = NetlinkAttribute(
+                NFTA_SET_ELEM_LIST_ELEMENTS, nesting: Array(elements[start...].prefix(Self.elementsPerMessage)))
+            messages.append(.nftables(NFT_MSG_NEWSETELEM, of: table, [.init(NFTA_SET_ELEM_LIST_SET, .text(self.name)), list]))
+        }
+        return messages.map { NetlinkMessage(type: $0.type, flags: NLM_F_CREATE, header: $0.header, attributes: $0.attributes) }
+    }
+
+    /// Merged, because the kernel refuses overlaps. An interval excludes its end, which is nil at the end of the address space.
+    static func intervals(of ranges: [CIDR]) -> [(start: IPAddress, end: IPAddress?)] {
+        let precedes = { (left: IPAddress, right: IPAddress) in left.bytes.lexicographicallyPrecedes(right.bytes) }
+        var intervals: [(start: IPAddress, end: IPAddress?)] = []
+        for range in ranges.sorted(by: { precedes($0.network, $1.network) }) {
+            guard let last = intervals.last, last.end.map({ precedes($0, range.network) }) != true else {
+                intervals.append((range.network, range.end))
+                continue
+            }
+            if let end = last.end, range.end.map({ precedes(end, $0) }) != false {
+                intervals[intervals.count - 1].end = range.end
+            }
+        }
+        return intervals
+    }
+
+    private static func elements(of interval: (start: IPAddress, end: IPAddress?)) -> [NetlinkAttribute] {
+        let isEnd = NetlinkAttribute(NFTA_SET_ELEM_FLAGS, .network(NFT_SET_ELEM_INTERVAL_END))
+        return [Self.element(interval.start.bytes)] + (interval.end.map { [Self.element($0.bytes, [isEnd])] } ?? [])
+    }
+
+    private static func element(_ key: [UInt8], _ more: [NetlinkAttribute] = []) -> NetlinkAttribute {
+        .init(NFTA_LIST_ELEM, nesting: [.init(NFTA_SET_ELEM_KEY, nesting: [.init(NFTA_DATA_VALUE, key)])] + more)
+    }
+}

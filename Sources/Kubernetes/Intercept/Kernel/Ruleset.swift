@@ -1,0 +1,102 @@
+import Addresses
+
+/// One nftables table of the family `inet`.
+package struct Ruleset: Sendable, Equatable {
+    typealias Rule = [Statement]
+
+    struct Chain: Equatable {
+        enum Hook: Int {
+            case prerouting, input, forward, output, postrouting
+        }
+
+        enum Kind: String {
+            case filter, route, nat
+        }
+
+        var name: String
+        /// Nil for a chain that is only jumped to.
+        var base: Base?
+        var rules: [Rule]
+
+        struct Base: Equatable {
+            var kind: Kind
+            var hook: Hook
+            var priority: Int32
+        }
+
+        init(_ name: String, _ rules: [Rule]) { (self.name, self.rules) = (name, rules) }
+
+        init(_ name: String, _ kind: Kind, _ hook: Hook, priority: Int32, _ rules: [Rule]) {
+            self.init(name, rules)
+            self.base = Base(kind: kind, hook: hook, priority: priority)
+        }
+    }
+
+    struct NamedSet: Equatable {
+        enum Elements: Equatable {
+            /// They may overlap.
+            case ranges([CIDR])
+            /// Addresses with ports.
+            case endpoints([HostPort])
+        }
+
+        var name: String
+        var family: AddressFamily
+        var elements: Elements
+
+        /// Ignores the other family's.
+        init(_ name: String, _ family: AddressFamily, ranges: [CIDR]) {
+            (self.name, self.family) = ("\(name)_\(family.keyword)", family)
+            self.elements = .ranges(ranges.filter { AddressFamily($0.network) == family })
+        }
+
+        /// Ignores names, and the other family's addresses.
+        init(_ name: String, _ family: AddressFamily, endpoints: [HostPort]) {
+            (self.name, self.family) = ("\(name)_\(family.keyword)", family)
+            self.elements = .endpoints(endpoints.filter { $0.address.map(AddressFamily.init) == family })
+        }
+
+        var count: Int {
+            switch self.elements {
+            case .ranges(let ranges): ranges.count
+            case .endpoints(let endpoints): endpoints.count
+            }
+        }
+
+        var destinations: [CIDR] {
+            switch self.elements {
+            case .ranges(let ranges): ranges
+            case .endpoints(let endpoints): endpoints.compactMap { $0.address.map { CIDR($0) } }
+            }
+        }
+    }
+
+    package let table: String
+    var sets: [NamedSet] = []
+    var chains: [Chain] = []
+}
+
+/// A match or an action in a rule. The rule ends at the first match that fails.
+enum Statement: Equatable {
+    enum Transport: UInt8 {
+        case tcp = 6
+        case udp = 17
+    }
+
+    case transport(Transport)
+    /// The destination is in the set; for a set of endpoints, with its port.
+    case destination(in: Ruleset.NamedSet)
+    case mark(UInt32)
+    /// The packet travels from the initiator of a connection with this conntrack mark.
+    case connectionMark(UInt32)
+    case transparentSocket
+
+    case setMark(UInt32)
+    case setConnectionMark(UInt32)
+    /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
+    case tproxy(AddressFamily, port: Int)
+    case counter
+    case drop
+    case `return`
+    case goto(String)
+}

@@ -1,0 +1,90 @@
+import CNetlink
+
+extension Statement {
+    /// The expressions that nft(8) would make of it, so that `nft list ruleset` shows it in the usual form.
+    var expressions: [NetlinkAttribute] {
+        switch self {
+        case .transport(let transport): [.meta(NFT_META_L4PROTO), .equals([transport.rawValue])]
+        case .destination(let set): Self.lookup(in: set)
+        case .mark(let mark): [.meta(NFT_META_MARK), .equals(.host(mark))]
+        case .connectionMark(let mark):
+            [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_MARK), .equals(.host(mark))]
+        case .transparentSocket:
+            [
+                .expression("socket", .init(NFTA_SOCKET_KEY, .network(NFT_SOCKET_TRANSPARENT)), .register(NFTA_SOCKET_DREG)),
+                .equals([1]),
+            ]
+        case .setMark(let mark): [.immediate(.host(mark)), .meta(NFT_META_MARK, NFTA_META_SREG)]
+        case .setConnectionMark(let mark): [.immediate(.host(mark)), .conntrack(NFT_CT_MARK, NFTA_CT_SREG)]
+        case .tproxy(let family, let port):
+            [
+                .immediate(family.listenerAddress.bytes), .immediate(.port(port), NFT_REG_2),
+                .expression(
+                    "tproxy", .init(NFTA_TPROXY_FAMILY, .network(family.code)), .register(NFTA_TPROXY_REG_ADDR),
+                    .register(NFTA_TPROXY_REG_PORT, NFT_REG_2)),
+            ]
+        case .counter: [.expression("counter")]
+        case .drop: [.verdict(0)]
+        case .return: [.verdict(NFT_RETURN.rawValue)]
+        case .goto(let chain): [.verdict(NFT_GOTO.rawValue, [.init(NFTA_VERDICT_CHAIN, .text(chain))])]
+        }
+    }
+
+    private static func lookup(in set: Ruleset.NamedSet) -> [NetlinkAttribute] {
+        let isIPv4 = set.family == .ipv4
+        var expressions: [NetlinkAttribute] = [
+            .meta(NFT_META_NFPROTO), .equals([set.family.code]),
+            .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: isIPv4 ? 16 : 24, length: set.family.addressLength),
+        ]
+        if case .endpoints = set.elements {
+            // The key is the address and then the port, in consecutive registers.
+            expressions.append(.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2, isIPv4 ? NFT_REG32_01 : NFT_REG_2))
+        }
+        return expressions + [.expression("lookup", .init(NFTA_LOOKUP_SET, .text(set.name)), .register(NFTA_LOOKUP_SREG))]
+    }
+}
+
+/// The expressions use register 1 unless they name another.
+extension NetlinkAttribute {
+    fileprivate static func expression(_ name: String, _ attributes: NetlinkAttribute...) -> Self {
+        .init(NFTA_LIST_ELEM, nesting: [.init(NFTA_EXPR_NAME, .text(name)), .init(NFTA_EXPR_DATA, nesting: attributes)])
+    }
+
+    fileprivate static func register(_ type: some RawRepresentable<UInt32>, _ register: nft_registers = NFT_REG_1) -> Self {
+        .init(type, .network(register))
+    }
+
+    fileprivate static func meta(_ key: nft_meta_keys, _ register: nft_meta_attributes = NFTA_META_DREG) -> Self {
+        .expression("meta", .init(NFTA_META_KEY, .network(key)), .register(register))
+    }
+
+    fileprivate static func conntrack(_ key: nft_ct_keys, _ register: nft_ct_attributes = NFTA_CT_DREG) -> Self {
+        .expression("ct", .init(NFTA_CT_KEY, .network(key)), .register(register))
+    }
+
+    fileprivate static func payload(
+        _ base: nft_payload_bases, offset: Int, length: Int, _ register: nft_registers = NFT_REG_1
+    ) -> Self {
+        .expression(
+            "payload", .register(NFTA_PAYLOAD_DREG, register), .init(NFTA_PAYLOAD_BASE, .network(base)),
+            .init(NFTA_PAYLOAD_OFFSET, .network(offset)), .init(NFTA_PAYLOAD_LEN, .network(length)))
+    }
+
+    fileprivate static func equals(_ value: [UInt8], _ operation: nft_cmp_ops = NFT_CMP_EQ) -> Self {
+        .expression(
+            "cmp", .register(NFTA_CMP_SREG), .init(NFTA_CMP_OP, .network(operation)),
+            .init(NFTA_CMP_DATA, nesting: [.init(NFTA_DATA_VALUE, value)]))
+    }
+
+    fileprivate static func immediate(_ value: [UInt8], _ register: nft_registers = NFT_REG_1) -> Self {
+        .expression(
+            "immediate", .register(NFTA_IMMEDIATE_DREG, register),
+            .init(NFTA_IMMEDIATE_DATA, nesting: [.init(NFTA_DATA_VALUE, value)]))
+    }
+
+    fileprivate static func verdict(_ code: Int32, _ more: [NetlinkAttribute] = []) -> Self {
+        let verdict = NetlinkAttribute(NFTA_DATA_VERDICT, nesting: [.init(NFTA_VERDICT_CODE, .network(code))] + more)
+        return .expression(
+            "immediate", .register(NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT), .init(NFTA_IMMEDIATE_DATA, nesting: [verdict]))
+    }
+}
