@@ -21,6 +21,7 @@ struct GotunnelCtl: AsyncParsableCommand {
                 name: "Setup",
                 subcommands: [
                     Init.self, Invite.self, Join.self, Readdress.self, Revoke.self, Leave.self, KubernetesSync.self,
+                    FirewallSync.self,
                     EnrolmentCommands.self,
                 ]),
             CommandGroup(

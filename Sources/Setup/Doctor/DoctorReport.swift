@@ -28,7 +28,11 @@ package struct DoctorReport: Sendable, Encodable {
     }
 
     package var text: String {
-        let summary = "\(counted(self.faults, "fault")), \(counted(self.warnings, "warning")), \(self.skipped) skipped\n"
+        let skipped = Set(self.daemons.flatMap(\.checks).filter { $0.status == .skipped }.map(\.check))
+        let unchecked = Finding.Check.allCases.filter(skipped.contains).map(\.rawValue).joined(separator: ", ")
+        let summary =
+            "\(counted(self.faults, "fault")), \(counted(self.warnings, "warning")), \(self.skipped) skipped"
+            + (unchecked.isEmpty ? "\n" : "; not checked: \(unchecked)\n")
         return (self.daemons.map(Self.text) + [summary]).joined(separator: "\n")
     }
 

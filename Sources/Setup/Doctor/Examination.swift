@@ -1,6 +1,7 @@
 import Addresses
 import Identity
 import NIOCore
+import Provisioning
 import Settings
 import Support
 import TunnelClient
@@ -63,9 +64,8 @@ package struct Examination: Sendable {
         findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         findings += DaemonDiagnosis.services(daemon)
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
-        if let kubernetes = settings.kubernetes, kubernetes.hasPodNetwork {
-            findings += await self.pods(kubernetes.intercept, daemon)
-        }
+        findings += await self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings)).findings(
+            remotePods: egress.workerPods)
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
     }
 
@@ -81,6 +81,7 @@ package struct Examination: Sendable {
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: targets, policy: policy)
         async let worker = self.worker(settings.kubernetes, daemon)
+        async let node = self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings)).findings()
 
         var findings = [DaemonDiagnosis.daemon(daemon)]
         findings += await ServerDiagnosis(servers: servers).findings
@@ -88,7 +89,7 @@ package struct Examination: Sendable {
         findings += HostDiagnosis.expiry(
             (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())
         findings += DaemonDiagnosis.services(daemon)
-        findings += await worker
+        findings += await worker + node
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
     }
 
@@ -108,13 +109,11 @@ package struct Examination: Sendable {
     private func worker(_ settings: ClientKubernetesSettings?, _ daemon: DaemonFacts) async -> [Finding] {
         guard let settings else { return [] }
         let probe = WorkerProbe(settings: settings, daemon: daemon, isRoot: self.environment.userID == 0, timeout: self.timeout)
-        let findings = WorkerDiagnosis.findings(await probe.facts(), mark: settings.mark)
-        return settings.hasPodNetwork ? await findings + self.pods(settings.intercept, daemon) : findings
+        return WorkerDiagnosis.findings(await probe.facts(), mark: settings.mark)
     }
 
-    private func pods(_ settings: InterceptSettings, _ daemon: DaemonFacts) async -> [Finding] {
-        let probe = PodNetworkProbe(
-            settings: settings, daemon: daemon, isRoot: self.environment.userID == 0, timeout: self.timeout)
-        return PodNetworkDiagnosis.findings(await probe.facts(), mark: settings.mark)
+    private func node(_ daemon: DaemonFacts, _ intercept: InterceptSettings?, _ needs: FirewallNeeds) -> NodeExamination {
+        NodeExamination(
+            daemon: daemon, intercept: intercept, needs: needs, isRoot: self.environment.userID == 0, timeout: self.timeout)
     }
 }

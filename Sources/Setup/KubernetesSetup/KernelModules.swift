@@ -3,9 +3,8 @@ import Provisioning
 
 /// The kernel modules of a feature. The daemons' sandbox does not let them load any.
 struct KernelModules {
-    static let interception = KernelModules(
-        feature: "interception", names: ["nf_tables", "nft_chain_nat", "nft_ct", "nft_nat", "nft_tproxy"])
-    static let podNetwork = KernelModules(feature: "the pod network", names: Self.interception.names + ["nft_socket"])
+    static let interception = KernelModules(feature: "interception", names: ["nf_tables", "nft_ct", "nft_socket", "nft_tproxy"])
+    static let podNetwork = KernelModules(feature: "the pod network", names: Self.interception.names)
 
     let feature: String
     let names: [String]
@@ -14,7 +13,7 @@ struct KernelModules {
     func steps(listingAt path: String) -> [Step] {
         let list = (["# Written by gotunnelctl, for \(self.feature)."] + self.names).joined(separator: "\n") + "\n"
         return [
-            .file(path, contents: list, mode: 0o644, ifDifferent: .keep),
+            .file(path, contents: list, mode: 0o644, ifDifferent: .replace),
             .task("load the kernel modules for \(self.feature)", self.load),
         ]
     }

@@ -29,8 +29,8 @@ def test_healthy_cluster(lab):
     for host in lab.nodes:
         findings = _findings(host, code=0)
         # A check that was skipped would exit with 0 too.
-        checks = ["interception"] if host in WORKERS else ["egress", "kubelet"]
-        for check in checks + (["pods"] if lab.pod_network else []):
+        checks = ["interception", "workloads"] if host in WORKERS else ["egress", "kubelet"]
+        for check in checks + (["pods", "workloads"] if lab.pod_network else []):
             statuses = {finding["status"] for finding in findings if finding["check"] == check}
             assert statuses == {"ok"}, f"the check {check} on {host} is not ok: {findings}"
 

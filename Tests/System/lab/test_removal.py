@@ -3,7 +3,7 @@
 
 import pytest
 from labkit import manual, tunnel
-from labkit.lab import SOURCES, WORKERS, get, host_path, kubectl, kubelab, run
+from labkit.lab import SOURCES, WORKERS, get, host_path, kubectl, kubelab, run, wait_for
 from labkit.probes import Probe
 
 from .health import read_log
@@ -93,3 +93,43 @@ def test_failed_setup_is_rolled_back():
     manual.enter("c1", manual.init_command()).output()
     assert "--egress-selector-config-file" in manual.apiserver_command_line("c1"), "the second attempt added no selector"
     read_log(Probe("c1").name, "c1")
+
+
+def _assert_rolled_back(manifest):
+    assert host_path("c1", manual.MANIFEST).read_text() == manifest
+    assert "egress" not in manual.apiserver_command_line("c1")
+    wait_for("the apiserver reaches a kubelet", lambda: kubectl("logs", Probe("c1").name))
+
+
+@pytest.mark.usefixtures("without_gotunnel")
+def test_interrupted_setup_is_rolled_back():
+    manifest = host_path("c1", manual.MANIFEST).read_text()
+    kubelab("start", "c1", "init", "env", "--default-signal=INT", *manual.init_command().split(), "--yes").output()
+    wait_for("the manifest has changed", lambda: "egress" in host_path("c1", manual.MANIFEST).read_text())
+    kubelab("stop", "c1", "init", "INT", timeout=manual.KUBEADM_TIMEOUT).output()
+    assert "interrupted; the previous manifest is back" in host_path("c1", "/var/log/init.log").read_text()
+    _assert_rolled_back(manifest)
+
+
+@pytest.mark.usefixtures("without_gotunnel")
+def test_setup_that_loses_the_kubelets_is_rolled_back():
+    """NO_PROXY lists the Nodes' addresses, but not their names."""
+    original = host_path("c1", manual.MANIFEST).read_text()
+    proxy = "    env: [{name: HTTPS_PROXY, value: 'http://127.0.0.1:9'}, {name: NO_PROXY, value: 10.0.0.0/8}]\n"
+    manifest = original.replace("    image:", proxy + "    image:", 1)
+    try:
+        _replace_apiserver(manifest)
+        result = manual.enter("c1", manual.init_command())
+        assert result.code == 69, result
+        assert "This apiserver has HTTPS_PROXY" in result.text
+        assert "reaches no kubelet" in result.text
+        _assert_rolled_back(manifest)
+    finally:
+        _replace_apiserver(original)
+
+
+def _replace_apiserver(manifest):
+    earlier = manual.apiserver_command_line("c1")
+    host_path("c1", manual.MANIFEST).write_text(manifest)
+    wait_for("another apiserver runs", lambda: manual.apiserver_command_line("c1") != earlier)
+    wait_for("it reaches a kubelet", lambda: kubectl("logs", Probe("c1").name))

@@ -53,7 +53,8 @@ struct Leave: AsyncParsableCommand {
             extra = try WorkerSteps.leave(existing.machine)
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).leave()
-        try await report.run(plan.steps(with: extra + podSteps), on: existing.machine)
+        let firewall = await HostFirewalls.steps(for: FirewallNeeds(), of: existing.role, on: existing.machine)
+        try await report.run(plan.steps(with: extra + podSteps + ExtraSteps(after: firewall)), on: existing.machine)
         (report.summary.role, report.summary.name, report.summary.advice) = (
             existing.role.machine, existing.record?.name, plan.advice
         )

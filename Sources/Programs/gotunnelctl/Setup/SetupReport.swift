@@ -116,7 +116,8 @@ extension SetupReport {
     func setUp(
         _ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation, startCommand: String?
     ) async throws -> String {
-        try await run(plan.steps(with: extra), on: existing.machine)
+        let firewall = await HostFirewalls.steps(for: plan.firewallNeeds, of: existing.role, on: existing.machine)
+        try await run(plan.steps(with: extra + ExtraSteps(before: firewall)), on: existing.machine)
         summary.role = existing.role.machine
         summary.name = plan.record.name
         summary.configuration = existing.configurationPath

@@ -60,6 +60,8 @@ struct EgressFacts: Sendable {
     /// Nil without `server.kubernetes`.
     var cluster: Cluster?
     var kubelets: [Kubelet] = []
+    /// Some ready TCP endpoints of pods on workers.
+    var workerPods: [HostPort] = []
 }
 
 /// A worker's paths to the apiserver and to its own kubelet.

@@ -20,7 +20,9 @@ struct EgressProbe {
         facts.obstacle = socket.flatMap(self.obstacle)
         guard let kubeconfig = self.settings.kubernetes?.kubeconfig else { return facts }
         facts.apiserver = ApiserverProbe.facts(socket: facts.listeners?.socket)
-        facts.cluster = await self.cluster(kubeconfig: kubeconfig)
+        let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files)
+        facts.cluster = await self.cluster(watcher)
+        facts.workerPods = watcher?.withView { $0.workerPods } ?? []
         if let socket, facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
             facts.kubelets = await self.kubelets(of: nodes, socket: socket, byName: facts.apiserver?.dialsByName ?? true)
         }
@@ -36,10 +38,8 @@ struct EgressProbe {
     }
 
     /// Runs the server's own watcher until it has loaded everything, which also tests the permissions.
-    private func cluster(kubeconfig: String) async -> EgressFacts.Cluster {
-        guard let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files) else {
-            return .kubeconfigUnusable
-        }
+    private func cluster(_ watcher: KubernetesWatcher?) async -> EgressFacts.Cluster {
+        guard let watcher else { return .kubeconfigUnusable }
         let (events, continuation) = AsyncStream.makeStream(of: KubernetesWatcher.Event.self)
         return await withTaskGroup(of: Void.self) { [timeout] tasks in
             defer { tasks.cancelAll() }
@@ -68,5 +68,21 @@ struct EgressProbe {
             let outcome = ContinuousClock.now < deadline ? await probe.handshake(with: target, throughSocket: socket) : nil
             return EgressFacts.Kubelet(node: node.name, target: target, outcome: outcome)
         }
+    }
+}
+
+extension KubernetesView {
+    /// One for each Node that has any.
+    fileprivate var workerPods: [HostPort] {
+        var pods: [String: HostPort] = [:]
+        for slice in self.slices.objects.values.sorted(by: { $0.key < $1.key }) {
+            for endpoint in slice.endpoints where endpoint.isReady {
+                guard let node = endpoint.node.flatMap(self.node), !node.isControlPlane, pods[node.name] == nil,
+                    !node.addresses.contains(.address(endpoint.address))
+                else { continue }
+                pods[node.name] = slice.ports.first.flatMap { HostPort(host: .address(endpoint.address), port: $0.number) }
+            }
+        }
+        return pods.sorted { $0.key < $1.key }.map(\.value)
     }
 }

@@ -33,6 +33,11 @@ struct TLSProbe: Sendable {
         }
     }
 
+    /// Takes ownership of a connected socket.
+    func handshake(over descriptor: CInt) async -> TLSOutcome {
+        await self.run(request: nil) { $0.withConnectedSocket(descriptor) }
+    }
+
     /// Sends the same request as kube-apiserver.
     func handshake(with target: String, throughSocket path: String) async -> TLSOutcome {
         await self.run(request: "CONNECT \(target) HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n") {

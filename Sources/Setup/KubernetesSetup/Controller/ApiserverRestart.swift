@@ -1,10 +1,12 @@
+import Foundation
 import Glibc
 import Identity
 import Kubernetes
 import Provisioning
 import Support
 
-/// Replaces the apiserver's manifest, and puts the old one back if the new apiserver does not become ready.
+/// Replaces the apiserver's manifest, and puts the old one back if the new apiserver does not become ready, if it has lost the
+/// kubelets, or if the operator interrupts the wait.
 struct ApiserverRestart: Sendable {
     let machine: Machine
     let kubectl: Kubectl
@@ -24,23 +26,33 @@ struct ApiserverRestart: Sendable {
             throw SetupError(.temporary, "\(ApiserverManifest.title) has changed in the meantime; repeat this command")
         }
         let backup = try self.machine.writeWorkFile(self.backup, self.old.text)
-        // A dropped SSH connection must not prevent the rollback.
-        let hangup = signal(SIGHUP, SIG_IGN)
-        defer { signal(SIGHUP, hangup) }
-
-        guard let failure = try await self.install(self.new, replacing: self.processes(of: nil)) else { return .done }
+        let kubelets = await KubeletCheck(self.kubectl)
+        let reachedKubelets = await kubelets.failure() == nil
+        let interruption = Interruption()
+        defer { withExtendedLifetime(interruption) {} }
+        var failure = try await self.install(self.new, replacing: self.processes(of: nil)) { interruption.hasOccurred }
+        if failure == nil, reachedKubelets {
+            failure = try await kubelets.lastingFailure { interruption.hasOccurred }.map { "reaches no kubelet (\($0))" }
+        }
+        guard let failure else { return .done }
+        let wasInterrupted = interruption.hasOccurred
+        if wasInterrupted { try? FileHandle.standardError.write(contentsOf: Data("\nRestoring the previous manifest.\n".utf8)) }
         // The old process is still there if the kubelet never acted, and then it is as good as a new one.
         let state =
-            if let second = try await self.install(self.old, replacing: []) {
+            if let second = try await self.install(self.old, replacing: [], unless: { false }) {
                 "the previous manifest is back (a copy is in \(backup)), but its apiserver \(second); see the kubelet's log"
             } else {
-                "the previous manifest is back and its apiserver is ready; correct the cause and repeat this command"
+                "the previous manifest is back and its apiserver is ready; " + (wasInterrupted ? "" : "correct the cause and ")
+                    + "repeat this command"
             }
+        if wasInterrupted { throw SetupError(.temporary, "interrupted; \(state)") }
         throw SetupError(.unavailable, "the new kube-apiserver \(failure); \(state)")
     }
 
     /// Returns nil once the manifest's apiserver is ready, or else what it did instead.
-    private func install(_ manifest: ApiserverManifest, replacing previous: Set<String>) async throws -> String? {
+    private func install(
+        _ manifest: ApiserverManifest, replacing previous: Set<String>, unless isCancelled: () -> Bool
+    ) async throws -> String? {
         let earlierLogs = self.containerLogs()
         let staged = try self.machine.writeWorkFile("kube-apiserver.staged.yaml", manifest.text)
         guard rename(staged, self.machine.path(ApiserverManifest.title)) == 0 else {
@@ -49,7 +61,7 @@ struct ApiserverRestart: Sendable {
         // Accumulated, because the kubelet deletes the logs of older containers.
         var starts = Set<String>()
         let deadline = ContinuousClock.now + Self.timeout
-        while ContinuousClock.now < deadline {
+        while ContinuousClock.now < deadline, !isCancelled() {
             try await Task.sleep(for: .seconds(1))
             // Counted before the processes are, so that a container that is just starting is not taken for a crashed one.
             let isCrashLoop = starts.count >= Self.crashLoopStarts

@@ -62,6 +62,7 @@ package enum ControllerSteps {
         let pinsCoreDNS = try await plane.coreDNS.needsPinning()
 
         var changes = plane.describeRestart(with: manifest, backup: ControlPlane.originalManifest)
+        changes += self.sideEffects(ofNamesIn: plane.manifest)
         changes += ControlPlane.describe(
             "Once every controller is set up, \(ClusterConfiguration.title) changes, so that kubeadm keeps this.",
             from: configuration, to: try configuration.addingEgress(includingSelector: includesSelector))
@@ -76,6 +77,9 @@ package enum ControllerSteps {
                 await self.routingObstacle(plane.machine)
             },
             plane.restartStep(with: manifest, backup: ControlPlane.originalManifest),
+            .task("reach a kubelet through the apiserver") {
+                await KubeletCheck(plane.kubectl).failure().map(Outcome.skipped) ?? .unchanged
+            },
             .task("update \(ClusterConfiguration.title)") { try await self.persist(plane, includingSelector: includesSelector) },
         ]
         if pinsCoreDNS { after.append(.task("restrict CoreDNS to the controllers") { try await plane.coreDNS.setPinned(true) }) }
@@ -83,6 +87,21 @@ package enum ControllerSteps {
             first: ControlPlane.confirmation(changes),
             before: before + (includesSelector ? [self.selectorFile(plane.machine)] : []) + [.enable([self.socketUnit])],
             after: after + self.serviceReminder(plane.manifest))
+    }
+
+    /// What stops working when an apiserver that dialled kubelets by address begins to ask for them by name.
+    static func sideEffects(ofNamesIn manifest: ApiserverManifest) -> [String] {
+        guard ApiserverFlags(manifest.command)?.dialsKubeletsByName == false else { return [] }
+        let nodeProxy = """
+            The apiserver will ask for kubelets by host name. /api/v1/nodes/NAME/proxy, which Prometheus' kubelet and
+            cAdvisor jobs may use, then works only for Nodes whose name resolves on the controllers to an address that is not
+            loopback. Add the names to DNS or /etc/hosts.
+            """
+        let proxy = """
+            This apiserver has HTTPS_PROXY. Address ranges in NO_PROXY do not match host names, so it will send its requests
+            for kubelets to the proxy. Unless NO_PROXY covers every Node's name, answer no and add the names or their domain.
+            """
+        return [nodeProxy] + (manifest.hasProxy ? [proxy] : [])
     }
 
     private static func removeEgress(_ plane: ControlPlane, isLast: Bool) async throws -> ExtraSteps {

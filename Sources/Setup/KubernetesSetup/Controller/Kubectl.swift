@@ -33,10 +33,22 @@ struct Kubectl: Sendable {
 
     func isReady() async -> Bool { (try? await self.run("get", "--raw=/readyz")) != nil }
 
+    /// Nil if the request succeeds.
+    func failure(toGet path: String) async -> String? {
+        guard let result = try? await Subprocess.run(self.prefix + ["get", "--raw=\(path)", "--request-timeout=10s"]) else {
+            return "kubectl did not finish"
+        }
+        return result.succeeded ? nil : Self.reason(in: result)
+    }
+
+    private static func reason(in result: Subprocess) -> String {
+        PrintableText.clean(String(result.errors.split(separator: "\n").last ?? ""), limit: 400)
+    }
+
     private func output(_ arguments: [String]) async throws -> String {
         let result = try await Subprocess.run(self.prefix + arguments)
         guard result.succeeded else {
-            let reason = PrintableText.clean(String(result.errors.split(separator: "\n").last ?? ""), limit: 400)
+            let reason = Self.reason(in: result)
             throw SetupError(
                 .unavailable,
                 "kubectl \(arguments[0]) failed (\(reason)); check this machine's apiserver and \(Self.adminKubeconfig), "

@@ -36,6 +36,13 @@ struct ApiserverManifest: ApiserverDocument {
         return "\(bound.contains(":") ? "[\(bound)]" : bound):\(self.flag("secure-port") ?? "6443")"
     }
 
+    /// Whether the apiserver sends HTTPS requests through a proxy. kubeadm copies the variable from its own environment.
+    var hasProxy: Bool {
+        self.document.root.container[list: "env"].contains {
+            $0["name"]?.string?.uppercased() == "HTTPS_PROXY" && $0["value"]?.string != ""
+        }
+    }
+
     func flag(_ name: String) -> String? { ApiserverFlags(self.command)?[name] }
 
     mutating func setFlag(_ name: String, to value: String?) throws {

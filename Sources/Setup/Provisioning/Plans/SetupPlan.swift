@@ -1,3 +1,4 @@
+import Addresses
 import AdminClient
 import Identity
 import Settings
@@ -11,7 +12,8 @@ package struct SetupPlan: Sendable {
     private let existing: Installation
     private let configuration: ConfigurationChange
     private let secret: String
-    private var hasLowPort = false
+    /// Nil for a worker.
+    private var listen: HostPort?
     private var mayBootstrap = false
     private var proxyPassword: Secret?
     private var websocketCA: String?
@@ -63,7 +65,7 @@ package struct SetupPlan: Sendable {
             existing, earlier: earlier, generated: ConfigurationText.server(record, addresses, on: existing.machine),
             explicit: explicit.union(addresses.givenKeys).union(existing.podNetworkKey(unless: record)))
         var plan = SetupPlan(existing, record: record, configuration: change, secret: secret)
-        plan.hasLowPort = addresses.listen.port < 1_024
+        plan.listen = addresses.listen
         plan.etcdFiles = etcd?.files ?? [:]
         return plan
     }
@@ -111,6 +113,16 @@ package struct SetupPlan: Sendable {
         return existing.machine.usesSystemd || existing.isRunning && isCurrent && existing.proxyPassword == proxyPassword
     }
 
+    package var firewallNeeds: FirewallNeeds {
+        // The operator may have chosen another mark.
+        let edited = existing.editedSettings
+        var intercept =
+            (existing.role == .server ? edited?.server?.kubernetes?.intercept : edited?.client?.kubernetes?.intercept)
+            ?? InterceptSettings(includesApiserver: existing.role == .client && record.kubernetes)
+        intercept.includesPods = record.podNetwork != nil
+        return FirewallNeeds(listen: listen, intercepting: intercept)
+    }
+
     package func steps(with extra: ExtraSteps = ExtraSteps()) throws -> [Step] {
         let (machine, role) = (existing.machine, existing.role)
         var steps = extra.first
@@ -139,7 +151,7 @@ package struct SetupPlan: Sendable {
         } else if existing.proxyPassword != nil, !configuration.text.contains(Machine.proxyPasswordName) {
             steps.append(.remove(machine.proxyPassword))
         }
-        if machine.usesSystemd, hasLowPort {
+        if machine.usesSystemd, let listen, listen.port < 1_024 {
             steps.append(.file(machine.lowPortDropIn, contents: ConfigurationText.lowPortDropIn, mode: 0o644, ifDifferent: .keep))
         }
         steps += EtcdProfile.File.allCases.compactMap { file in

@@ -1,0 +1,35 @@
+import ArgumentParser
+import Doctor
+import Provisioning
+import Settings
+
+/// `gotunnelctl firewall-sync`.
+struct FirewallSync: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Make ufw or firewalld accept what this machine's daemon needs.",
+        discussion: """
+            Repeats the firewall step of init and join. Run it after you have enabled a firewall, or changed the link port \
+            or the mark.
+            """)
+
+    @OptionGroup var options: SetupOptions
+
+    func run() async throws {
+        let report = SetupReport(options)
+        for role in [Role.server, .client] {
+            let existing = try await options.inspect(role)
+            guard existing.configuration != nil else { continue }
+            let path = existing.configurationPath
+            guard let settings = ConfigurationCheck(path: path, in: ConfigSource.configEnvironment(of: path)).settings else {
+                throw SetupError(.configuration, "\(path) is invalid; see gotunnelctl config check")
+            }
+            let needs = role == .server ? settings.server.map { FirewallNeeds($0) } : settings.client.map { FirewallNeeds($0) }
+            let steps = await HostFirewalls.steps(for: needs ?? FirewallNeeds(), of: role, on: existing.machine)
+            try await report.run(steps, on: existing.machine)
+        }
+        try report.finish([
+            report.summary.steps.isEmpty
+                ? "No daemon on this machine needs rules in ufw or firewalld." : "Check the result with gotunnelctl doctor."
+        ])
+    }
+}

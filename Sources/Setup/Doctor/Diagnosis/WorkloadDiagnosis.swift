@@ -1,0 +1,86 @@
+import Addresses
+import Provisioning
+
+/// The checks `workloads` and `firewall`.
+struct WorkloadDiagnosis {
+    var neighbours: NeighbourFacts
+    var needs: FirewallNeeds
+    /// Whether pods are meant to reach those on the other side of the tunnel.
+    var reachesPods = false
+    /// The podCIDRs that the pod network knows; empty without it.
+    var podCIDRs: [CIDR] = []
+
+    private static let sync = "run gotunnelctl firewall-sync"
+
+    var firewall: [Finding] {
+        self.neighbours.firewalls.map { firewall in
+            firewall.isPrepared
+                ? Finding(.firewall, .ok, about: firewall.name, "accepts \(self.needs.summary)")
+                : Finding(
+                    .firewall, .warning, about: firewall.name, "lacks gotunnel's rules for \(self.needs.summary)",
+                    remedy: Self.sync)
+        }
+            + self.neighbours.conflictingRules.map {
+                Finding(
+                    .firewall, .warning, about: "ip rule \($0)", "another program's routing rule collides with interception",
+                    remedy: "choose another mark or route_table under kubernetes")
+            }.limited()
+    }
+
+    /// - Parameter facts: nil if no pod runs here.
+    func workloads(_ facts: WorkloadFacts?) -> [Finding] {
+        guard let facts else { return [Finding(.workloads, .skipped, "no pod runs on this Node, so none could be tried")] }
+        let strays =
+            self.podCIDRs.isEmpty
+            ? []
+            : ([facts.address] + facts.otherPods).filter { address in
+                !self.podCIDRs.contains { $0.contains(address) }
+            }
+        var findings = strays.prefix(1).map { address in
+            Finding(
+                .workloads, .fault, about: "pod \(address)",
+                "its address is in no Node's podCIDR, so the pod network does not route it: the CNI"
+                    + "\(self.neighbours.cni.map { " (\($0))" } ?? "") has address pools of its own",
+                remedy: "make it use host-local IPAM")
+        }
+        let attempts = [
+            ("the apiserver", facts.apiserver), ("cluster DNS", facts.dns), ("a pod across the tunnel", facts.remote),
+        ]
+        for (what, attempt) in attempts.prefix(self.reachesPods ? 3 : 1) {
+            let subject = "pod \(facts.address)"
+            guard let attempt else {
+                let reason = what == "cluster DNS" ? "no pod on this Node uses it" : "no address of one is known here"
+                findings.append(Finding(.workloads, .skipped, about: subject, "\(what) was not tried: \(reason)"))
+                continue
+            }
+            guard let failure = attempt.failure else {
+                findings.append(Finding(.workloads, .ok, about: subject, "reaches \(what) at \(attempt.target)"))
+                continue
+            }
+            let remedy = strays.isEmpty || attempt.target == facts.apiserver.target ? self.cause : nil
+            findings.append(
+                Finding(
+                    .workloads, .fault, about: subject, "does not reach \(what) at \(attempt.target): \(failure)", remedy: remedy)
+            )
+        }
+        return findings
+    }
+
+    /// The likeliest first.
+    private var cause: String {
+        if let firewall = self.neighbours.firewalls.first(where: { !$0.isPrepared }) {
+            return "the firewall \(firewall.name) is active and lacks gotunnel's rules: \(Self.sync)"
+        }
+        if let rule = self.neighbours.conflictingRules.first {
+            return "the routing rule \"\(rule)\" collides with interception: choose another mark or route_table under kubernetes"
+        }
+        if !self.neighbours.isForwarding { return "the sysctl net.ipv4.ip_forward is 0: set it to 1" }
+        if self.neighbours.firewalls.isEmpty, let chain = self.neighbours.droppingChains.first, let mark = self.needs.mark {
+            return "the firewall's chain \"\(chain)\" drops by default: accept \"meta mark 0x\(String(mark, radix: 16))\" in it"
+        }
+        if let cni = self.neighbours.cni, cni.contains("cilium") {
+            return "the CNI (\(cni)) can bypass netfilter with eBPF: see docs/hosts.md"
+        }
+        return "nothing on this host is known to be in the way: check NetworkPolicies, kube-proxy, and doctor on the other Node"
+    }
+}

@@ -1,0 +1,40 @@
+import Addresses
+
+/// What a pod on this Node can reach.
+struct WorkloadFacts: Sendable {
+    struct Attempt: Sendable {
+        var target: HostPort
+        /// Nil if it has answered.
+        var failure: String?
+    }
+
+    var address: IPAddress
+    var apiserver: Attempt
+    /// Nil if it was not tried.
+    var dns: Attempt?
+    /// A pod on the other side of the tunnel; nil if none is known.
+    var remote: Attempt?
+    /// The addresses of pods on other Nodes that have come up.
+    var otherPods: [IPAddress] = []
+
+    var failures: Int { [self.apiserver, self.dns, self.remote].count { $0?.failure != nil } }
+}
+
+/// The other software on a host that can be in the way of pods.
+struct NeighbourFacts: Sendable {
+    struct Firewall: Sendable {
+        var name: String
+        /// Whether it has gotunnel's rules.
+        var isPrepared: Bool
+    }
+
+    /// The active ones of ufw and firewalld.
+    var firewalls: [Firewall] = []
+    /// As `TABLE CHAIN`.
+    var droppingChains: [String] = []
+    /// Other programs' routing rules that collide with gotunnel's.
+    var conflictingRules: [String] = []
+    var isForwarding = true
+    /// The name of the first CNI configuration file, which is the one in use.
+    var cni: String?
+}

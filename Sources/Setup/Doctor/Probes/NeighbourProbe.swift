@@ -1,0 +1,22 @@
+import Foundation
+import Intercept
+import Provisioning
+import Settings
+
+/// Looks at the host's firewalls, routing rules, sysctls and CNI. It needs root.
+enum NeighbourProbe {
+    static func facts(role: Role, needs: FirewallNeeds, intercept: InterceptSettings?) async -> NeighbourFacts {
+        var facts = NeighbourFacts()
+        for firewall in HostFirewalls.all(for: role) where needs != FirewallNeeds() {
+            guard await firewall.isActive() else { continue }
+            facts.firewalls.append(.init(name: firewall.name, isPrepared: (try? await firewall.accepts(needs)) == true))
+        }
+        guard let intercept, intercept.isEnabled else { return facts }
+        facts.droppingChains = (try? Nftables.droppingInputChains()) ?? []
+        facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? []
+        facts.isForwarding = HostProbe.text(of: "/proc/sys/net/ipv4/ip_forward")?.hasPrefix("0") != true
+        let files = (try? FileManager.default.contentsOfDirectory(atPath: "/etc/cni/net.d")) ?? []
+        facts.cni = files.filter { file in [".conf", ".conflist", ".json"].contains(where: file.hasSuffix) }.min()
+        return facts
+    }
+}

@@ -1,0 +1,91 @@
+import Addresses
+import CNetlink
+import Foundation
+import NIOCore
+import NIOPosix
+
+/// The network namespace of a running pod. Sockets made in it take the path of the pod's own connections.
+struct PodNamespace: Sendable {
+    private let path: String
+    /// The ClusterIP and port that the pod was given.
+    let apiserver: HostPort
+    /// Nil if the pod does not use the cluster's DNS.
+    let dns: HostPort?
+
+    struct Failure: Error {
+        var reason: String
+    }
+
+    /// One for each pod that is not on the host's network; those with cluster DNS first.
+    static func all() -> [PodNamespace] {
+        let link = { (process: String) in try? FileManager.default.destinationOfSymbolicLink(atPath: "\(process)/ns/net") }
+        var seen = Set([link("/proc/self")])
+        let processes = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int($0) }.sorted()
+        let pods = processes.map { "/proc/\($0)" }.compactMap { process -> PodNamespace? in
+            guard !seen.contains(link(process)), let pod = PodNamespace(process: process) else { return nil }
+            seen.insert(link(process))
+            return pod
+        }
+        return pods.filter { $0.dns != nil } + pods.filter { $0.dns == nil }
+    }
+
+    private init?(process: String) {
+        let environment = HostProbe.text(of: "\(process)/environ")?.split(separator: "\0") ?? []
+        let value = { (name: String) in
+            environment.first { $0.hasPrefix("\(name)=") }.map { String($0.dropFirst(name.count + 1)) }
+        }
+        guard let host = value("KUBERNETES_SERVICE_HOST").flatMap({ IPAddress($0) }),
+            let apiserver = HostPort(host: .address(host), port: value("KUBERNETES_SERVICE_PORT").flatMap { Int($0) } ?? 443)
+        else { return nil }
+        // The container decides what this file is, so it must not be a link or a FIFO.
+        var (resolver, status) = ("\(process)/root/etc/resolv.conf", stat())
+        let text = lstat(resolver, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? HostProbe.text(of: resolver) ?? "" : ""
+        let server = text.contains(".svc.") ? text.firstMatch(of: /nameserver +(\S+)/).flatMap { IPAddress(String($0.1)) } : nil
+        (self.path, self.apiserver, self.dns) = (
+            "\(process)/ns/net", apiserver, server.flatMap { HostPort(host: .address($0), port: 53) }
+        )
+    }
+
+    /// A blocking socket, whose operations time out. The caller closes it.
+    /// - Returns: also the local address, which is known even if the connection fails.
+    func connect(to target: HostPort, _ type: __socket_type, timeout: Duration) async -> (Result<CInt, Failure>, local: HostPort?)
+    {
+        let attempt = try? await NIOThreadPool.singleton.runIfActive { () -> (Result<CInt, Failure>, HostPort?) in
+            let address = try SocketAddress(ipAddress: "\(target.host)", port: target.port)
+            let descriptor = self.makeSocket(address.protocol.rawValue, type)
+            guard descriptor >= 0 else { return (.failure(Failure(reason: "cannot enter the pod's network namespace")), nil) }
+            var limit = timeval(
+                tv_sec: Int(timeout.components.seconds), tv_usec: Int(timeout.components.attoseconds / 1_000_000_000_000))
+            for option in [SO_SNDTIMEO, SO_RCVTIMEO] {
+                setsockopt(descriptor, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
+            }
+            let code = address.withSockAddr { Glibc.connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
+            let local = Self.localAddress(of: descriptor)
+            guard code != 0 else { return (.success(descriptor), local) }
+            close(descriptor)
+            return (.failure(Failure(reason: Self.describe(code))), local)
+        }
+        return attempt ?? (.failure(Failure(reason: "cancelled")), nil)
+    }
+
+    static func describe(_ code: CInt) -> String {
+        code == EINPROGRESS || code == EAGAIN ? "no answer in time" : String(cString: strerror(code)).lowercased()
+    }
+
+    private func makeSocket(_ family: CInt, _ type: __socket_type) -> CInt {
+        let (home, pod) = (open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC), open(self.path, O_RDONLY | O_CLOEXEC))
+        defer { for descriptor in [home, pod] { close(descriptor) } }
+        guard home >= 0, setns(pod, 0) == 0 else { return -1 }
+        defer { setns(home, 0) }
+        return socket(family, CInt(type.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    }
+
+    private static func localAddress(of descriptor: CInt) -> HostPort? {
+        var (storage, size) = (sockaddr_in6(), socklen_t(MemoryLayout<sockaddr_in6>.size))
+        return withUnsafeMutableBytes(of: &storage) { bytes in
+            guard getsockname(descriptor, bytes.bindMemory(to: sockaddr.self).baseAddress, &size) == 0 else { return nil }
+            let address = IPAddress(packed: size == MemoryLayout<sockaddr_in>.size ? bytes[4..<8] : bytes[8..<24])
+            return address.flatMap { HostPort(host: .address($0), port: Int(bytes[2]) << 8 | Int(bytes[3])) }
+        }
+    }
+}

@@ -1,0 +1,79 @@
+/// A policy of the daemon's own, which applies in every zone. A rich rule can match a mark only through an ipset.
+struct Firewalld: HostFirewall {
+    let name = "firewalld"
+    let owner: String
+
+    private static let directory = "/etc/firewalld"
+
+    private var policyPath: String { "\(Self.directory)/policies/\(owner).xml" }
+    private var ipsetPath: String { "\(Self.directory)/ipsets/\(owner).xml" }
+
+    func isActive() async -> Bool { (try? await run("--state")) != nil }
+
+    func hasOwnRules() -> Bool { [policyPath, ipsetPath].contains(where: FileChanges.exists) }
+
+    func accepts(_ needs: FirewallNeeds) async throws -> Bool {
+        let wanted = documents(for: try await unmet(needs))
+        guard try [policyPath, ipsetPath].allSatisfy({ try FileChanges.read($0)?.text == wanted[$0] }) else { return false }
+        // An earlier run may have been interrupted before the reload.
+        return wanted.isEmpty ? true : try await run("--get-policies").split(whereSeparator: \.isWhitespace).contains(owner[...])
+    }
+
+    func accept(_ needs: FirewallNeeds) async throws {
+        // ipset(8) would expand the ranges into single addresses.
+        if needs.mark != nil,
+            try FileChanges.read("\(Self.directory)/firewalld.conf")?.text.contains("\nFirewallBackend=iptables") == true
+        {
+            throw SetupError(.configuration, "firewalld's iptables backend is not supported")
+        }
+        let wanted = documents(for: needs == FirewallNeeds() ? needs : try await unmet(needs))
+        var files = FileChanges(isDryRun: false)
+        for path in [policyPath, ipsetPath] {
+            _ = try wanted[path].map { try files.write($0, to: path, mode: 0o644, ifDifferent: .replace) } ?? files.remove(path)
+        }
+        guard await isActive() else { return }
+        do {
+            // A reload with a faulty configuration would leave the host with firewalld's failsafe rules.
+            try await run("--check-config")
+        } catch {
+            try files.rollBack()
+            throw error
+        }
+        try await run("--reload")
+    }
+
+    /// By path.
+    func documents(for needs: FirewallNeeds) -> [String: String] {
+        func document(_ root: String, _ attributes: String, _ lines: [String]) -> String {
+            let body = ["<description>Written by gotunnelctl, and removed by gotunnelctl leave.</description>"] + lines
+            return
+                (["<?xml version=\"1.0\" encoding=\"utf-8\"?>", "<\(root) \(attributes)>"] + body.map { "  \($0)" } + [
+                    "</\(root)>\n"
+                ])
+                .joined(separator: "\n")
+        }
+        var (documents, rules) = ([String: String](), [String]())
+        if let port = needs.port { rules.append("<port port=\"\(port)\" protocol=\"tcp\"/>") }
+        if let mark = needs.markText {
+            // It accepts no range of length 0.
+            let entries = ["0.0.0.0/1", "128.0.0.0/1"].map { "<entry>\($0),\(mark)</entry>" }
+            documents[ipsetPath] = document("ipset", "type=\"hash:ip,mark\"", entries)
+            rules.append("<rule family=\"ipv4\"><source ipset=\"\(owner)\"/><accept/></rule>")
+        }
+        guard !rules.isEmpty else { return documents }
+        let zones = ["<ingress-zone name=\"ANY\"/>", "<egress-zone name=\"HOST\"/>"]
+        documents[policyPath] = document("policy", "target=\"CONTINUE\"", zones + rules)
+        return documents
+    }
+
+    /// A rule of the operator's for the port stays the only one, because it may admit only some sources.
+    private func unmet(_ needs: FirewallNeeds) async throws -> FirewallNeeds {
+        guard let port = needs.port else { return needs }
+        var needs = needs
+        if try await run("--list-all-zones").split(whereSeparator: { !$0.isNumber }).contains("\(port)") { needs.port = nil }
+        return needs
+    }
+
+    @discardableResult
+    private func run(_ option: String) async throws -> String { try await Subprocess.output(of: ["firewall-cmd", option]) }
+}

@@ -1,0 +1,73 @@
+import Addresses
+import Settings
+
+/// What a daemon needs a host firewall to accept.
+package struct FirewallNeeds: Sendable, Equatable {
+    /// A server's link port.
+    package var port: Int?
+    /// Of intercepted packets, which pass the input chain with a destination that is not the host's.
+    package var mark: UInt32?
+
+    package init(port: Int? = nil, mark: UInt32? = nil) { (self.port, self.mark) = (port, mark) }
+
+    package init(listen: HostPort? = nil, intercepting intercept: InterceptSettings?) {
+        let isLoopback = if case .address(let address)? = listen?.host { address.isLoopback } else { false }
+        self.init(port: isLoopback ? nil : listen?.port, mark: intercept?.isEnabled == true ? intercept?.mark : nil)
+    }
+
+    package init(_ settings: ServerSettings) { self.init(listen: settings.address, intercepting: settings.kubernetes?.intercept) }
+
+    package init(_ settings: ClientSettings) { self.init(intercepting: settings.kubernetes?.intercept) }
+
+    var markText: String? { mark.map { "0x" + String($0, radix: 16) } }
+
+    /// Continues "accept".
+    package var summary: String {
+        [port.map { "TCP port \($0)" }, markText.map { "intercepted packets (mark \($0))" }].compactMap(\.self)
+            .joined(separator: " and ")
+    }
+}
+
+/// A firewall manager that gotunnelctl can configure. What it adds is named after the daemon, which tells it from the operator's.
+package protocol HostFirewall: Sendable {
+    var name: String { get }
+    func isActive() async -> Bool
+    /// Whether it has any of the daemon's rules, active or not.
+    func hasOwnRules() async -> Bool
+    /// Whether the daemon's rules are in effect, and are these.
+    func accepts(_ needs: FirewallNeeds) async throws -> Bool
+    /// Replaces the daemon's rules. With no needs, it removes them.
+    func accept(_ needs: FirewallNeeds) async throws
+}
+
+package enum HostFirewalls {
+    package static func all(for role: Role) -> [any HostFirewall] { [Ufw(owner: role.daemon), Firewalld(owner: role.daemon)] }
+
+    /// Empty without an active firewall. With no needs, the steps remove what earlier ones added.
+    package static func steps(for needs: FirewallNeeds, of role: Role, on machine: Machine) async -> [Step] {
+        guard machine.root.isEmpty else { return [] }
+        var steps: [Step] = []
+        let isRemoval = needs == FirewallNeeds()
+        for firewall in Self.all(for: role) {
+            guard isRemoval ? await firewall.hasOwnRules() : await firewall.isActive() else { continue }
+            let summary =
+                isRemoval
+                ? "remove \(role.daemon)'s rules from \(firewall.name)" : "make \(firewall.name) accept \(needs.summary)"
+            steps.append(.task(summary) { await Self.apply(needs, to: firewall, isRemoval: isRemoval) })
+        }
+        return steps
+    }
+
+    /// A failure does not end the command: the operator's own rules may suffice.
+    private static func apply(_ needs: FirewallNeeds, to firewall: any HostFirewall, isRemoval: Bool) async -> Outcome {
+        do {
+            if !isRemoval, try await firewall.accepts(needs) { return .unchanged }
+            try await firewall.accept(needs)
+            if isRemoval { return .done }
+            if try await firewall.accepts(needs) { return .done }
+            return .skipped("the rules are not in effect; see docs/hosts.md")
+        } catch {
+            return .skipped("\(error); see docs/hosts.md")
+        }
+    }
+}

@@ -1,0 +1,86 @@
+/// ufw drops packets for addresses other than the host's before it applies `ufw allow`, so the mark goes into `before.rules`.
+struct Ufw: HostFirewall {
+    let name = "ufw"
+    let owner: String
+
+    private static let files = [(path: "/etc/ufw/before.rules", prefix: "ufw"), (path: "/etc/ufw/before6.rules", prefix: "ufw6")]
+
+    private var begin: String { "# BEGIN \(owner), written by gotunnelctl" }
+    private var end: String { "# END \(owner)" }
+
+    func isActive() async -> Bool { (try? await run("status"))?.hasPrefix("Status: active") == true }
+
+    func hasOwnRules() async -> Bool {
+        if Self.files.contains(where: { (try? FileChanges.read($0.path))?.text.contains(begin) == true }) { return true }
+        return (try? await addedRules())?.contains(where: isOwn) == true
+    }
+
+    func accepts(_ needs: FirewallNeeds) async throws -> Bool {
+        guard try changedFiles(needs).isEmpty, portCommands(for: needs.port, added: try await addedRules()).isEmpty else {
+            return false
+        }
+        // An earlier run may have been interrupted before the reload.
+        for rule in Self.rules(needs, prefix: "ufw") {
+            let check = ["iptables", "--wait", "--check"] + rule.split(separator: " ").map(String.init)
+            guard try await Subprocess.run(check).succeeded else { return false }
+        }
+        return true
+    }
+
+    func accept(_ needs: FirewallNeeds) async throws {
+        var files = FileChanges(isDryRun: false)
+        let changed = try changedFiles(needs)
+        for (path, text) in changed { _ = try files.rewrite(path, with: text) }
+        for command in portCommands(for: needs.port, added: try await addedRules()) { try await run(command) }
+        if !changed.isEmpty || !Self.rules(needs, prefix: "ufw").isEmpty, await isActive() { try await run("reload") }
+    }
+
+    /// A rule of the operator's for the port stays the only one, because it may admit only some sources.
+    /// - Parameter added: the lines of `ufw show added`.
+    func portCommands(for port: Int?, added: [String]) -> [String] {
+        let mentions = { (rule: String) in rule.split { !$0.isNumber }.contains { Int($0) == port } }
+        let wanted = added.contains { !isOwn($0) && mentions($0) } ? nil : port
+        let own = added.filter(isOwn).compactMap { $0.split { !$0.isNumber }.first.flatMap { Int($0) } }
+        return own.filter { $0 != wanted }.map { "delete allow \($0)/tcp" }
+            + (wanted.flatMap { own.contains($0) ? nil : ["allow \($0)/tcp comment \(owner)"] } ?? [])
+    }
+
+    /// The text of a rules file with this daemon's block, ahead of ufw's own rules.
+    func editing(_ text: String, for needs: FirewallNeeds, prefix: String) throws(SetupError) -> String {
+        var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+        if let first = lines.firstIndex(of: begin), let last = lines[first...].firstIndex(of: end) {
+            lines.removeSubrange(first...last)
+        }
+        let rules = Self.rules(needs, prefix: prefix).map { "-A \($0)" }
+        guard !rules.isEmpty else { return lines.joined(separator: "\n") }
+        guard let anchor = lines.lastIndex(where: { $0.hasPrefix(":\(prefix)-") }) else {
+            throw SetupError(.configuration, "ufw's before.rules does not declare the chain \(prefix)-before-input")
+        }
+        lines.insert(contentsOf: [begin] + rules + [end], at: anchor + 1)
+        return lines.joined(separator: "\n")
+    }
+
+    private static func rules(_ needs: FirewallNeeds, prefix: String) -> [String] {
+        needs.markText.map { ["\(prefix)-before-input -m mark --mark \($0) -j ACCEPT"] } ?? []
+    }
+
+    private func changedFiles(_ needs: FirewallNeeds) throws -> [(path: String, text: String)] {
+        try Self.files.compactMap { path, prefix in
+            guard let old = try FileChanges.read(path)?.text else { return nil }
+            let new = try editing(old, for: needs, prefix: prefix)
+            return new == old ? nil : (path, new)
+        }
+    }
+
+    private func isOwn(_ rule: String) -> Bool { rule.hasSuffix("comment '\(owner)'") }
+
+    private func addedRules() async throws -> [String] {
+        try await run("show added").split(separator: "\n").filter { $0.hasPrefix("ufw ") }.map(String.init)
+    }
+
+    @discardableResult
+    private func run(_ words: String) async throws -> String {
+        // Its messages are translated.
+        try await Subprocess.output(of: ["env", "LC_ALL=C", "LANGUAGE=C", "ufw"] + words.split(separator: " ").map(String.init))
+    }
+}

@@ -1,0 +1,43 @@
+import Addresses
+import Provisioning
+import Testing
+
+@testable import Doctor
+
+@Suite struct WorkloadDiagnosisTests {
+    private func findings(
+        _ neighbours: NeighbourFacts = NeighbourFacts(), pod: String = "10.244.1.2", failure: String? = nil
+    ) throws -> [Finding] {
+        let facts = WorkloadFacts(
+            address: try #require(IPAddress(pod)),
+            apiserver: .init(target: try #require(HostPort("10.96.0.1:443")), failure: failure),
+            dns: .init(target: try #require(HostPort("10.96.0.10:53"))))
+        let ranges = [try #require(CIDR("10.244.1.0/24"))]
+        return WorkloadDiagnosis(neighbours: neighbours, needs: FirewallNeeds(mark: 0x1000), reachesPods: true, podCIDRs: ranges)
+            .workloads(facts)
+    }
+
+    @Test func whatWasNotTriedIsNotOK() throws {
+        let findings = try self.findings()
+        #expect(findings.map(\.status) == [.ok, .ok, .skipped])
+        #expect(DoctorReport([.init(config: "f", checks: findings)]).text.hasSuffix("1 skipped; not checked: workloads\n"))
+    }
+
+    @Test(arguments: [
+        (NeighbourFacts(firewalls: [.init(name: "ufw", isPrepared: false)], droppingChains: ["filter INPUT"]), "ufw is active"),
+        (NeighbourFacts(firewalls: [.init(name: "ufw", isPrepared: true)], droppingChains: ["filter INPUT"]), "NetworkPolicies"),
+        (NeighbourFacts(droppingChains: ["filter INPUT"]), "meta mark 0x1000"),
+        (NeighbourFacts(conflictingRules: ["9: fwmark 0x1000/0x1000 lookup 7"]), "another mark"),
+        (NeighbourFacts(isForwarding: false), "net.ipv4.ip_forward"),
+        (NeighbourFacts(cni: "05-cilium.conflist"), "eBPF"),
+    ])
+    func aFailureNamesWhatIsInTheWay(neighbours: NeighbourFacts, cause: String) throws {
+        let finding = try #require(try self.findings(neighbours, failure: "no answer in time").first)
+        #expect(finding.status == .fault && finding.remedy?.contains(cause) == true)
+    }
+
+    @Test func aPodOutsideEveryPodCIDRBlamesTheCNI() throws {
+        let finding = try #require(try self.findings(NeighbourFacts(cni: "10-calico.conflist"), pod: "10.244.80.194").first)
+        #expect(finding.status == .fault && finding.message.contains("(10-calico.conflist) has address pools"))
+    }
+}

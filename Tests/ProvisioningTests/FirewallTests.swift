@@ -1,0 +1,50 @@
+import Testing
+
+@testable import Provisioning
+
+@Suite struct FirewallTests {
+    private let ufw = Ufw(owner: "gotunnel-server")
+    private let rules = """
+        *nat
+        -A POSTROUTING -j MASQUERADE
+        COMMIT
+        *filter
+        :ufw-before-input - [0:0]
+        :ufw-not-local - [0:0]
+        -A ufw-before-input -j ufw-not-local
+        COMMIT
+
+        """
+
+    @Test func theMarkGoesAheadOfUfwsRulesAndIsRemovedWithoutATrace() throws {
+        let first = try self.ufw.editing(self.rules, for: FirewallNeeds(mark: 0x20), prefix: "ufw")
+        let second = try self.ufw.editing(first, for: FirewallNeeds(mark: 0x40), prefix: "ufw")
+        let lines = second.split(separator: "\n").filter { $0.hasPrefix("-A ufw") }
+        #expect(lines == ["-A ufw-before-input -m mark --mark 0x40 -j ACCEPT", "-A ufw-before-input -j ufw-not-local"])
+        #expect(try self.ufw.editing(second, for: FirewallNeeds(), prefix: "ufw") == self.rules)
+    }
+
+    @Test func theOtherDaemonsBlockStays() throws {
+        let shared = try Ufw(owner: "gotunnel-client").editing(self.rules, for: FirewallNeeds(mark: 1), prefix: "ufw")
+        #expect(try self.ufw.editing(shared, for: FirewallNeeds(), prefix: "ufw") == shared)
+    }
+
+    @Test func aFileWithoutUfwsChainsIsRefused() {
+        #expect(throws: SetupError.self) { try self.ufw.editing("COMMIT\n", for: FirewallNeeds(mark: 1), prefix: "ufw") }
+    }
+
+    @Test(
+        arguments: [
+            (17_000, ["ufw allow 22/tcp", "ufw allow 170"], ["allow 17000/tcp comment gotunnel-server"]),
+            (17_000, ["ufw allow 17000/tcp comment 'gotunnel-server'"], []),
+            (17_000, ["ufw allow from 192.0.2.0/24 to any port 17000"], []),
+            (
+                443, ["ufw allow 17000/tcp comment 'gotunnel-server'"],
+                ["delete allow 17000/tcp", "allow 443/tcp comment gotunnel-server"]
+            ),
+            (nil, ["ufw allow 17000/tcp comment 'gotunnel-server'", "ufw allow 17000/tcp"], ["delete allow 17000/tcp"]),
+        ] as [(Int?, [String], [String])])
+    func onlyTheDaemonsOwnPortRuleChanges(port: Int?, added: [String], expected: [String]) {
+        #expect(self.ufw.portCommands(for: port, added: added) == expected)
+    }
+}
