@@ -28,6 +28,8 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
     package var settings: String?
     /// The id of the cluster; nil for a single server, and from version 0.2.0.
     package var cluster: String?
+    /// The workers' addresses in the node network, by name; nil if none has one.
+    package var addresses: [String: String]?
 
     package init(workers: [Worker], settings: String? = nil, cluster: String? = nil) {
         (self.workers, self.settings, self.cluster) = (workers, settings, cluster)

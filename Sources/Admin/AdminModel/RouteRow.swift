@@ -10,6 +10,8 @@ package struct RouteRow: Codable, Sendable, Equatable {
         case intercept
         /// A podCIDR or kubelet of the pod network, as this machine's Node reaches it.
         case podNetwork = "pod_network"
+        /// An address or range of the node network.
+        case nodeNetwork = "node_network"
     }
 
     package enum State: String, Codable, Sendable {
@@ -18,7 +20,8 @@ package struct RouteRow: Codable, Sendable, Equatable {
 
     package var destination: String
     package var kind: Kind
-    /// `direct`, `client NAME` or `service NAME`; for pods `node NAME`, `local` or `cni`; `null` if there is no route.
+    /// `direct`, `client NAME` or `service NAME`; for pods `node NAME`, `local` or `cni`; in the node network also `server NAME`
+    /// or `tunnel`; `null` if there is no route.
     @OrNull package var via: String?
     package var state: State
     /// Why the state is not `ok`; left out otherwise.

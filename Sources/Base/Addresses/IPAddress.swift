@@ -35,6 +35,11 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     /// 0.0.0.0: every address of the machine.
     package static let any = IPAddress(bytes: [0, 0, 0, 0])
 
+    package init(ipv4 number: UInt32) { bytes = withUnsafeBytes(of: number.bigEndian) { Array($0) } }
+
+    /// An IPv4 address as a number; nil for IPv6.
+    package var ipv4: UInt32? { isIPv6 ? nil : bytes.reduce(0) { $0 << 8 | UInt32($1) } }
+
     /// Whether it has 16 bytes.
     package var isIPv6: Bool { bytes.count == 16 }
 

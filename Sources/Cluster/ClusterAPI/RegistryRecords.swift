@@ -218,6 +218,8 @@ package struct ServerRecord: Equatable, Sendable {
     package var isDraining: Bool
     /// Program and version, for display.
     package var software: String
+    /// Nil unless it carries the node network's packets. Then its Node's InternalIP, or 0 if it is on no Node.
+    package var nodeHost: NodeAddress?
 
     package init(clientAddresses: [PeerAddress], isDraining: Bool, software: String) {
         self.clientAddresses = Array(clientAddresses.prefix(Limits.peerAddresses))
@@ -229,8 +231,9 @@ package struct ServerRecord: Equatable, Sendable {
         let addresses = self.clientAddresses.prefix(Limits.peerAddresses)
         buffer.writeInteger(UInt8(addresses.count))
         for address in addresses { address.write(into: &buffer) }
-        buffer.writeInteger(UInt8(self.isDraining ? 1 : 0))
+        buffer.writeInteger(UInt8((self.isDraining ? 1 : 0) | (self.nodeHost == nil ? 0 : 0x80)))
         buffer.writeWireText(self.software)
+        if let nodeHost { buffer.writeInteger(nodeHost) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -238,8 +241,10 @@ package struct ServerRecord: Equatable, Sendable {
         guard count <= Limits.peerAddresses else { throw WireError(.tooLong, "\(count) addresses of a server") }
         self.clientAddresses = []
         for _ in 0..<count { self.clientAddresses.append(try PeerAddress(reading: &buffer)) }
-        self.isDraining = try buffer.readWire(UInt8.self, "server flags") & 1 != 0
+        let flags = try buffer.readWire(UInt8.self, "server flags")
+        self.isDraining = flags & 1 != 0
         self.software = try buffer.readWireText("software")
+        self.nodeHost = flags & 0x80 == 0 ? nil : try buffer.readWire(UInt32.self, "InternalIP")
     }
 }
 

@@ -14,6 +14,10 @@ package enum RecordKind: String, CaseIterable, Sendable {
     case controller
     /// The `ServerKeyRecord` of a server.
     case server
+    /// The `NodeAddressRecord` of an `AddressHolder`.
+    case node
+    /// The `AddressHolder` of an address of the node network.
+    case address
 
     package func key(_ name: String) -> String { "\(self.rawValue)/\(name)" }
 

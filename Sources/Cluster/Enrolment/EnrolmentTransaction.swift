@@ -8,7 +8,7 @@ import TunnelWire
 package struct EnrolmentTransaction {
     let records: Records
     private let voters: Set<ServerName>
-    private let now: Timestamp
+    let now: Timestamp
     private var touched: [String: RecordWrite] = [:]
 
     /// Records that one operation deletes or adds in bulk.
@@ -57,6 +57,8 @@ package struct EnrolmentTransaction {
     /// What one transaction of a revocation has deleted.
     package struct Revocation: Equatable, Sendable {
         package var isWorker = false
+        /// Whether an address of the node network was released. A client with a hand-written credential can have one too.
+        package var hadAddress = false
         /// Only those that were usable.
         package var invitations = 0
         /// If false, more invitations are left than fit into a transaction, and the worker has not been deleted yet.
@@ -75,6 +77,7 @@ package struct EnrolmentTransaction {
         guard revocation.isComplete else { return revocation }
         revocation.isWorker = self.read(RecordKind.worker.key(name)) != nil
         self.write(RecordKind.worker.key(name), nil)
+        revocation.hadAddress = self.releaseAddress(ofWorker: name)
         return revocation
     }
 
@@ -82,6 +85,7 @@ package struct EnrolmentTransaction {
     package func previewRevocation(of name: String) -> Revocation {
         var revocation = Revocation()
         revocation.isWorker = self.records.worker(name) != nil
+        revocation.hadAddress = NodeAddressRecord(self.records[RecordKind.node.key(name)]).map { $0.released == nil } ?? false
         revocation.invitations = self.records.invitations.count {
             ($0.terms.names.description == name || $0.key.tokenID == name) && self.records.isUsable($0, at: self.now)
         }
@@ -91,7 +95,9 @@ package struct EnrolmentTransaction {
     /// A worker revokes itself, unless another machine has taken its name since.
     package mutating func leave(_ name: String, credential: AuthenticationKey) {
         let key = RecordKind.worker.key(name)
-        if MachineRecord(self.read(key))?.key == credential { self.write(key, nil) }
+        guard MachineRecord(self.read(key))?.key == credential else { return }
+        self.write(key, nil)
+        self.releaseAddress(ofWorker: name)
     }
 
     /// The controller has become a voter, or has been removed.

@@ -48,6 +48,9 @@ package struct Invitation: Sendable {
     package var isKubernetes: Bool
     /// The inviting server has `pod_network`, which the joining machine then gets too.
     package var hasPodNetwork: Bool
+    /// The inviting server has `node_network`, and with it perhaps no `egress`.
+    package var hasNodeNetwork = false
+    package var lacksEgress = false
     /// In the order in which to try them.
     package var addresses: [PeerAddress]
 
@@ -73,7 +76,8 @@ package struct Invitation: Sendable {
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
         buffer.writeWireText(self.cluster)
-        buffer.writeInteger(UInt8((self.isKubernetes ? 1 : 0) | (self.hasPodNetwork ? 2 : 0)))
+        let flags = [self.isKubernetes, self.hasPodNetwork, self.hasNodeNetwork, self.lacksEgress]
+        buffer.writeInteger(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         buffer.writeInteger(UInt8(self.addresses.count))
         for address in self.addresses { address.write(into: &buffer) }
         buffer.writeBytes(Digest.sha256(buffer.readableBytesView).prefix(Self.checksumLength))
@@ -99,8 +103,10 @@ package struct Invitation: Sendable {
     private static func read(_ buffer: inout ByteBuffer) throws -> Invitation {
         let (terms, key) = (try InvitationTerms(reading: &buffer), try buffer.readKey())
         let (cluster, flags) = (try buffer.readWireText("cluster"), try buffer.readWire(UInt8.self, "flags"))
-        return Invitation(
+        var invitation = Invitation(
             terms: terms, key: key, cluster: cluster, isKubernetes: flags & 1 != 0, hasPodNetwork: flags & 2 != 0,
             addresses: try (0..<buffer.readWire(UInt8.self, "address count")).map { _ in try PeerAddress(reading: &buffer) })
+        (invitation.hasNodeNetwork, invitation.lacksEgress) = (flags & 4 != 0, flags & 8 != 0)
+        return invitation
     }
 }

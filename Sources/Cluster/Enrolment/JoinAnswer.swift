@@ -15,6 +15,11 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
         package var etcd: EtcdProfile?
         /// The answering server's `server.kubernetes.cluster_cidrs`.
         package var clusterCIDRs: [String]?
+        /// The answering server's `node_cidr` and `allow_ports`, if it has the node network.
+        package var nodeCIDR: String?
+        package var allowedPorts: [String]?
+        /// The target of its service `apiserver`, if that is checked by TCP alone.
+        package var apiserverTarget: String?
         /// The policy in the answering server's own file, as YAML; nil from version 0.2.0.
         package var policy: String?
 

@@ -83,7 +83,7 @@ struct ClientAdmin: AdminSource {
     }
 
     func routes() async throws -> [RouteRow] {
-        try await self.client.onLoop { $0.interception?.rows ?? [] } + (self.client.pods?.rows ?? [])
+        try await self.client.onLoop { $0.interception?.rows ?? [] } + (self.client.pods?.rows ?? []) + self.client.nodeRows()
     }
 
     func drain(wait: Bool) async throws -> ActionResult {
@@ -128,6 +128,7 @@ extension GotunnelClient: DaemonService {
     package func observe(_ metrics: TunnelMetrics) {
         let (budget, links) = (self.budget, self.links)
         self.pods?.observe(metrics.registry)
+        self.nodeDevice?.observe(metrics.registry)
         metrics.registry.onScrape {
             for state in LinkStatus.State.allCases { metrics.links(state).set(links[state]) }
             metrics.memory.set(budget.held)

@@ -22,6 +22,8 @@ package final class GotunnelClient: Service {
     let exposures: ExposureRegistry
     /// Nil without `pod_network`.
     let pods: PodInterception?
+    /// Nil without `node_network`.
+    let nodeDevice: NodeDevice?
     let links: LinkCounts
     let budget: MemoryBudget
     let totals: TransportTotals
@@ -106,6 +108,12 @@ package final class GotunnelClient: Service {
         self.party = party
         self.exposures = exposures
         self.pods = pods
+        self.nodeDevice = loaded.settings.kubernetes.flatMap { node in
+            guard node.nodeNetwork.isEnabled else { return nil }
+            return NodeDevice(
+                node.nodeNetwork, intercept: node.intercept, side: .worker(linkPorts: []), stateDirectory: loaded.settings.stateDirectory,
+                logger: logger)
+        }
         self.links = links
         self.budget = budget
         self.totals = totals
@@ -128,6 +136,8 @@ package final class GotunnelClient: Service {
     /// Serves until a graceful shutdown begins, or until every server has refused this client.
     package func run() async throws {
         let enforcer = try await self.startInterception()
+        let nodeNetwork = try await self.startNodeNetwork()
+        defer { nodeNetwork?.cancel() }
         try await self.begin()
         let rules = Task { await self.intercept(by: enforcer) }
         let checks = Task { await self.checkExposures() }

@@ -14,6 +14,8 @@ final class ServerLoop {
     let ports: LoopPorts
     let egress: EgressService
     let dispatcher: StreamDispatcher
+    /// Nil without `node_network`.
+    private(set) var packets: PacketSwitch?
     private let index: Int
     private let shared: SharedState
 
@@ -51,6 +53,7 @@ final class ServerLoop {
         self.ports = LoopPorts(
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
             isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
+        weak var packets: PacketSwitch?
         self.sessions = SessionTable(
             instance: shared.instance, admission: shared.admission, missing: shared.missing,
             refusals: shared.refusals,
@@ -58,8 +61,8 @@ final class ServerLoop {
             ClientSession.Dependencies(
                 access: shared.access, services: shared.services, servers: shared.servers, routing: shared.routing,
                 directory: directory,
-                ports: self.ports, routes: self.routes, logger: logger, serve: { dispatcher.serve($0, of: $1, $2, forClient: $3) }
-            ))
+                ports: self.ports, routes: self.routes, logger: logger, serve: { dispatcher.serve($0, of: $1, $2, forClient: $3) },
+                forward: { packets?.forward($0, from: .worker($1)) }))
         self.relay = RelayService(
             loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, proof: shared.proof,
             directory: directory, outbound: peers,
@@ -71,6 +74,11 @@ final class ServerLoop {
         self.dispatcher = dispatcher
         self.index = index
         self.shared = shared
+        if let nodes = shared.routing.nodes, let device = shared.nodeDevice {
+            self.packets = PacketSwitch(loop: index, nodes: nodes, device: device, routing: shared.routing, sessions: self.sessions, peers: peers)
+            packets = self.packets
+            self.relay.onPacket = { packets?.forward($0, from: .peer) }
+        }
         LoopLag.watch(environment)
     }
 

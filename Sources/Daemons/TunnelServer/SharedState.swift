@@ -22,6 +22,8 @@ final class SharedState: Sendable {
     let routing: RoutingTable
     /// Nil without `pod_network`.
     let podInterception: PodInterception?
+    /// Nil without `node_network`.
+    let nodeDevice: NodeDevice?
     let proof: PeerProof
     let budget: MemoryBudget
     let inherited: InheritedState?
@@ -53,6 +55,11 @@ final class SharedState: Sendable {
         self.servers = ServerList(settings.announcedServers([]), directory: self.directory, watcher: routing.watcher)
         self.routing = routing
         self.podInterception = routing.pods.map { _ in PodInterception(node: settings.name, logger: logger) }
+        self.nodeDevice = settings.kubernetes.flatMap { kubernetes in
+            guard kubernetes.nodeNetwork.isEnabled else { return nil }
+            return NodeDevice(
+                kubernetes.nodeNetwork, intercept: kubernetes.intercept, side: .server, stateDirectory: settings.stateDirectory, logger: logger)
+        }
         self.proof = proof
         self.budget = MemoryBudget(limit: settings.limits.memoryBudget)
         self.inherited = inherited

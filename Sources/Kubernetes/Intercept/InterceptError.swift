@@ -10,7 +10,7 @@ package struct InterceptError: Error, Equatable, CustomStringConvertible {
         let fix =
             switch code {
             case EPERM, EACCES, EAFNOSUPPORT:
-                "; interception needs CAP_NET_ADMIN: install the drop-in intercept.conf (for pod_network: pod-network.conf), "
+                "; interception needs CAP_NET_ADMIN: install the drop-in intercept.conf (or pod-network.conf, or node-network.conf), "
                     + "or turn interception off"
             case EADDRINUSE: "; stop the other daemon that intercepts, or write another intercept_port"
             default: ""

@@ -28,7 +28,7 @@ struct Heartbeat: Sendable {
     private var interval = Duration.zero
     private var timeout = Duration.zero
     private var isAnnouncementOwed = false
-    private var lastHeard: Instant
+    private(set) var lastHeard: Instant
     private var unansweredSince: Instant?
     private var lastPing: Instant?
     /// A PING is due and waits for the link to become writable.

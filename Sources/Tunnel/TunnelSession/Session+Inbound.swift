@@ -41,6 +41,7 @@ extension Session {
         case .fin: return try self.onFin(id)
         case .reset: return try self.onReset(id, Reset(reading: &payload))
         case .datagram: return try self.onDatagram(id, payload, now: now)
+        case .packet: return self.onPacket(payload, now: now)
         case .ack:
             try self.replay.acknowledge(payload.readWire(UInt64.self, "count")) { pool?.give($0) }
         case .ping:

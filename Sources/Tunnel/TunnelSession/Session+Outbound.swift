@@ -7,7 +7,7 @@ extension Session {
     /// The next frame for a writable link; nil if there is nothing to send.
     ///
     /// In order: the rest of a frame cut off on the previous link, unsequenced frames (ACK, PONG, PING), replayed frames, control
-    /// frames, credit, datagrams, and finally data, round robin between streams.
+    /// frames, credit, datagrams and packets, and finally data, round robin between streams.
     package mutating func nextWrite(now: Instant, pool: BufferPool? = nil) -> ByteBuffer? {
         guard self.isAttached else { return nil }
         if let rest = self.finishFrame() { return rest }
@@ -23,7 +23,7 @@ extension Session {
 
     /// Datagrams go first, but get at most one turn ahead of DATA, so a flood takes half of the link while streams have data.
     private mutating func nextPayload(now: Instant, pool: BufferPool?) -> ByteBuffer? {
-        if self.datagramLead < self.turn, let frame = self.nextDatagram(now: now) {
+        if self.datagramLead < self.turn, let frame = self.nextUnreliable(now: now) {
             self.datagramLead += frame.readableBytes
             return frame
         }
@@ -32,9 +32,9 @@ extension Session {
             self.datagramLead = max(0, self.datagramLead - frame.readableBytes)
             return frame
         }
-        if let frame = self.nextDatagram(now: now) { return frame }
+        if let frame = self.nextUnreliable(now: now) { return frame }
         // Unless the rate limit is what stopped them, both have sent everything and start level.
-        if self.datagrams.isEmpty, self.scheduledStreams == 0 { self.datagramLead = 0 }
+        if !self.hasUnreliableFrames, self.scheduledStreams == 0 { self.datagramLead = 0 }
         return nil
     }
 

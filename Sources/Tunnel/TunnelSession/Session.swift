@@ -69,6 +69,7 @@ package struct Session: Sendable {
     var datagramLead = 0
     var datagramCounts = DatagramCounts()
     var isPeerCarryingFlows = true
+    var packets = PacketState()
 
     /// Whether a link carries the session now.
     package internal(set) var isAttached = false
@@ -136,7 +137,7 @@ package struct Session: Sendable {
     /// Memory held for this session, in bytes: unacknowledged frames, queued frames and data, and unconsumed data.
     package var heldBytes: Int {
         self.replay.footprint + self.controlQueued + self.queuedFootprint + self.outstanding + self.decoder.heldBytes
-            + self.datagrams.footprint
+            + self.datagrams.footprint + self.packets.queue.footprint
     }
 
     /// Memory pinned by frames that the peer has not acknowledged, in bytes.
@@ -244,7 +245,7 @@ package struct Session: Sendable {
         if let resumeDeadline = self.resumeDeadline { return resumeDeadline }
         guard self.isAttached else { return nil }
         let beat = Instant.earlier(self.heartbeat.deadline(hasStreams: !self.streams.isEmpty), self.flows.nextSweep)
-        let sending = self.scheduledStreams == 0 && self.datagrams.isEmpty ? nil : self.sendRate?.opensAt
+        let sending = self.scheduledStreams == 0 && !self.hasUnreliableFrames ? nil : self.sendRate?.opensAt
         let crediting = self.creditDue.isEmpty && self.postponedCredit.isEmpty ? nil : self.creditRate?.opensAt
         return Instant.earlier(beat, Instant.earlier(self.acks.deadline, Instant.earlier(sending, crediting)))
     }
@@ -268,6 +269,7 @@ package struct Session: Sendable {
         switch message {
         case .services: self.dropUnsent(.services)
         case .peers: self.dropUnsent(.peers)
+        case .nodeNetwork: self.dropUnsent(.nodeNetwork)
         default: break
         }
         self.enqueueControl(message.frame())

@@ -20,7 +20,9 @@ package struct SessionConfiguration: Sendable {
     package var flowIdleTimeout: Duration = .seconds(120)
     /// The limit on datagrams that wait for the link, over all flows.
     package var datagramQueue = 512 << 10
-    /// A datagram that has waited this long for the link is dropped.
+    /// The limit on packets that wait for the link. It has to hold what arrives while the link retransmits.
+    package var packetQueue = 4 << 20
+    /// A datagram or packet that has waited this long for the link is dropped.
     package var datagramLifetime: Duration = .seconds(1)
     /// What one stream's window may grow to.
     package var maximumStreamWindow = 8 << 20

@@ -15,6 +15,7 @@ package enum SessionEvent: Sendable {
     case data(StreamID, ByteBuffer)
     /// A datagram of a flow, possibly empty. It may arrive before the flow is answered.
     case datagram(StreamID, ByteBuffer)
+    case packet(Packet)
     /// The peer has finished sending on the stream.
     case finished(StreamID)
     /// The peer reset the stream; it has been removed.

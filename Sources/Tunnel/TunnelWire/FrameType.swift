@@ -13,6 +13,9 @@ package enum FrameType: UInt8, Sendable {
     // Flows (unsequenced)
     case datagram = 0x49
 
+    // The node network (unsequenced, stream 0)
+    case packet = 0xF0
+
     // The session itself (sequenced, stream 0)
     case register = 0x10
     case registered = 0x11
@@ -29,6 +32,7 @@ package enum FrameType: UInt8, Sendable {
     case backup = 0x9C
     case podsQuery = 0x9D
     case pods = 0x9E
+    case nodeNetwork = 0xB1
 
     // The link (unsequenced, stream 0)
     case ack = 0x41
@@ -65,7 +69,7 @@ package enum FrameType: UInt8, Sendable {
         case .datagram: (.stream, Limits.datagram)
         case .goAway, .resumeWindow, .move, .backup: (.session, Limits.streamControl)
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .podsQuery, .pods, .gossip, .cluster,
-            .request, .response:
+            .request, .response, .nodeNetwork, .packet:
             (.session, Limits.framePayload)
         case .ack, .ping, .pong, .quickAck, .heartbeat: (.session, Limits.unsequenced)
         case .close: (.handshake, Limits.unsequenced)

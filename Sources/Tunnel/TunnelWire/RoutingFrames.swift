@@ -7,13 +7,16 @@ package struct RouteClaims: WirePayload, Equatable {
 
     /// The client is the Kubernetes node of its name.
     package var isNode: Bool
+    /// The client asks for the node network. In the registry: its server can deliver packets to it now.
+    package var carriesPackets: Bool
     /// Host names, IP addresses and ranges in CIDR notation.
     package private(set) var destinations: [String]
 
     /// Truncates the list to what fits into a registry entry.
-    package init(isNode: Bool = false, destinations: [String] = []) {
+    package init(isNode: Bool = false, carriesPackets: Bool = false, destinations: [String] = []) {
         var room = 48 << 10
         self.isNode = isNode
+        self.carriesPackets = isNode && carriesPackets
         self.destinations = Array(
             destinations.prefix(Limits.listEntries).prefix {
                 room -= $0.utf8.count + 1
@@ -24,13 +27,13 @@ package struct RouteClaims: WirePayload, Equatable {
     package var isEmpty: Bool { !self.isNode && self.destinations.isEmpty }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt8(self.isNode ? 1 : 0))
+        buffer.writeInteger(UInt8((self.isNode ? 1 : 0) | (self.carriesPackets ? 2 : 0)))
         buffer.writeWireHosts(self.destinations)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         let flags = try buffer.readWire(UInt8.self, "route flags")
-        self.init(isNode: flags & 1 != 0, destinations: try buffer.readWireHosts("routes"))
+        self.init(isNode: flags & 1 != 0, carriesPackets: flags & 2 != 0, destinations: try buffer.readWireHosts("routes"))
     }
 }
 

@@ -75,6 +75,7 @@ package enum ControlMessage: Equatable, Sendable {
     case elsewhere(HealthyElsewhere)
     case podsQuery(PodsVersion)
     case pods(PodsUpdate)
+    case nodeNetwork(NodeNetworkInfo)
     /// Only between servers; from a client it is a violation.
     case gossip(Gossip)
 
@@ -96,6 +97,7 @@ package enum ControlMessage: Equatable, Sendable {
         case .elsewhere: self = .elsewhere(try HealthyElsewhere(reading: &payload))
         case .podsQuery: self = .podsQuery(try PodsVersion(reading: &payload))
         case .pods: self = .pods(try PodsUpdate(reading: &payload))
+        case .nodeNetwork: self = .nodeNetwork(try NodeNetworkInfo(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
         case .cluster: throw WireError(.unexpected, "a control link frame inside a session")
         default: return nil
@@ -119,6 +121,7 @@ package enum ControlMessage: Equatable, Sendable {
         case .elsewhere(let message): message.frame()
         case .podsQuery(let message): message.frame()
         case .pods(let message): message.frame()
+        case .nodeNetwork(let message): message.frame()
         case .gossip(let message): message.frame()
         }
     }

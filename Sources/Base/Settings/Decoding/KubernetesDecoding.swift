@@ -10,7 +10,8 @@ extension ServerDecoder {
         }
         let settings = ServerKubernetesSettings(
             kubeconfig: path ?? "", intercept: InterceptSettings(section),
-            clusterCIDRs: section.list("cluster_cidrs", .cidr)?.map(\.value) ?? [])
+            clusterCIDRs: section.list("cluster_cidrs", .cidr)?.map(\.value) ?? [], nodeNetwork: NodeNetworkSettings(section),
+            nodeCIDR: section.value("node_cidr", .nodeCIDR) ?? NodeNetworkSettings.defaultCIDR)
         section.finish()
         return settings
     }
@@ -58,6 +59,7 @@ extension ClientDecoder {
         node.intercept = InterceptSettings(section)
         node.intercept.includesApiserver = section.value("intercept_apiserver", .boolean) ?? true
         node.kubelet = section.value("kubelet", .address("127.0.0.1:10250")) ?? node.kubelet
+        node.nodeNetwork = NodeNetworkSettings(section)
         node.podCIDRs = section.list("pod_cidrs", .cidr)?.map(\.value) ?? []
         section.finish()
         return node
@@ -75,6 +77,18 @@ extension InterceptSettings {
         // 253 to 255 are the kernel's own tables.
         self.routeTable = section.value("route_table", .number(256...2_147_483_647, example: "17000")) ?? self.routeTable
     }
+}
+
+extension NodeNetworkSettings {
+    fileprivate init(_ section: Section) {
+        self.init()
+        self.isEnabled = section.value("node_network", .boolean) ?? false
+        self.allowedPorts = section.list("allow_ports", .portRange)?.map(\.value) ?? []
+    }
+}
+
+extension Rule where Value == CIDR {
+    fileprivate static let nodeCIDR = Rule("an IPv4 range from /8 to /29", example: "\"198.19.0.0/16\"", reading: NodeNetworkSettings.cidr)
 }
 
 extension ConfigNode {

@@ -8,7 +8,29 @@ package struct ServerKubernetesSettings: Sendable, Equatable {
     /// The ranges that podCIDRs must lie in to be routed; empty allows any.
     package var clusterCIDRs: [CIDR] = []
 
+    package var nodeNetwork = NodeNetworkSettings()
+    /// Where this server takes new node addresses from.
+    package var nodeCIDR = NodeNetworkSettings.defaultCIDR
+
     package var hasPodNetwork: Bool { self.intercept.includesPods }
+}
+
+/// The keys of the node network that servers and clients share.
+package struct NodeNetworkSettings: Sendable, Equatable {
+    package var isEnabled = false
+    /// The TCP and UDP ports that workers may reach, besides the usual ones.
+    package var allowedPorts: [PortRange] = []
+
+    package static let interface = "gotunnel0"
+    /// Part of the range for benchmarks (RFC 2544): neither private nor the shared range of carriers and Tailscale.
+    package static let defaultCIDR = CIDR(around: IPAddress(ipv4: 0xC613_0000), length: 16)
+
+    package init() {}
+
+    /// Nil unless the text is a range that `node_cidr` can have.
+    package static func cidr(_ text: String) -> CIDR? {
+        CIDR(text).flatMap { !$0.network.isIPv6 && $0.network.isRoutable && (8...29).contains($0.length) ? $0 : nil }
+    }
 }
 
 /// What a daemon intercepts, and the kernel resources that it uses for that.
@@ -18,7 +40,7 @@ package struct InterceptSettings: Sendable, Equatable {
     /// The port of the transparent listener for the apiserver. Fixed, so that the rules stay valid from one process to the next.
     package var port = 17_443
     /// The packet mark of intercepted traffic. The default avoids the bits of kube-proxy (0xC000), Calico (0xFFFF0000), Cilium
-    /// (0x0F00) and the portmap plugin (0x2000).
+    /// (0x0F00) and the portmap plugin (0x2000). A worker's node network also takes the next mark and routing table.
     package var mark: UInt32 = 0x1000
     /// The routing table that delivers marked packets locally.
     package var routeTable = 17_000
@@ -57,6 +79,7 @@ package struct ClientKubernetesSettings: Sendable, Equatable {
     package var kubelet = HostPort(unchecked: .address(.loopback), port: 10_250)
     /// Where this node's pods have their addresses, if the CNI does not use the Node's podCIDR.
     package var podCIDRs: [CIDR] = []
+    package var nodeNetwork = NodeNetworkSettings()
 
     package init() {}
 

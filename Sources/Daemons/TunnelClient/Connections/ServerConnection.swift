@@ -64,6 +64,7 @@ final class ServerConnection {
     /// The server's latest report on the Kubernetes cluster and on its dead peers.
     var nodeInfo: NodeInfo?
     var pods = PodReplica()
+    var nodeNetwork: NodeNetworkInfo?
     var reportedDead: Set<String>?
     /// The last such report sent on this link.
     var healthyElsewhere = HealthyElsewhere([])
@@ -246,7 +247,7 @@ final class ServerConnection {
         driver.delegate = self
         self.driver = driver
         self.ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
-        (self.announced, self.backupReason) = (nil, nil)
+        (self.announced, self.backupReason, self.nodeNetwork) = (nil, nil, nil)
         self.linkIsUp(dialed, "connected to server", at: self.currentEndpoint)
         // Before attaching the link: the server's announcements may have arrived together with its WELCOME.
         self.owner?.connection(self, began: driver)

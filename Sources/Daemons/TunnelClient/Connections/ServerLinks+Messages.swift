@@ -35,6 +35,9 @@ extension ServerLinks {
             connection.reportedDead = Set(dead.names)
             self.endSessionsOfDeadServers()
         case .pods(let update): self.apply(update, from: connection)
+        case .nodeNetwork(let info):
+            connection.nodeNetwork = info
+            self.packets?.update(self.connections)
         case .register, .routes, .podsQuery, .elsewhere, .resumeWindow, .gossip: break
         }
     }

@@ -27,6 +27,12 @@ extension ServerLinks {
         if !tables.isEmpty, !self.isStopped { self.pods?.update(tables: tables, links: self.directory.addresses) }
     }
 
+    /// Keeps the links out of the node network's device.
+    func exemptLinks(also more: [HostPort] = []) {
+        let ports = (self.directory.addresses + more).map(\.port) + self.dialer.proxyPorts
+        self.packets?.device.set(.worker(linkPorts: Set(ports)))
+    }
+
     func path(toServer name: String) -> PathID? { self.table.values.first { $0.peer?.name == name }?.path }
 
     /// A server resets connections that its unhealthy target does not answer only if they could be made to a healthy one.

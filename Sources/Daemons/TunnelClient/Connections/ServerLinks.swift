@@ -34,6 +34,8 @@ final class ServerLinks {
     weak var delegate: (any ServerLinksDelegate)?
     /// Gets the servers' pod routes; nil without `pod_network`.
     var pods: PodInterception?
+    /// Nil without `node_network`.
+    var packets: ClientPackets?
     let opener: StreamOpener
     let environment: TransportEnvironment
     let logger: Logger
@@ -168,6 +170,7 @@ final class ServerLinks {
         self.plan.setServers(self.directory.serverNames, sharing: self.directory.sharedAddresses, now: self.now, using: &self.rng)
         self.forgetOldFailures()
         self.nodeInfoChanged()
+        self.exemptLinks()
         self.runPlan()
     }
 
@@ -258,6 +261,7 @@ final class ServerLinks {
         if let server = connection.peer?.name { self.delegate?.sessionEnded(server: server) }
         if connection.nodeInfo != nil { self.nodeInfoChanged() }
         if connection.pods.routes != nil { self.podRoutesChanged() }
+        if connection.nodeNetwork != nil { self.packets?.update(self.connections) }
     }
 
     private func planTimer() {

@@ -52,6 +52,6 @@ struct LocalDestinations {
 extension ClientSettings {
     var routeClaims: RouteClaims {
         RouteClaims(
-            isNode: self.kubernetes != nil, destinations: self.addresses.map(\.description) + self.routes.map(\.description))
+            isNode: self.kubernetes != nil, carriesPackets: self.kubernetes?.nodeNetwork.isEnabled == true, destinations: self.addresses.map(\.description) + self.routes.map(\.description))
     }
 }

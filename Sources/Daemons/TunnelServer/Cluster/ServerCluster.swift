@@ -57,6 +57,7 @@ final class ServerCluster: Sendable {
                     effects.updatePeerSessions()
                     peers.serversChanged()
                     announcer.announceServers()
+                    shared.routing.nodes?.changes.continuation.yield()
                 },
                 routes: { [routing = shared.routing] in routing.set($0, of: $1, at: $2) },
                 reservations: { writer.schedule() }))

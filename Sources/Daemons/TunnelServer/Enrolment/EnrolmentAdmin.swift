@@ -46,10 +46,12 @@ struct EnrolmentAdmin: AdminEnrolment {
         self.shared.logger.notice(
             "invitation was created",
             metadata: ["invitation": "\(key.tokenID)", "role": "\(terms.role)", "names": "\(terms.names)", "uses": "\(uses)"])
-        let invitation = Invitation(
+        var invitation = Invitation(
             terms: terms, key: key, cluster: self.shared.proof.party.cluster,
             isKubernetes: self.shared.settings.current.kubernetes != nil,
             hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork == true, addresses: addresses)
+        invitation.hasNodeNetwork = self.shared.routing.nodes != nil
+        invitation.lacksEgress = invitation.hasNodeNetwork && self.shared.settings.current.egress == nil
         return InviteResult(string: invitation.text, invitation: InvitationRow(record))
     }
 
@@ -90,16 +92,18 @@ struct EnrolmentAdmin: AdminEnrolment {
         guard let name = try? NamePattern(text).description else {
             throw AdminError(400, "\"\(PrintableText.clean(text, limit: 80))\" is not a valid name")
         }
-        var (isWorker, invitations, isComplete) = (false, 0, false)
+        var (isWorker, hadAddress, invitations, isComplete) = (false, false, 0, false)
         while !isComplete {
             let part = try await self.service.writer.administer(dryRun: dryRun) {
                 dryRun ? $0.previewRevocation(of: name) : $0.revoke(name)
             }
             (isWorker, invitations) = (isWorker || part.isWorker, invitations + part.invitations)
+            hadAddress = hadAddress || part.hadAddress
             // This server's copy may have lacked an invitation, which it has now that its own write is committed.
             isComplete = dryRun || part.isComplete && !part.isWorker && part.invitations == 0
         }
         guard isWorker || invitations > 0 else {
+            if hadAddress { return ActionResult(messages: ["\(name) is not enrolled; its node address \(dryRun ? "would be" : "is") released"]) }
             throw AdminError.notFound(
                 "\(name) is neither an enrolled worker nor an open invitation (see gotunnelctl enrolment list); "
                     + "remove a hand-written token or certificate from the servers' configuration")
@@ -130,11 +134,13 @@ struct EnrolmentAdmin: AdminEnrolment {
 
     func export() -> EnrolmentBackup {
         let records = self.shared.enrolment.records
-        return EnrolmentBackup(
+        var backup = EnrolmentBackup(
             workers: records.names(of: .worker).compactMap { name in
                 records.worker(name).map { .init(name: name, token: $0.key.tokenID, key: Data($0.key.reveal()), since: $0.since) }
             }, settings: StoredSettings(in: records).flatMap { $0.text.isEmpty ? nil : $0.text },
             cluster: self.shared.directory.leadership?.cluster?.description)
+        backup.addresses = NodeAddressBackup.export(records)
+        return backup
     }
 
     func restore(_ backup: EnrolmentBackup) async throws -> ActionResult {
@@ -150,8 +156,9 @@ struct EnrolmentAdmin: AdminEnrolment {
                 MachineRecord(key: AuthenticationKey(tokenID: worker.token, revealed: Array(worker.key)), since: worker.since)
             )
         }
-        // First, so that no worker is admitted without its policy.
-        let settings = try await self.restore(settings: backup.settings)
+        let addresses = try NodeAddressBackup(backup.addresses ?? [:])
+        // First, so that no worker is admitted without its policy, or is given a new address.
+        let settings = try await self.restore(settings: backup.settings) + addresses.restore(by: self.service.writer)
         var count = 0
         for start in stride(from: 0, to: workers.count, by: RecordLimits.transaction) {
             count += try await self.service.writer.administer { transaction throws(EnrolmentError) in

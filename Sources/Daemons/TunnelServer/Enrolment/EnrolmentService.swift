@@ -145,6 +145,12 @@ final class EnrolmentService: EnrolmentHost {
             kubeconfig: kubeconfig.map { String(decoding: $0.bytes, as: UTF8.self) }, settingsToCopy: toCopy.filter(\.1).map(\.0))
         controller.policy = policy
         controller.clusterCIDRs = settings.kubernetes?.clusterCIDRs.map(\.description)
+        if let kubernetes = settings.kubernetes, kubernetes.nodeNetwork.isEnabled {
+            controller.nodeCIDR = "\(kubernetes.nodeCIDR)"
+            controller.allowedPorts = kubernetes.nodeNetwork.allowedPorts.map(\.description)
+            let apiserver = settings.services.first { $0.name == ServiceSettings.apiserverName && $0.health.kind == .tcp }
+            controller.apiserverTarget = apiserver?.targets.first?.hostPort?.description
+        }
         if self.shared.directory.leadership?.engine == .etcd, let etcd = settings.cluster?.etcd {
             controller.etcd = try EtcdProfile(etcd, in: self.configEnvironment)
         }

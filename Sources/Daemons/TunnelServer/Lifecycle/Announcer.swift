@@ -1,3 +1,4 @@
+import TunnelWire
 import ClusterAPI
 import Settings
 import Synchronization
@@ -13,6 +14,7 @@ final class Announcer: Sendable {
     // Each lock is held from reading a state until it is queued, so that an older state cannot overtake a newer one.
     private let publishedServices = Mutex<Set<String>>([])
     private let announcing = Mutex(())
+    private let nodeHost = Mutex<NodeAddress?>(nil)
 
     init(
         settings: Live<ServerSettings>, admission: Admission, services: ServiceRegistry, servers: ServerList,
@@ -26,7 +28,18 @@ final class Announcer: Sendable {
         self.loops = loops
     }
 
-    func publishServer() { self.directory.publish(server: self.settings.current.record(isDraining: self.admission.isDraining)) }
+    func publishServer() {
+        self.nodeHost.withLock { nodeHost in
+            var record = self.settings.current.record(isDraining: self.admission.isDraining)
+            record.nodeHost = nodeHost
+            self.directory.publish(server: record)
+        }
+    }
+
+    /// See `ServerRecord.nodeHost`.
+    func publish(nodeHost: NodeAddress?) {
+        if self.nodeHost.withLock({ exchange(&$0, with: nodeHost) }) != nodeHost { self.publishServer() }
+    }
 
     func publishServices() {
         self.publishedServices.withLock { published in

@@ -58,6 +58,7 @@ extension GotunnelServer: DaemonService {
             metrics.registry, hasEgress: shared.settings.current.egress != nil, watcher: shared.routing.watcher)
         shared.routing.pods?.observe(metrics.registry)
         shared.podInterception?.observe(metrics.registry)
+        shared.nodeDevice?.observe(metrics.registry)
         shared.services.observe(metrics.registry)
         shared.missing.observe(metrics.registry, routing: shared.routing, directory: shared.directory)
         let differences = GaugeFamily(

@@ -118,6 +118,8 @@ package final class GotunnelServer: Service {
     /// Serves until a graceful shutdown begins, then drains and stops.
     package func run() async throws {
         try await self.start()
+        let nodeNetwork = await ServerNodeNetwork(shared: self.shared, loops: self.loops, writer: self.enrolment.writer, announcer: self.announcer).start()
+        defer { nodeNetwork?.cancel() }
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }
         let ownJoin = Task { await self.enrolment.maintainOwnRecords() }
@@ -163,6 +165,7 @@ package final class GotunnelServer: Service {
             logger: self.shared.logger)
         await sync.run(group: self.group) {
             if let routes = self.shared.routing.updatePodRoutes() { self.shared.podInterception?.update(tables: [routes]) }
+            self.shared.routing.nodes?.changes.continuation.yield()
             self.announcer.announceClusterInfo()
         }
     }

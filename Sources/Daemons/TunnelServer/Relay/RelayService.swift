@@ -21,6 +21,8 @@ final class RelayService: PeerHost {
     private let dispatcher: StreamDispatcher
     private let environment: TransportEnvironment
     private var isFrozen = false
+    /// Takes the packets that other servers relay.
+    var onPacket: ((Packet) -> Void)?
 
     /// - Parameters:
     ///   - loop: the index of the event loop.
@@ -101,6 +103,7 @@ final class RelayService: PeerHost {
     func add(_ session: PeerInbound) {
         let (id, server, driver) = (session.id, session.server, session.driver)
         session.onOpen = { [dispatcher] in dispatcher.serve($0, of: driver, $1, forPeer: server) }
+        driver.onPacket = { [weak self] in self?.onPacket?($0) }
         session.onMessage = { [cluster] in cluster.post(.received($0, from: server)) }
         session.onLateHeartbeat = { [directory] in if directory.deadServers.contains(server) { driver.end(.peerGone) } }
         session.onEnd = { [weak self] in self?.inbound[id] = nil }

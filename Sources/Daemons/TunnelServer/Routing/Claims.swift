@@ -76,7 +76,7 @@ struct ClaimPolicy: Sendable {
                 allowed.append(destination)
             }
         }
-        return (RouteClaims(isNode: claims.isNode && isBoundToName, destinations: allowed), refused)
+        return (RouteClaims(isNode: claims.isNode && isBoundToName, carriesPackets: claims.carriesPackets, destinations: allowed), refused)
     }
 
     private func refusal(of client: String, key: String, unless allows: (ClientPolicy) -> Bool) -> String? {
@@ -116,6 +116,8 @@ struct ClaimTable: Sendable {
 
     /// Whether the client of this Node has a session with some server.
     func isOnline(node: String) -> Bool { self.records[node]?.values.contains(where: \.isNode) ?? false }
+
+    func packetCarriers(of node: String) -> [ServerName] { self.records[node]?.compactMap { $1.carriesPackets ? $0 : nil } ?? [] }
 
     /// The clients that claim a name, or the narrowest range around an address.
     func claimants(of host: Host) -> [String] {

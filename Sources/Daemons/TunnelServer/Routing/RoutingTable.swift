@@ -20,6 +20,8 @@ final class RoutingTable: Sendable {
     let watcher: KubernetesWatcher?
     /// Nil without `pod_network`.
     let pods: PodTable?
+    /// Nil without `node_network`.
+    let nodes: NodeDirectory?
     /// Yields when the tunnelled Nodes may have changed.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     /// Notified when a stream that waits may have a route now: the view, a claim, the registry or a session has changed.
@@ -29,7 +31,8 @@ final class RoutingTable: Sendable {
     private let logger: Logger
     private let refusalLog = OncePer(interval: .seconds(60))
 
-    init(watcher: KubernetesWatcher? = nil, tunnelled: Set<String> = [], pods: PodTable? = nil, logger: Logger) {
+    init(watcher: KubernetesWatcher? = nil, tunnelled: Set<String> = [], pods: PodTable? = nil, nodes: NodeDirectory? = nil, logger: Logger) {
+        self.nodes = nodes
         self.pods = pods
         self.watcher = watcher
         self.state = Mutex(State(tunnelled: tunnelled))
@@ -69,6 +72,11 @@ final class RoutingTable: Sendable {
     var isLoading: Bool { self.watcher?.withView { !$0.isSynced } ?? false }
 
     var offlineNodes: Set<String> { self.state.withLock { state in state.tunnelled.filter { !state.claims.isOnline(node: $0) } } }
+
+    var tunnelledNodes: Set<String> { self.state.withLock { $0.tunnelled } }
+
+    /// The servers that can deliver packets to a worker now.
+    func packetCarriers(of worker: String) -> [ServerName] { self.state.withLock { $0.claims.packetCarriers(of: worker) } }
 
     func isTunnelled(_ name: String) -> Bool { self.state.withLock { $0.tunnelled.contains(name) } }
 

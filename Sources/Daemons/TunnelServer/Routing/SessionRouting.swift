@@ -28,6 +28,13 @@ final class SessionRouting {
     private var lastInfo: NodeInfo?
     /// The version in the client's PODS_QUERY, until it is answered.
     private var podsQuery: PodsVersion?
+    private var lastNetwork: NodeNetworkInfo?
+    /// The only source that the client's packets may have; nil if it may send none.
+    private(set) var nodeAddress: NodeAddress?
+    /// Without a link, other servers must not send packets for the client to this one.
+    var isLinked = true {
+        didSet { if self.claimed.carriesPackets { self.applyRules() } }
+    }
 
     init(
         client: String, isBoundToName: Bool, driver: SessionDriver, rules: Live<ServerRules>, table: RoutingTable,
@@ -44,13 +51,13 @@ final class SessionRouting {
     /// A client sends ROUTES on each new link. Either end may be a new process by then, so everything is announced again.
     func received(_ claims: RouteClaims, answering clusterInfo: ClusterInfo) {
         self.claim(claims)
-        (self.isListening, self.lastDead, self.lastInfo) = (true, nil, nil)
+        (self.isListening, self.lastDead, self.lastInfo, self.lastNetwork) = (true, nil, nil, nil)
         self.announce(clusterInfo)
     }
 
     func resumed(by peer: AuthenticatedPeer) {
         // It may have been downgraded in place.
-        (self.isListening, self.healthyElsewhere) = (false, [])
+        (self.isListening, self.healthyElsewhere, self.isLinked) = (false, [], true)
         self.claim(peer.hello.supportsRouting ? self.claimed : RouteClaims())
     }
 
@@ -61,7 +68,9 @@ final class SessionRouting {
 
     /// Publishes the claims that the current rules allow.
     func applyRules() {
-        let (allowed, refused) = self.review()
+        var (allowed, refused) = self.review()
+        self.reviewNodeNetwork(isAllowed: allowed.carriesPackets)
+        allowed.carriesPackets = self.nodeAddress != nil && self.isLinked
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
         self.refused = refused
         guard allowed != self.allowed else { return }
@@ -77,12 +86,28 @@ final class SessionRouting {
         return self.allowed.covers(host) && !self.review().allowed.covers(host)
     }
 
+    private func reviewNodeNetwork(isAllowed: Bool) {
+        self.nodeAddress = nil
+        guard self.claimed.carriesPackets else { return }
+        var info = NodeNetworkInfo(problem: "server.kubernetes.node_network is off on \(self.directory.name)")
+        if !isAllowed {
+            info.problem = self.holdsName ? "a shared token does not prove a node's name" : "another installation has this name"
+        } else if let nodes = self.table.nodes {
+            info = nodes.info(for: self.client)
+        }
+        self.nodeAddress = info.address
+        guard self.isListening, info != self.lastNetwork else { return }
+        self.lastNetwork = info
+        self.driver.send(.nodeNetwork(info))
+    }
+
     private func review() -> (allowed: RouteClaims, refused: [ClaimPolicy.Refused]) {
         guard self.holdsName, !self.claimed.isEmpty else { return (RouteClaims(), []) }
         return self.rules.current.claims.review(self.claimed, of: self.client, isBoundToName: self.isBoundToName)
     }
 
     func announce(_ clusterInfo: ClusterInfo) {
+        if self.claimed.carriesPackets { self.applyRules() }
         guard self.isListening else { return }
         if clusterInfo.dead != self.lastDead { self.driver.send(.dead(clusterInfo.dead)) }
         self.lastDead = clusterInfo.dead

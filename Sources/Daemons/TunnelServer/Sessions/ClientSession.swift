@@ -20,6 +20,8 @@ final class ClientSession: SessionDelegate {
         let logger: Logger
         /// Answers a client's OPEN.
         let serve: (StreamID, SessionDriver, Open, _ client: String) -> Void
+        /// Takes a packet from the client with this node address.
+        var forward: (Packet, NodeAddress) -> Void = { _, _ in }
 
         var rules: Live<ServerRules> { self.access.rules }
     }
@@ -79,6 +81,9 @@ final class ClientSession: SessionDelegate {
             client: client.name, isBoundToName: isBoundToName, driver: driver, rules: dependencies.rules,
             table: dependencies.routing, directory: dependencies.directory)
         driver.delegate = self
+        driver.onPacket = { [weak routing = self.routing, forward = dependencies.forward] packet in
+            if let address = routing?.nodeAddress { forward(packet, address) }
+        }
     }
 
     convenience init(
@@ -310,6 +315,7 @@ final class ClientSession: SessionDelegate {
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
         self.route?.localLost()
+        self.routing.isLinked = false
         self.dependencies.logger.info("client lost its link", metadata: self.logMetadata.merging(["cause": "\(cause)"]) { $1 })
     }
 

@@ -1,3 +1,4 @@
+import Settings
 import Addresses
 import CNetlink
 
@@ -47,6 +48,19 @@ package struct HostNetworks: Sendable, Equatable {
         }
         return host
     }
+
+    /// Without what belongs to one interface.
+    package func excluding(interface index: UInt32?) -> HostNetworks {
+        HostNetworks(addresses: self.addresses.filter { $0.interface != index }, gateways: self.gateways)
+    }
+
+    /// Without the node network's own device.
+    package static func readForeign() throws(InterceptError) -> HostNetworks {
+        try Self.read().excluding(interface: try Interface.named(NodeNetworkSettings.interface)?.index)
+    }
+
+    /// Whether packets for the address need no gateway, as those for this Node's own pods do not.
+    package static func isOnLink(_ address: IPAddress) -> Bool { (try? Route.lookUp(address))?.gateways.isEmpty == true }
 
     /// Asks the kernel, so it is never out of date. True if that fails.
     package static func isOwn(_ address: IPAddress) -> Bool {

@@ -29,9 +29,9 @@ struct NetlinkAttribute: Equatable {
     init(_ type: some RawRepresentable<UInt32>, _ payload: [UInt8]) { self.init(Int(type.rawValue), payload) }
 
     /// The attributes must not exceed 64 KiB.
-    init(_ type: some RawRepresentable<UInt32>, nesting attributes: [NetlinkAttribute]) {
-        self.init(Int(type.rawValue) | Int(NLA_F_NESTED), attributes.flatMap(\.bytes))
-    }
+    init(_ type: Int, nesting attributes: [NetlinkAttribute]) { self.init(type | Int(NLA_F_NESTED), attributes.flatMap(\.bytes)) }
+
+    init(_ type: some RawRepresentable<UInt32>, nesting attributes: [NetlinkAttribute]) { self.init(Int(type.rawValue), nesting: attributes) }
 }
 
 /// The attributes of a received message, by type.

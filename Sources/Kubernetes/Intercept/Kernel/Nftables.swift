@@ -61,6 +61,6 @@ package enum Nftables {
         guard let code = answers.compactMap(\.code).first(where: { $0 != 0 }) else { return }
         guard code != EPERM else { throw InterceptError("change nftables", errno: code) }
         throw InterceptError(
-            "nftables: \(String(cString: strerror(code))); the kernel needs nf_tables, nft_ct, nft_socket and nft_tproxy")
+            "nftables: \(String(cString: strerror(code))); the kernel needs the modules in docs/install.md")
     }
 }

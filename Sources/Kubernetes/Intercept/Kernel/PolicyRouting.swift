@@ -100,12 +100,12 @@ package struct PolicyRouting: Sendable {
     package func conflicts() throws(InterceptError) -> [String] {
         try RoutingRule.all(.ipv4).filter { rule in
             let takesOurs = rule.mask != 0 && self.mark & rule.mask == rule.mark && rule.priority < Self.priority
-            return takesOurs || rule.table == self.table && rule.priority != Self.priority
-        }.map { "\($0.priority): fwmark 0x\(String($0.mark, radix: 16))/0x\(String($0.mask, radix: 16)) lookup \($0.table)" }
+            return takesOurs || rule.action == .lookUp(table: self.table) && rule.priority != Self.priority
+        }.map { "\($0.priority): fwmark 0x\(String($0.mark, radix: 16))/0x\(String($0.mask, radix: 16))" }
     }
 
     private func rule(_ family: AddressFamily) -> RoutingRule {
-        RoutingRule(family: family, priority: Self.priority, table: self.table, mark: self.mark, mask: .max)
+        RoutingRule(family: family, priority: Self.priority, action: .lookUp(table: self.table), mark: self.mark, mask: .max)
     }
 
     private func route(to destination: CIDR, of owner: Owner) -> Route {

@@ -11,7 +11,7 @@ final class RoutingChanges: Sendable {
             NETLINK_ROUTE,
             groups: [
                 RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_IFADDR,
-                RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_RULE,
+                RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF,
             ])
     }
 

@@ -79,6 +79,8 @@ package struct Ruleset: Sendable, Equatable {
 /// A match or an action in a rule. The rule ends at the first match that fails.
 enum Statement: Equatable {
     enum Transport: UInt8 {
+        case icmp = 1
+        case ipip = 4
         case tcp = 6
         case udp = 17
     }
@@ -86,6 +88,17 @@ enum Statement: Equatable {
     case transport(Transport)
     /// The destination is in the set; for a set of endpoints, with its port.
     case destination(in: Ruleset.NamedSet)
+    case source(in: Ruleset.NamedSet)
+    case destinationPort(ClosedRange<Int>)
+    case inputInterface(String)
+    case outputInterface(String)
+    /// It belongs to a connection that has had a reply, or is an ICMP error about one.
+    case established
+    case untracked
+    /// It travels from the initiator of a connection whose destination was rewritten.
+    case destinationNAT
+    /// A TCP packet that cannot open a connection.
+    case tcpAcknowledgement
     case mark(UInt32)
     /// The packet travels from the initiator of a connection with this conntrack mark.
     case connectionMark(UInt32)
@@ -95,7 +108,10 @@ enum Statement: Equatable {
     case setConnectionMark(UInt32)
     /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
     case tproxy(AddressFamily, port: Int)
+    case masquerade
+    case notrack
     case counter
+    case accept
     case drop
     case `return`
     case goto(String)

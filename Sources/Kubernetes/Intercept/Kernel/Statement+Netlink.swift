@@ -5,7 +5,22 @@ extension Statement {
     var expressions: [NetlinkAttribute] {
         switch self {
         case .transport(let transport): [.meta(NFT_META_L4PROTO), .equals([transport.rawValue])]
-        case .destination(let set): Self.lookup(in: set)
+        case .destination(let set): Self.lookup(in: set, isSource: false)
+        case .source(let set): Self.lookup(in: set, isSource: true)
+        case .destinationPort(let ports):
+            [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2)]
+                + (ports.count == 1
+                    ? [.equals(.port(ports.lowerBound))]
+                    : [.equals(.port(ports.lowerBound), NFT_CMP_GTE), .equals(.port(ports.upperBound), NFT_CMP_LTE)])
+        case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
+        case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
+        // The bits of <linux/netfilter/nf_conntrack_common.h>.
+        case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
+        case .untracked: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x40)))
+        case .destinationNAT:
+            [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x20)))
+        // The flags ACK and RST. A listener never accepts a segment that has either.
+        case .tcpAcknowledgement: [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 13, length: 1)] + Self.hasAny(of: [0x10 | 0x04])
         case .mark(let mark): [.meta(NFT_META_MARK), .equals(.host(mark))]
         case .connectionMark(let mark):
             [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_MARK), .equals(.host(mark))]
@@ -24,17 +39,31 @@ extension Statement {
                     .register(NFTA_TPROXY_REG_PORT, NFT_REG_2)),
             ]
         case .counter: [.expression("counter")]
+        case .masquerade: [.expression("masq")]
+        case .notrack: [.expression("notrack")]
         case .drop: [.verdict(0)]
+        case .accept: [.verdict(1)]
         case .return: [.verdict(NFT_RETURN.rawValue)]
         case .goto(let chain): [.verdict(NFT_GOTO.rawValue, [.init(NFTA_VERDICT_CHAIN, .text(chain))])]
         }
     }
 
-    private static func lookup(in set: Ruleset.NamedSet) -> [NetlinkAttribute] {
-        let isIPv4 = set.family == .ipv4
+    private static func interfaceName(_ name: String) -> [UInt8] { Array((Array(name.utf8) + [UInt8](repeating: 0, count: 16)).prefix(16)) }
+
+    private static func hasAny(of bits: [UInt8]) -> [NetlinkAttribute] {
+        let zero = [UInt8](repeating: 0, count: bits.count)
+        let masking = NetlinkAttribute.expression(
+            "bitwise", .register(NFTA_BITWISE_SREG), .register(NFTA_BITWISE_DREG), .init(NFTA_BITWISE_LEN, .network(bits.count)),
+            .init(NFTA_BITWISE_MASK, nesting: [.init(NFTA_DATA_VALUE, bits)]),
+            .init(NFTA_BITWISE_XOR, nesting: [.init(NFTA_DATA_VALUE, zero)]))
+        return [masking, .equals(zero, NFT_CMP_NEQ)]
+    }
+
+    private static func lookup(in set: Ruleset.NamedSet, isSource: Bool) -> [NetlinkAttribute] {
+        let (isIPv4, length) = (set.family == .ipv4, set.family.addressLength)
         var expressions: [NetlinkAttribute] = [
             .meta(NFT_META_NFPROTO), .equals([set.family.code]),
-            .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: isIPv4 ? 16 : 24, length: set.family.addressLength),
+            .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: (isIPv4 ? 12 : 8) + (isSource ? 0 : length), length: length),
         ]
         if case .endpoints = set.elements {
             // The key is the address and then the port, in consecutive registers.

@@ -62,6 +62,12 @@ package struct Node: Sendable, Equatable {
         return nil
     }
 
+    /// The first IPv4 address, which is an InternalIP if the Node has one.
+    package var internalIPv4: IPAddress? {
+        for case .address(let address) in self.addresses where !address.isIPv6 { return address }
+        return nil
+    }
+
     package func isOlder(than other: Node) -> Bool { (self.created, self.name) < (other.created, other.name) }
 }
 

@@ -125,7 +125,7 @@ extension Session {
     }
 
     /// Datagrams need no credit, so a bandwidth limit drops the excess. While streams wait for credit, datagrams get half.
-    private mutating func admitsDatagram(bytes: Int, now: Instant) -> Bool {
+    mutating func admitsDatagram(bytes: Int, now: Instant) -> Bool {
         guard self.datagramRate?.isOpen(now: now) ?? true else { return false }
         self.datagramRate?.spend(self.creditDue.isEmpty ? bytes : 2 * bytes)
         self.creditRate?.fill(now: now)

@@ -59,6 +59,7 @@ extension SessionDriver: LinkOwner {
         switch event {
         case .data(let id, let bytes): self.deliver(bytes, to: id)
         case .datagram(let id, let bytes): self.deliver(datagram: bytes, to: id)
+        case .packet(let packet): self.onPacket?(packet)
         case .open(let id, let open): self.streamRequested(id, open)
         case .accepted(let id): self.locals[id]?.report?(.accepted)
         case .opened(let id): self.streamOpened(id)

@@ -43,6 +43,8 @@ package struct HeartbeatReport: Equatable, Sendable {
 package final class SessionDriver {
     package let environment: TransportEnvironment
     package weak var delegate: (any SessionDelegate)?
+    /// Gets the peer's packets; without it they are ignored.
+    package var onPacket: ((Packet) -> Void)?
     var session: Session
     var link: LinkHandler?
     var locals: [StreamID: LocalStream] = [:]

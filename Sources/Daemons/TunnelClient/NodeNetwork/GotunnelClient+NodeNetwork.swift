@@ -1,0 +1,34 @@
+import AdminModel
+import Intercept
+import NIOCore
+
+extension GotunnelClient {
+    /// Returns once the device has its stored address. The task keeps it up to date until it is cancelled.
+    func startNodeNetwork() async throws -> Task<Void, Never>? {
+        let settings = self.settings.withLock { $0 }
+        guard let device = self.nodeDevice else {
+            NodeDevice.removeLeftovers(stateDirectory: settings.stateDirectory, logger: self.log)
+            return nil
+        }
+        // The links' exemption must know their ports before the routes exist.
+        let learned = Self.learnedAddresses(stateDirectory: settings.stateDirectory)
+        let packets = try await self.onLoop { worker in
+            let packets = ClientPackets(device, environment: worker.environment)
+            worker.links.packets = packets
+            worker.links.exemptLinks(also: learned)
+            packets.update(worker.links.connections)
+            return NIOLoopBound(packets, eventLoop: worker.environment.eventLoop)
+        }
+        return await device.start(on: self.eventLoop) { packets.value.send($0) }
+    }
+
+    func nodeRows() async throws -> [RouteRow] {
+        guard let rows = self.nodeDevice?.rows else { return [] }
+        guard try await !self.onLoop({ $0.links.packets?.hasCarrier == true }) else { return rows }
+        return rows.map { row in
+            guard row.via == "tunnel" else { return row }
+            let reason = "no linked server carries packets for this worker; check server.kubernetes.node_network"
+            return RouteRow(destination: row.destination, kind: row.kind, via: row.via, state: .offline, reason: reason)
+        }
+    }
+}

@@ -1,0 +1,45 @@
+import Synchronization
+import TunnelWire
+
+/// A server's `NodeTable`, and the workers that wait for an address. Shared by all event loops.
+final class NodeDirectory: Sendable {
+    private struct State {
+        var wanted: Set<String> = []
+        /// Why a worker got no address.
+        var refusals: [String: String] = [:]
+        /// Why this server carries no packets; empty while that is only a matter of time, and nil if it does.
+        var problem: String? = ""
+    }
+
+    /// Yields when the table may have to change.
+    let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let table = Mutex(NodeTable())
+    private let state = Mutex(State())
+
+    func route(_ packet: Packet, from origin: NodeTable.Origin) -> NodeTable.Decision {
+        self.table.withLock { $0.route(packet, from: origin) }
+    }
+
+    var current: NodeTable { self.table.withLock { $0 } }
+
+    /// What a worker is told. If it has no address, one is requested.
+    func info(for worker: String) -> NodeNetworkInfo {
+        var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
+        let (problem, isNew) = self.state.withLock { state in
+            (state.problem ?? (address == nil ? state.refusals[worker] ?? "" : nil), address == nil && state.wanted.insert(worker).inserted)
+        }
+        if isNew { self.changes.continuation.yield() }
+        if let problem { return NodeNetworkInfo(problem: problem) }
+        info.address = address
+        return info
+    }
+
+    /// The workers that have asked since the last call. Those that still have no address ask again at each announcement.
+    func takeRequests() -> Set<String> { self.state.withLock { exchange(&$0.wanted, with: []) } }
+
+    func replace(with table: NodeTable, problem: String?, refusals: [String: String]) {
+        var other = table
+        self.table.withLock { swap(&$0, &other) }
+        self.state.withLock { ($0.problem, $0.refusals) = (problem, refusals) }
+    }
+}

@@ -1,0 +1,154 @@
+import Addresses
+import AdminModel
+import Enrolment
+import Intercept
+import Kubernetes
+import NIOCore
+import Settings
+import TunnelTransport
+
+/// Assigns node addresses, and keeps this server's `NodeTable` and device in line with the cluster.
+struct ServerNodeNetwork: Sendable {
+    let shared: SharedState
+    let loops: PerLoop<ServerLoop>
+    let writer: EnrolmentWriter
+    let announcer: Announcer
+
+    /// How soon a request that failed, for example without a leader, is repeated.
+    private static let retryInterval = Duration.seconds(1)
+
+    /// Returns once the device has its stored address. The task runs until it is cancelled.
+    func start() async -> Task<Void, Never>? {
+        let settings = self.shared.settings.current
+        guard let nodes = self.shared.routing.nodes, let device = self.shared.nodeDevice, let range = settings.kubernetes?.nodeCIDR else {
+            NodeDevice.removeLeftovers(stateDirectory: settings.stateDirectory, logger: self.shared.logger)
+            return nil
+        }
+        let inboxes = self.loops.all.map { loop in
+            PacketInbox<PacketSwitch.Delivery>(on: loop.eventLoop) { loop.value.packets?.deliver($0, $1) }
+        }
+        await self.loops.map { $0.packets?.inboxes = inboxes }
+        let first = self.loops.all[0]
+        // The table comes first, or the device would drop what its fallback route could have delivered.
+        self.refresh(nodes, device, range: range, refusals: [:])
+        let keeper = await device.start(on: first.eventLoop) { first.value.packets?.forward($0, from: .device) } onChange: {
+            nodes.changes.continuation.yield()
+        }
+        nodes.changes.continuation.yield()
+        return Task {
+            defer { keeper.cancel() }
+            for await _ in nodes.changes.stream {
+                let refusals = await self.assignAddresses(nodes, device, range: range)
+                let count = self.refresh(nodes, device, range: range, refusals: refusals ?? [:])
+                if refusals == nil { nodes.changes.continuation.yield() }
+                // The work grows with the cluster, so a large one handles its changes in batches.
+                try? await Task.sleep(for: refusals?.isEmpty == true ? .microseconds(10_000 + 100 * count) : Self.retryInterval)
+            }
+        }
+    }
+
+    /// Returns why some workers got none; nil if this server itself has none.
+    private func assignAddresses(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR) async -> [String: String]? {
+        let (own, table) = (AddressHolder.server(self.shared.name), nodes.current)
+        if table.assignment.map({ range.contains($0.address) }) != true {
+            if let overlap = self.overlap(of: range) {
+                device.explainAbsence("node_cidr \(overlap)", isRefused: true)
+                return nil
+            }
+            if let error = await self.assign(own, in: range) {
+                device.explainAbsence("no node address yet: \(error)", isRefused: error.kind == .refused)
+                return nil
+            }
+        }
+        var refusals: [String: String] = [:]
+        let waiting = nodes.takeRequests().filter { table.workers[$0] == nil }
+        for worker in waiting.sorted() {
+            guard let error = await self.assign(.worker(worker), in: range) else { continue }
+            refusals[worker] = error.kind == .refused ? "\(error)" : ""
+            // Without a leader the others would each wait as long.
+            if error.kind != .refused { break }
+        }
+        return refusals
+    }
+
+    private func assign(_ holder: AddressHolder, in range: CIDR) async -> EnrolmentError? {
+        let watcher = self.shared.routing.watcher
+        do {
+            let address = try await self.writer.commit { transaction throws(EnrolmentError) in
+                try transaction.assignAddress(to: holder, in: range) { address in
+                    watcher?.withView { $0.nodes(withAddress: .address(address)).contains { AddressHolder.worker($0.name) != holder } } == true
+                }
+            }
+            self.shared.logger.info("node address is assigned", metadata: ["name": "\(holder)", "address": "\(address)"])
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    /// With the machine's networks, or with the cluster's as far as its objects show them.
+    private func overlap(of range: CIDR) -> String? {
+        if let host = try? HostNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: host) { return overlap }
+        let used = self.shared.routing.watcher?.withView { view in
+            view.nodes.objects.values.flatMap(\.podCIDRs) + view.services.objects.values.flatMap(\.clusterIPs).map { CIDR($0) }
+        }
+        return (used ?? []).first(where: range.overlaps).map { "\(range) overlaps the cluster's \($0); choose another node_cidr" }
+    }
+
+    /// Returns the size of the table.
+    @discardableResult
+    private func refresh(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR, refusals: [String: String]) -> Int {
+        let routing = self.shared.routing
+        var input = NodeTable.Input(name: self.shared.name, range: range, addresses: self.shared.enrolment.records.nodeAddresses)
+        for (member, record) in self.shared.directory.otherServers where member.state != .dead {
+            if let host = record?.nodeHost { input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name) }
+        }
+        input.nodes = routing.watcher?.withView { $0.nodes.isLoaded ? Array($0.nodes.objects.values) : nil }
+        input.tunnelled = routing.tunnelledNodes
+        input.internalIP = self.internalIP(among: input, or: device.assignment?.internalIP)
+        let table = NodeTable(input)
+        if var assignment = table.assignment, range.contains(assignment.address) {
+            // A new process knows neither the Nodes nor its peers at first, and may not live to learn them.
+            if let earlier = device.assignment {
+                if input.nodes == nil { assignment.hosts = Set(assignment.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 } }
+                if assignment.fallbacks.isEmpty { assignment.fallbacks = earlier.fallbacks.filter(assignment.hosts.contains) }
+            }
+            device.set(assignment)
+        }
+        let failure = device.rows.first.flatMap { $0.state == .refused ? "on \(input.name): \($0.reason ?? "")" : nil }
+        nodes.replace(with: table, problem: device.isUp ? nil : failure ?? "", refusals: refusals)
+        self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.ipv4 ?? 0 : nil)
+        self.announcer.announceClusterInfo()
+        return table.owners.count
+    }
+
+    /// That of the Node with this server's name, or else of any untunnelled Node, if this machine has the address.
+    private func internalIP(among input: NodeTable.Input, or earlier: IPAddress?) -> IPAddress? {
+        guard let nodes = input.nodes, let host = try? HostNetworks.readForeign() else { return earlier }
+        let own = Set(host.addresses.map(\.address))
+        let candidates = nodes.filter { $0.internalIPv4.map(own.contains) == true && ($0.isControlPlane || !input.tunnelled.contains($0.name)) }
+        return (candidates.first { $0.name == input.name } ?? candidates.min { $0.isOlder(than: $1) })?.internalIPv4
+    }
+
+    /// For `gotunnelctl routes`.
+    static func rows(_ shared: SharedState) -> [RouteRow] {
+        guard let table = shared.routing.nodes?.current, let rows = shared.nodeDevice?.rows else { return [] }
+        let reported = shared.routing.watcher?.withView { $0.nodes.objects.compactMapValues(\.internalIPv4) } ?? [:]
+        return rows
+            + table.owners.sorted { $0.key < $1.key }.compactMap { number, owner in
+                var row = RouteRow(destination: "\(IPAddress(ipv4: number))", kind: .nodeNetwork)
+                switch owner {
+                case .server(let name, isOnLAN: false): row.via = "server \(name)"
+                case .worker(let name):
+                    row.via = "client \(name)"
+                    if shared.routing.packetCarriers(of: name).isEmpty {
+                        (row.state, row.reason) = (.offline, "its client is not linked, or has no node_network")
+                    } else if let other = reported[name], other.ipv4 != number {
+                        row.reason = "its Node has the InternalIP \(other); start its kubelet with --node-ip=\(row.destination)"
+                    }
+                default: return nil
+                }
+                return row
+            }
+    }
+}

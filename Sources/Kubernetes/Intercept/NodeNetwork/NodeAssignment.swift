@@ -1,0 +1,61 @@
+import Addresses
+import Foundation
+import Identity
+
+/// A machine's place in the node network. It is stored, so that the device has its address at boot, before the kubelet starts.
+package struct NodeAssignment: Sendable, Equatable {
+    package var address: IPAddress
+    /// Where the workers' addresses are.
+    package var ranges: [CIDR]
+    /// The addresses of the servers, and the InternalIPs of the untunnelled Nodes. Sorted.
+    package var hosts: [IPAddress]
+    /// On a server: its Node's InternalIP, which its own packets carry.
+    package var internalIP: IPAddress?
+    /// On a server: the InternalIPs of the others, in the order in which they should stand in for it.
+    package var fallbacks: [IPAddress] = []
+
+    package init(address: IPAddress, ranges: [CIDR], hosts: [IPAddress]) {
+        (self.address, self.ranges, self.hosts) = (address, ranges, hosts)
+    }
+}
+
+/// `node-network.json` in the state directory. It also says that the kernel may have the device and its rules.
+package struct NodeAssignmentFile: Sendable {
+    private struct Document: Codable {
+        var version = 1
+        var address: String
+        var ranges: [String]
+        var hosts: [String]
+        var internalIP: String?
+        var fallbacks: [String]
+    }
+
+    let path: String
+
+    package init(directory: String) { self.path = "\(directory)/node-network.json" }
+
+    package var exists: Bool { access(self.path, F_OK) == 0 }
+
+    /// Nil if it is missing or damaged: the servers know all that it holds.
+    package func load() -> NodeAssignment? {
+        guard let file = try? StateFile.read(self.path, as: .open, maximumSize: 4 << 20),
+            let document = try? JSONDecoder().decode(Document.self, from: Data(file.bytes)),
+            let address = IPAddress(document.address), !address.isIPv6
+        else { return nil }
+        let addresses = { (texts: [String]) in texts.compactMap { IPAddress($0) }.filter { !$0.isIPv6 } }
+        var assignment = NodeAssignment(
+            address: address, ranges: document.ranges.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 }, hosts: addresses(document.hosts))
+        assignment.internalIP = addresses([document.internalIP ?? ""]).first
+        assignment.fallbacks = addresses(document.fallbacks)
+        return assignment
+    }
+
+    func save(_ assignment: NodeAssignment) throws {
+        let document = Document(
+            address: "\(assignment.address)", ranges: assignment.ranges.map(\.description), hosts: assignment.hosts.map(\.description),
+            internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description))
+        try StateFile.write(Array(try JSONEncoder().encode(document)), to: self.path, mode: 0o600)
+    }
+
+    func remove() { unlink(self.path) }
+}

@@ -1,0 +1,167 @@
+import Addresses
+import AdminModel
+import Logging
+import NIOCore
+import NIOPosix
+import Observability
+import Settings
+import Synchronization
+import TunnelTransport
+import TunnelWire
+
+/// Keeps the device `gotunnel0` and its rules in line with a `NodeAssignment`, and restores what other programs remove. On
+/// servers and clients.
+package final class NodeDevice: Sendable {
+    private struct State {
+        var assignment: NodeAssignment?
+        var side: NodePlan.Side
+        /// Why there is no assignment.
+        var absence = "no server has assigned an address yet"
+        var isRefused = false
+        /// The plan that is in effect, or why there is none.
+        var outcome: Result<NodePlan, InterceptError>?
+    }
+
+    /// What one check leaves for the next.
+    private struct Progress {
+        var kernel = NodeKernel()
+        /// Of the device that this process has open.
+        var attached: UInt32?
+        var saved: NodeAssignment?
+        var enforced: (assignment: NodeAssignment, side: NodePlan.Side, generation: Int?)?
+    }
+
+    package let packets = PacketDevice()
+    private let settings: NodeNetworkSettings
+    private let intercept: InterceptSettings
+    private let file: NodeAssignmentFile
+    private let logger: Logger
+    private let state: Mutex<State>
+    private let progress = Mutex(Progress())
+    private let changes = try? RoutingChanges()
+    private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+    package init(_ settings: NodeNetworkSettings, intercept: InterceptSettings, side: NodePlan.Side, stateDirectory: String, logger: Logger) {
+        (self.settings, self.intercept, self.logger) = (settings, intercept, logger)
+        self.file = NodeAssignmentFile(directory: stateDirectory)
+        let stored = self.file.load()
+        self.state = Mutex(State(assignment: stored, side: side))
+        self.progress.withLock { $0.saved = stored }
+    }
+
+    /// For a daemon that starts without `node_network`.
+    package static func removeLeftovers(stateDirectory: String, logger: Logger) {
+        let file = NodeAssignmentFile(directory: stateDirectory)
+        guard file.exists else { return }
+        do { try NodeKernel.remove(file) } catch {
+            logger.warning(
+                "cannot remove the node network's device and rules",
+                metadata: ["reason": "\(error)", "mend": "see \"Removal\" in docs/node-network.md"])
+        }
+    }
+
+    package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
+
+    package var isUp: Bool { self.state.withLock { (try? $0.outcome?.get()) != nil } }
+
+    package func set(_ assignment: NodeAssignment) { self.update(\.assignment, to: assignment) }
+
+    package func set(_ side: NodePlan.Side) { self.update(\.side, to: side) }
+
+    /// - Parameter isRefused: waiting will not help.
+    package func explainAbsence(_ reason: String, isRefused: Bool) { self.state.withLock { ($0.absence, $0.isRefused) = (reason, isRefused) } }
+
+    private func update<Value: Equatable & Sendable>(_ field: WritableKeyPath<State, Value> & Sendable, to value: Value) {
+        let hasChanged = self.state.withLock { exchange(&$0[keyPath: field], with: value) != value }
+        if hasChanged { self.checksDue.continuation.yield() }
+    }
+
+    package var rows: [RouteRow] {
+        let state = self.state.withLock { $0 }
+        func unavailable(_ reason: String, isRefused: Bool) -> [RouteRow] {
+            [RouteRow(destination: "nodes", kind: .nodeNetwork, state: isRefused ? .refused : .offline, reason: reason)]
+        }
+        return switch state.outcome {
+        case .success(let plan)?: plan.rows
+        case .failure(let error)?: unavailable("\(error)", isRefused: true)
+        case nil: unavailable(state.absence, isRefused: state.isRefused)
+        }
+    }
+
+    package func observe(_ registry: MetricsRegistry) {
+        let gauge = registry.gauge("gotunnel_node_network_up", help: "1 if this machine has its node address, routes and filter.")
+        registry.onScrape { gauge.set(self.isUp ? 1 : 0) }
+    }
+
+    /// Sets the device up from the stored assignment, and returns a task that keeps it so until it is cancelled. The device and
+    /// its rules then stay: the kubelet needs the address, and a controller its fallback route.
+    /// - Parameters:
+    ///   - handler: gets the packets that the device sends, on the event loop.
+    ///   - onChange: called when `isUp` has changed.
+    package func start(
+        on eventLoop: any EventLoop, handler: @escaping @Sendable (Packet) -> Void, onChange: @escaping @Sendable () -> Void = {}
+    ) async -> Task<Void, Never> {
+        await self.check(on: eventLoop, handler, onChange)
+        return Task {
+            await withDiscardingTaskGroup { tasks in
+                tasks.addTask { for await _ in self.checksDue.stream { await self.check(on: eventLoop, handler, onChange) } }
+                while (try? await Task.sleep(for: RuleEnforcer.checkInterval)) != nil { self.checksDue.continuation.yield() }
+            }
+        }
+    }
+
+    private func check(on eventLoop: any EventLoop, _ handler: @escaping @Sendable (Packet) -> Void, _ onChange: () -> Void) async {
+        let before = self.state.withLock { $0 }
+        guard let assignment = before.assignment else { return }
+        var opened: CInt?
+        var outcome: Result<NodePlan, InterceptError>
+        do {
+            (outcome, opened) = try await NIOThreadPool.singleton.runIfActive {
+                self.progress.withLock { progress in
+                    var opened: CInt?
+                    let outcome = Result { () throws(InterceptError) in
+                        try self.enforce(assignment, before.side, earlier: try? before.outcome?.get(), &progress, &opened)
+                    }
+                    return (outcome, opened)
+                }
+            }
+            if let opened { try await self.packets.attach(opened, on: eventLoop, handler: handler) }
+        } catch {
+            guard opened != nil else { return }
+            self.progress.withLock { $0.attached = nil }
+            outcome = .failure(InterceptError("cannot read \(NodeNetworkSettings.interface): \(error)"))
+        }
+        self.state.withLock { $0.outcome = outcome }
+        guard outcome.map(\.assignment.address) != before.outcome?.map(\.assignment.address) else { return }
+        switch outcome {
+        case .success: self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
+        case .failure(let error): self.logger.error("cannot set up the node network", metadata: ["reason": "\(error)"])
+        }
+        onChange()
+    }
+
+    /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
+    private func enforce(
+        _ assignment: NodeAssignment, _ side: NodePlan.Side, earlier: NodePlan?, _ progress: inout Progress, _ opened: inout CInt?
+    ) throws(InterceptError) -> NodePlan {
+        let (name, generation) = (NodeNetworkSettings.interface, self.changes?.generation)
+        if let earlier, let enforced = progress.enforced, generation != nil, enforced == (assignment, side, generation) {
+            try progress.kernel.enforce(NodeRules(plan: earlier, allowedPorts: self.settings.allowedPorts).ruleset)
+            return earlier
+        }
+        // A full disk must not keep the node off the network.
+        if progress.saved != assignment, (try? self.file.save(assignment)) != nil { progress.saved = assignment }
+        let (host, index) = (try HostNetworks.read(), try Interface.named(name)?.index)
+        let plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
+        // A device that works already keeps its address. Its routes give way to the host's networks.
+        if index == nil, let problem = plan.problem { throw InterceptError(problem) }
+        try progress.kernel.enforce(NodeRules(plan: plan, allowedPorts: self.settings.allowedPorts).ruleset)
+        if index == nil || index != progress.attached { opened = try TUN.open(name) }
+        guard let interface = try Interface.named(name) else { throw InterceptError("another program has deleted \(name)") }
+        progress.attached = interface.index
+        let addresses = host.addresses.filter { $0.interface == index && !$0.address.isIPv6 }.map(\.address)
+        try NodeKernel.enforce(plan, on: interface, addresses: addresses)
+        progress.enforced = (assignment, side, generation)
+        return plan
+    }
+}

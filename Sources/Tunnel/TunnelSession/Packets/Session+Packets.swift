@@ -1,0 +1,94 @@
+import NIOCore
+import Support
+import TunnelWire
+
+/// Why a packet of the node network was dropped. Each raw value is a metric label value.
+package enum PacketDrop: String, Sendable, CaseIterable {
+    /// It came faster than the link could take it.
+    case queueFull = "queue_full"
+    /// It waited too long for the link.
+    case stale
+    /// It exceeded the client's bandwidth limit.
+    case rateLimit = "rate_limit"
+    case malformed
+    /// Its source or destination is not allowed.
+    case forbidden
+    /// Its destination is unknown or offline.
+    case noRoute = "no_route"
+    /// The TUN device did not take it.
+    case device
+}
+
+/// A session's part in the node network.
+struct PacketState: Sendable {
+    var queue = DatagramQueue()
+    /// Since the driver last took them.
+    var drops: [PacketDrop: Int] = [:]
+    /// When a PING was sent because packets went out and nothing came back.
+    var probedAt: Instant?
+    /// Whether the last of the datagrams and packets that were sent was a packet.
+    var wentLast = false
+}
+
+/// Packets belong to no stream and are never replayed. They share the datagrams' half of a busy link.
+extension Session {
+    /// The queue limit while memory is low: room for the largest packet and some small ones.
+    private static let leastPacketQueue = 160 << 10
+
+    /// Queues a copy of a packet, or drops and counts it.
+    package mutating func sendPacket(_ packet: Packet, isMemoryLow: Bool = false, now: Instant) {
+        let limit = isMemoryLow ? Self.leastPacketQueue : self.configuration.packetQueue
+        let dropped = self.packets.queue.append(packet.frame(), flow: packet.flow, limit: limit, now: now)
+        if dropped > 0 { self.packets.drops[.queueFull, default: 0] += dropped }
+        // Packets are not acknowledged, so only a PING shows whether the path still works.
+        guard self.isAttached, !self.isProbing, now - self.heartbeat.lastHeard >= self.answerTimeout else { return }
+        self.packets.probedAt = now
+        self.heartbeat.probe()
+    }
+
+    /// Called for every packet, and mutating for the same reason as `upkeep`.
+    package mutating func packetFitness(now: Instant) -> PacketPath.Fitness {
+        guard self.isAttached else { return .unlinked }
+        let isSilent = self.isProbing && self.packets.probedAt.map { now - $0 >= self.answerTimeout } == true
+        return isSilent || self.isSuspect(now: now) ? .silent : .ready
+    }
+
+    /// Nil if there were none.
+    package mutating func takePacketDrops() -> [PacketDrop: Int]? {
+        self.packets.drops.isEmpty ? nil : exchange(&self.packets.drops, with: [:])
+    }
+
+    private var isProbing: Bool { self.packets.probedAt.map { $0 > self.heartbeat.lastHeard } == true }
+
+    /// As long as an OPEN waits before it is hedged.
+    private var answerTimeout: Duration { HedgeDelay.after(self.roundTrip, unknown: .milliseconds(250)) }
+
+    var hasUnreliableFrames: Bool { !self.datagrams.isEmpty || !self.packets.queue.isEmpty }
+
+    /// The next DATAGRAM or PACKET, in turns.
+    mutating func nextUnreliable(now: Instant) -> ByteBuffer? {
+        guard !self.packets.queue.isEmpty else { return self.nextDatagram(now: now) }
+        self.packets.wentLast.toggle()
+        return self.packets.wentLast
+            ? self.nextPacket(now: now) ?? self.nextDatagram(now: now) : self.nextDatagram(now: now) ?? self.nextPacket(now: now)
+    }
+
+    private mutating func nextPacket(now: Instant) -> ByteBuffer? {
+        guard self.sendRate?.isOpen(now: now) ?? true else { return nil }
+        while let next = self.packets.queue.popFirst() {
+            guard now - next.since > self.configuration.datagramLifetime else {
+                self.sendRate?.spend(next.frame.readableBytes)
+                return next.frame
+            }
+            self.packets.drops[.stale, default: 0] += 1
+        }
+        return nil
+    }
+
+    mutating func onPacket(_ payload: ByteBuffer, now: Instant) -> SessionEvent? {
+        let isAdmitted = self.admitsDatagram(bytes: Limits.frameHeader + payload.readableBytes, now: now)
+        if isAdmitted, let packet = Packet(payload) { return .packet(packet) }
+        self.packets.drops[isAdmitted ? .malformed : .rateLimit, default: 0] += 1
+        return nil
+    }
+}
