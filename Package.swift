@@ -174,8 +174,8 @@ let package = Package(
         library(
             "Dashboard", in: .admin, [],
             embedding: [
-                "api.js", "charts.js", "dom.js", "format.js", "icon.svg", "index.html", "lists.js", "main.js", "overview.js",
-                "pager.js", "style.css",
+                "api.js", "attention.js", "charts.js", "dom.js", "format.js", "icon.svg", "index.html", "lists.js", "main.js",
+                "overview.js", "pager.js", "style.css", "worker.js",
             ]),
         library("Observability", in: .admin, ["AdminModel", "Support", "CoreMetrics", "Logging"]),
 
@@ -320,9 +320,9 @@ let package = Package(
         tests(
             "TunnelServerTests",
             [
-                "Addresses", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept",
-                "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire",
-                "Logging", "NIOCore",
+                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity",
+                "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport",
+                "TunnelWire", "Logging", "NIOCore",
             ]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(

@@ -17,12 +17,18 @@ package enum StatusText {
                 status.name, "server \(status.version), \(status.role.rawValue)", status.ready, status.reason, status.draining)
         ]
         if status.role != .single { lines += ["cluster:", "  " + cluster(status)] }
+        if let workers = status.workers {
+            lines += ["workers:", "  \(workers.online) of \(workers.online + workers.offline) online"]
+        }
         let own =
             ["clients \(status.clients)   streams \(status.streams)   \(sessions(status.sessions))"] + process(status.process)
         lines += ["this server:"] + own.map { "  " + $0 }
         if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
         if let warning = status.engineWarning { lines.append("WARNING: \(PrintableText.clean(warning))") }
-        let warnings = [status.settingsProblem].compactMap(\.self) + (status.policyDifferences ?? []).map(\.description)
+        let warnings =
+            (status.lostVotes ?? []).map { "\($0) has lost its vote; run gotunnelctl cluster add \($0)" }
+            + [status.workers?.warning, status.settingsProblem].compactMap(\.self)
+            + (status.policyDifferences ?? []).map(\.description)
         lines += warnings.map { "WARNING: \(PrintableText.clean($0, limit: 1_000))" }
         var text = lines.joined(separator: "\n") + "\n"
         if !status.peers.isEmpty { text += "\n" + Tables.peers(status.peers).render(width: width) }

@@ -39,6 +39,23 @@ package enum Tables {
         return table
     }
 
+    /// - Parameter now: for the time since an offline worker was seen.
+    package static func workers(_ rows: [WorkerRow], now: Timestamp) -> Table {
+        var table = Table([
+            .init("WORKER"), .init("STATE"), .init("LAST SEEN"), .init("VERSION"), .init("IN", .right), .init("OUT", .right),
+            .init("SERVERS"),
+        ])
+        for row in rows {
+            let seen = row.lastSeen.map { "\(HumanText.duration(now.seconds(since: $0))) ago" } ?? ""
+            table.add([
+                row.name, row.state.rawValue, row.state == .online ? "now" : seen,
+                String((row.version ?? "").trimmingPrefix("gotunnel/")), HumanText.bytes(row.bytesIn),
+                HumanText.bytes(row.bytesOut), row.links.filter(\.linked).map(\.server).joined(separator: ","),
+            ])
+        }
+        return table
+    }
+
     package static func exposures(_ rows: [ExposureRow]) -> Table {
         var table = Table([
             .init("CLIENT"), .init("EXPOSURE"), .init("PORT", .right), .init("HEALTHY"), .init("SERVERS"), .init("REASON"),

@@ -8,6 +8,7 @@ package protocol AdminSource: Sendable {
     func status() async throws -> DaemonStatus
     func peers() async throws -> [PeerStatus]
     func clients(_ query: ListQuery) async throws -> Page<ClientRow>
+    func workers(_ query: ListQuery) async throws -> Page<WorkerRow>
     func exposures() async throws -> [ExposureRow]
     func streams() async throws -> [StreamRow]
     func routes() async throws -> [RouteRow]
@@ -50,6 +51,10 @@ extension AdminSource {
     package func peers() async throws -> [PeerStatus] { [] }
 
     package func routes() async throws -> [RouteRow] { [] }
+
+    package func workers(_ query: ListQuery) async throws -> Page<WorkerRow> {
+        throw AdminError.notSupported("only servers know the workers; run this on a controller")
+    }
 
     package func openTest(target: String) async throws -> ActionResult {
         throw AdminError.notSupported("only a server opens streams for the apiserver; run this on a controller")

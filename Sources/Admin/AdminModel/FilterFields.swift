@@ -6,10 +6,14 @@ extension PeerStatus: Filterable {
 
 extension ExposureRow: Filterable {
     package var filterFields: [String?] { [client, name, port.map(String.init), `protocol`, reason] + servers }
+
+    package func filterValue(for key: String) -> String? { key == "client" ? client : key == "healthy" ? "\(healthy)" : nil }
 }
 
 extension StreamRow: Filterable {
     package var filterFields: [String?] { [client, kind.rawValue, target, transport, source, state.rawValue] }
+
+    package func filterValue(for key: String) -> String? { key == "client" ? client : nil }
 }
 
 extension RouteRow: Filterable {
@@ -18,4 +22,12 @@ extension RouteRow: Filterable {
 
 extension EventRow: Filterable {
     package var filterFields: [String?] { [level, message] + fields.map { "\($0)=\($1)" } }
+
+    package func filterValue(for key: String) -> String? { key == "client" ? fields[key] : nil }
+}
+
+extension WorkerRow: Filterable {
+    package var filterFields: [String?] { [name, state.rawValue, version, addr] + links.map(\.server) }
+
+    package func filterValue(for key: String) -> String? { key == "client" ? name : key == "state" ? state.rawValue : nil }
 }

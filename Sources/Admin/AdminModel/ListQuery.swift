@@ -6,16 +6,25 @@ package struct ListQuery: Sendable, Equatable {
     package static let totalHeader = "X-Total-Count"
 
     /// Text that a field of a row must contain, ignoring ASCII case. Commas separate alternatives. Empty matches every row.
+    /// An alternative such as `client=w1` must equal that keyed field instead, if the row has it.
     package let filter: String
     package let offset: Int
     package let limit: Int?
-    private let alternatives: [[UInt8]]
+    private let alternatives: [(text: [UInt8], key: String, value: String)]
 
     package init(filter: String = "", offset: Int = 0, limit: Int? = nil) {
         self.filter = filter
         self.offset = max(0, offset)
         self.limit = limit.map { max(0, $0) }
-        self.alternatives = filter.utf8.split(separator: UInt8(ascii: ",")).map { $0.map(Self.lowercased) }
+        self.alternatives = filter.utf8.split(separator: UInt8(ascii: ",")).map { alternative in
+            let text = alternative.map(Self.lowercased)
+            guard let sign = text.firstIndex(of: UInt8(ascii: "=")) else { return (text, "", "") }
+            return (text, String(decoding: text[..<sign], as: UTF8.self), String(decoding: text[(sign + 1)...], as: UTF8.self))
+        }
+    }
+
+    package static func == (left: ListQuery, right: ListQuery) -> Bool {
+        left.filter == right.filter && left.offset == right.offset && left.limit == right.limit
     }
 
     /// - Parameter parameter: returns the decoded value of a query parameter.
@@ -33,16 +42,21 @@ package struct ListQuery: Sendable, Equatable {
     }
 
     /// - Parameter fields: evaluated only if there is a filter.
-    package func matches(_ fields: @autoclosure () -> [String?]) -> Bool {
-        alternatives.isEmpty || fields().contains { field in alternatives.contains { Self.text(field ?? "", contains: $0) } }
+    package func matches(_ fields: @autoclosure () -> [String?], keyed: (_ key: String) -> String? = { _ in nil }) -> Bool {
+        alternatives.isEmpty
+            || alternatives.contains { text, key, value in
+                keyed(key).map { $0 == value } ?? fields().contains { Self.text($0 ?? "", contains: text) }
+            }
     }
+
+    package func matches(_ row: some Filterable) -> Bool { matches(row.filterFields, keyed: row.filterValue) }
 
     /// Applies `offset` and `limit` to rows that are filtered already.
     package func slice<Row>(_ rows: [Row]) -> Page<Row> {
         Page(rows: Array(rows.dropFirst(offset).prefix(limit ?? .max)), total: rows.count)
     }
 
-    package func page<Row: Filterable>(of rows: [Row]) -> Page<Row> { slice(rows.filter { matches($0.filterFields) }) }
+    package func page<Row: Filterable>(of rows: [Row]) -> Page<Row> { slice(rows.filter { matches($0) }) }
 
     /// Compares bytes, because Unicode-aware search is too slow for the fields of 10 000 rows on every keystroke.
     private static func text(_ text: String, contains needle: [UInt8]) -> Bool {
@@ -75,4 +89,10 @@ package struct Page<Row: Sendable>: Sendable {
 /// A row that a ``ListQuery`` can filter.
 package protocol Filterable: Sendable {
     var filterFields: [String?] { get }
+    /// What `KEY=VALUE` is compared with; nil if the row has no such key.
+    func filterValue(for key: String) -> String?
+}
+
+extension Filterable {
+    package func filterValue(for key: String) -> String? { nil }
 }

@@ -56,11 +56,15 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var policyDifferences: [PolicyDifference]?
     /// The linked servers of versions before 0.3.0, which neither report their policy nor apply the cluster settings.
     package var policyUnknown: [String]?
+    /// Nil from a daemon before version 0.3.0.
+    package var workers: WorkerTotals?
+    /// The voters that have come back with another state directory, and so cannot vote; absent if there are none.
+    package var lostVotes: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
-        case settingsRevision, settingsProblem, policyDifferences, policyUnknown
+        case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes
     }
 
     package init(

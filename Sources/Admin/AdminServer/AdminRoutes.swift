@@ -47,6 +47,7 @@ struct AdminRoutes {
         get("/v1/settings", router) { try source.clusterSettings().show() }
         list("/v1/peers", router) { $0.page(of: try await source.peers()) }
         list("/v1/clients", router) { try await source.clients($0) }
+        list("/v1/workers", router) { try await source.workers($0) }
         list("/v1/exposures", router) { $0.page(of: try await source.exposures()) }
         list("/v1/routes", router) { $0.page(of: try await source.routes()) }
         list("/v1/streams", router, limiter: ResponseLimiter()) { $0.page(of: try await source.streams()) }

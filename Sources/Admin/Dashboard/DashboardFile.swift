@@ -16,6 +16,7 @@ package struct DashboardFile: Sendable {
         DashboardFile(path: "style.css", contentType: "text/css; charset=utf-8", bytes: PackageResources.style_css),
         DashboardFile(path: "icon.svg", contentType: "image/svg+xml", bytes: PackageResources.icon_svg),
         script("api.js", PackageResources.api_js),
+        script("attention.js", PackageResources.attention_js),
         script("charts.js", PackageResources.charts_js),
         script("dom.js", PackageResources.dom_js),
         script("format.js", PackageResources.format_js),
@@ -23,6 +24,7 @@ package struct DashboardFile: Sendable {
         script("main.js", PackageResources.main_js),
         script("overview.js", PackageResources.overview_js),
         script("pager.js", PackageResources.pager_js),
+        script("worker.js", PackageResources.worker_js),
     ]
 
     private static func script(_ path: String, _ bytes: [UInt8]) -> DashboardFile {

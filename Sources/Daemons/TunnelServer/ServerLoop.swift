@@ -1,3 +1,4 @@
+import ClusterAPI
 import Daemon
 import Logging
 import NIOCore
@@ -51,7 +52,7 @@ final class ServerLoop {
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
             isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         self.sessions = SessionTable(
-            instance: shared.instance, admission: shared.admission, missing: shared.missing,
+            instance: shared.instance, admission: shared.admission, missing: shared.missing, fleet: shared.fleetInbox,
             refusals: shared.refusals,
             environment: environment,
             ClientSession.Dependencies(
@@ -61,8 +62,13 @@ final class ServerLoop {
             ))
         self.relay = RelayService(
             loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, proof: shared.proof,
-            directory: directory, outbound: peers,
-            routes: self.routes, dispatcher: dispatcher, environment: environment)
+            directory: directory, outbound: peers, routes: self.routes, dispatcher: dispatcher, environment: environment
+        ) { message, peer in
+            switch message.readableBytesView.first {
+            case FleetReport.kind: shared.fleetInbox.add(report: message, from: peer)
+            default: shared.cluster.post(.received(message, from: peer))
+            }
+        }
         self.egress = EgressService(
             rules: rules, table: shared.routing, sessions: tables, metrics: shared.egressMetrics, environment: environment,
             logger: logger)

@@ -30,6 +30,7 @@ final class SharedState: Sendable {
     let admission = Admission()
     let enrolment: EnrolmentStore
     let missing = MissingClients()
+    let fleetInbox = FleetInbox()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()
     let egressMetrics = EgressMetrics()

@@ -26,9 +26,8 @@ struct GotunnelCtl: AsyncParsableCommand {
             CommandGroup(
                 name: "Inspection",
                 subcommands: [
-                    Status.self, DashboardCommand.self, DoctorCommand.self, Peers.self, Clients.self, Exposures.self,
-                    Streams.self, Routes.self,
-                    Events.self, OpenTest.self, Leader.self,
+                    Status.self, DashboardCommand.self, DoctorCommand.self, Peers.self, Workers.self, Clients.self,
+                    Exposures.self, Streams.self, Routes.self, Events.self, OpenTest.self, Leader.self,
                 ]),
             CommandGroup(
                 name: "Control",

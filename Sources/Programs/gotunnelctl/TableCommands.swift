@@ -80,6 +80,17 @@ struct Clients: TableCommand {
     func table(of rows: [ClientRow]) -> Table { Tables.clients(rows, now: .now()) }
 }
 
+struct Workers: TableCommand {
+    static let configuration = listing("List every worker, online or not.")
+    static let resource = "workers"
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var output: Output
+    @OptionGroup var selection: Selection
+
+    func table(of rows: [WorkerRow]) -> Table { Tables.workers(rows, now: .now()) }
+}
+
 struct Exposures: TableCommand {
     static let configuration = listing("List the clients' exposures and their mapped ports.")
     static let resource = "exposures"

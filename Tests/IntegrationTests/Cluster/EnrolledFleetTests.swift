@@ -72,6 +72,12 @@ extension Integration.Cluster {
                     try await eventually("all workers at \(server.name)") {
                         try await Self.admin(server).enrolment().workers.count == Self.size
                     }
+                    try await eventually("all workers to be listed by \(server.name)") {
+                        try await server.admin.status()["workers"]["offline"].int == Self.size
+                    }
+                    let rows = try await server.admin.json("workers").items
+                    #expect(rows.count { $0["enrolled"].bool == true } == Self.size)
+                    #expect(rows.allSatisfy { $0["enrolled"].bool == true || $0["state"].text == "online" })
                 }
                 for server in group.servers { try await server.kill() }
                 try await group.start([first])

@@ -12,6 +12,7 @@ extension Integration {
             ["gotunnelctl", "move"], ["gotunnelctl", "token"], ["gotunnelctl", "token", "new"], ["gotunnelctl", "token", "list"],
             ["gotunnelctl", "pki"], ["gotunnelctl", "pki", "init"], ["gotunnelctl", "pki", "issue"], ["gotunnelctl", "config"],
             ["gotunnelctl", "config", "check"], ["gotunnelctl", "config", "example"], ["gotunnelctl", "config", "migrate"],
+            ["gotunnelctl", "workers"],
         ]
         private static let chaosCommands = [
             "run", "continuity", "cluster", "upgrade", "simulate", "apiserver", "load", "fleet", "traffic", "backend",

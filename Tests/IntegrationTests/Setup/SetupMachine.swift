@@ -21,9 +21,11 @@ struct SetupMachine: Sendable {
     var server: AdminAccess { AdminAccess(socket: "\(self.root)/run/gotunnel/server.sock") }
     var client: AdminAccess { AdminAccess(socket: "\(self.root)/run/gotunnel/client.sock") }
 
-    /// The files under its root, by relative path, with their contents.
+    /// The files under its root, by relative path, with their contents. A server writes the workers' history at any time.
     var files: [String: String] {
-        let paths = (try? FileManager.default.subpathsOfDirectory(atPath: self.root)) ?? []
+        let paths = ((try? FileManager.default.subpathsOfDirectory(atPath: self.root)) ?? []).filter {
+            !$0.contains("workers.history")
+        }
         return Dictionary(uniqueKeysWithValues: paths.map { ($0, readFile("\(self.root)/\($0)")) })
     }
 

@@ -17,20 +17,27 @@
  * @property {{uptime_seconds: number, resident_bytes: number, memory_bytes: number, memory_budget_bytes: number}} process
  *
  * @typedef {CommonStatus & {kind: "server", role: string, leader: ?string, term: number, voters: string[], engine?: string,
- *   engine_warning?: string, etcd_endpoint?: string, waiting?: string, clients: number, cluster_clients: number, peers: Peer[],
- *   services: Service[]}} ServerStatus
- * @typedef {CommonStatus & {kind: "client", links: Link[], forwards: Forward[], backup?: string}} ClientStatus
+ *   engine_warning?: string, etcd_endpoint?: string, waiting?: string, clients: number, peers: Peer[], services: Service[],
+ *   workers: {online: number, offline: number}, servers?: string[], lost_votes?: string[], settings_problem?: string,
+ *   policy_differences?: {server: string, keys: string[]}[]}} ServerStatus
+ * @typedef {CommonStatus & {kind: "client", links: Link[], forwards: Forward[], backup?: string,
+ *   problems?: string[]}} ClientStatus
  * @typedef {ServerStatus | ClientStatus} Status
  *
- * @typedef {{name: string, addr: string, servers: string[], linked: boolean, backup?: boolean, since: string, version?: string,
- *   rtt_seconds?: number, streams: number, bytes_in: number, bytes_out: number,
- *   node?: {addresses: string[], pod_cidrs: string[]}}} Client
+ * @typedef {{server: string, linked: boolean, streams?: number, rtt_seconds?: number}} WorkerLink
+ * @typedef {{name: string, state: string, enrolled: boolean, last_seen: ?string, version: ?string, addr: ?string,
+ *   bytes_in: number, bytes_out: number, links: WorkerLink[], node?: {addresses: string[], pod_cidrs: string[]}}} Worker
  * @typedef {{client: string, name: string, port: ?number, bind?: string, protocol?: string, healthy: boolean,
  *   servers: string[], reason?: string}} Exposure
  * @typedef {{destination: string, kind: string, via: ?string, state: string, reason?: string}} Route
  * @typedef {{client: string, id: number, kind: string, target: string, source: ?string, state: string, since: string,
  *   protocol?: string, bytes_in: number, bytes_out: number}} Stream
  * @typedef {{time: string, level: string, message: string, fields: Record<string, string>}} LogEvent
+ */
+
+/**
+ * @template Row
+ * @typedef {{rows: Row[], total: number}} Page
  */
 
 const timeoutMilliseconds = 5000;
@@ -58,7 +65,7 @@ export async function getStatus() {
  * @template Row
  * @param {string} resource
  * @param {{filter: string, offset: number, limit: number}} query
- * @returns {Promise<{rows: Row[], total: number}>}
+ * @returns {Promise<Page<Row>>}
  */
 export async function getList(resource, { filter, offset, limit }) {
   const { body, total } = await get(`v1/${resource}?filter=${encodeURIComponent(filter)}&offset=${offset}&limit=${limit}`);

@@ -46,6 +46,26 @@ export function state(text, tone) {
 }
 
 /**
+ * @param {Content[]} heading
+ * @param {Node[]} content
+ */
+export function section(heading, ...content) {
+  return element("section", {}, element("h2", {}, ...heading), ...content);
+}
+
+/**
+ * @param {string} title
+ * @param {string} value
+ * @param {Content[]} detail
+ * @param {{tone?: string, chart?: Node}} options
+ */
+export function tile(title, value, detail, { tone = "", chart } = {}) {
+  return element(
+    "div", { class: "panel tile", "data-tile": title.toLowerCase() },
+    element("h3", {}, title), element("p", { class: `value ${tone}` }, value), muted(...detail), chart || "");
+}
+
+/**
  * @template Row
  * @param {Column<Row>[]} allColumns
  * @param {Row[]} rows

@@ -1,7 +1,7 @@
 // The long lists: where each comes from, and its columns.
 
 import { element, muted, state } from "./dom.js";
-import { age, bytes, clock, count, roundTrip, withProtocol } from "./format.js";
+import { age, bytes, clock, withProtocol } from "./format.js";
 
 /**
  * @template Row
@@ -15,7 +15,7 @@ import { age, bytes, clock, count, roundTrip, withProtocol } from "./format.js";
 
 /** @type {Record<string, string>} */
 const tones = {
-  alive: "ok", active: "ok", up: "ok", ok: "ok", open: "ok", healthy: "ok", ready: "ok", notice: "first",
+  alive: "ok", active: "ok", online: "ok", up: "ok", ok: "ok", open: "ok", healthy: "ok", ready: "ok", notice: "first",
   suspect: "warn", restarting: "warn", unlinked: "warn", waiting: "warn", opening: "warn", offline: "warn", warning: "warn",
   dead: "bad", down: "bad", refused: "bad", unhealthy: "bad", "not ready": "bad", error: "bad", critical: "bad",
 };
@@ -36,41 +36,46 @@ export const reasonColumn = { title: "Reason", style: "text", isPlain: true, isO
  * @param {string} filter
  * @param {string} text
  */
-function link(view, filter, text) {
+export function link(view, filter, text) {
   return element("a", { href: `#${view}?${new URLSearchParams({ filter })}` }, text);
 }
 
 /**
+ * A link to the worker's own page, which only a server has.
  * @param {import("./api.js").Status} status
  * @param {string} name
  */
-function worker(status, name) {
-  return status.kind === "server" ? link("workers", name, name) : name;
+export function worker(status, name) {
+  return status.kind === "server" ? element("a", { href: `#worker?${new URLSearchParams({ name })}` }, name) : name;
 }
 
-/** @type {List<import("./api.js").Client>} */
+/** @param {import("./api.js").Worker} row */
+export function lastSeen(row) {
+  return row.state === "online" ? "now" : row.last_seen ? `${age(row.last_seen)} ago` : "no record";
+}
+
+/** @param {{version: ?string}} row */
+export function version(row) {
+  return (row.version || "").replace("gotunnel/", "");
+}
+
+/** @type {List<import("./api.js").Worker>} */
 const workers = {
   title: "Workers",
-  resource: "clients",
-  hint: "name, address, server, version or “waiting”",
-  scope: ({ name }) => `All workers of the cluster. Round trip, streams, traffic and version are known for sessions on ${name}.`,
-  columns({ name }) {
-    /** @type {(cell: (row: import("./api.js").Client) => Node | string) => typeof cell} */
-    const ifHere = (cell) => (row) => (row.servers.includes(name) ? cell(row) : "");
-    return [
-      { title: "Worker", style: "name", isPlain: true, cell: (row) => row.name },
-      { title: "State", isPlain: true, cell: (row) => badge(row.linked ? (row.backup ? "backup" : "up") : "waiting") },
-      { title: "Links to", style: "text", cell: (row) => row.servers.join(", ") },
-      { title: "Address", cell: (row) => row.addr },
-      { title: "Node", style: "text", isOptional: true, cell: ({ node }) => (node ? describeNode(node) : "") },
-      { title: "Round trip", style: "number", cell: (row) => roundTrip(row.rtt_seconds) },
-      { title: "Streams", style: "number", cell: ifHere((row) => link("streams", row.name, count(row.streams))) },
-      { title: "In", style: "number", cell: ifHere((row) => bytes(row.bytes_in)) },
-      { title: "Out", style: "number", cell: ifHere((row) => bytes(row.bytes_out)) },
-      { title: "Age", style: "number", cell: (row) => age(row.since) },
-      { title: "Version", style: "text", cell: (row) => (row.version || "").replace("gotunnel/", "") },
-    ];
-  },
+  resource: "workers",
+  hint: "name, address, server, version or “offline”",
+  scope: () => "All enrolled workers, and the other clients that have a session. Traffic is the total on all servers.",
+  columns: (status) => [
+    { title: "Worker", style: "name", isPlain: true, cell: (row) => worker(status, row.name) },
+    { title: "State", isPlain: true, cell: (row) => badge(row.state) },
+    { title: "Last seen", cell: lastSeen },
+    { title: "Links to", style: "text", cell: (row) => row.links.filter((l) => l.linked).map((l) => l.server).join(", ") },
+    { title: "Address", cell: (row) => row.addr || "" },
+    { title: "Node", style: "text", isOptional: true, cell: ({ node }) => (node ? describeNode(node) : "") },
+    { title: "In", style: "number", cell: (row) => bytes(row.bytes_in) },
+    { title: "Out", style: "number", cell: (row) => bytes(row.bytes_out) },
+    { title: "Version", style: "text", cell: version },
+  ],
 };
 
 /** @param {{addresses: string[], pod_cidrs: string[]}} node */
@@ -79,7 +84,7 @@ function describeNode({ addresses, pod_cidrs: pods }) {
 }
 
 /** @type {List<import("./api.js").Exposure>} */
-const exposures = {
+export const exposures = {
   title: "Exposures",
   resource: "exposures",
   hint: "worker, name, port or reason",
@@ -117,7 +122,7 @@ const routes = {
 };
 
 /** @type {List<import("./api.js").Stream>} */
-const streams = {
+export const streams = {
   title: "Streams",
   resource: "streams",
   hint: "worker, target, source or state",

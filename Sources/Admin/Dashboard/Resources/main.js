@@ -1,21 +1,27 @@
-// Polls the daemon, and shows the view that the address names, such as `#workers?filter=eu-`.
+// Polls the daemon, and shows the view that the address names, such as `#workers?filter=eu-` or `#worker?name=w1`.
 
 import { describe, getList, getStatus, poll } from "./api.js";
+import { loadTrouble } from "./attention.js";
 import { History } from "./charts.js";
 import { byId, element, muted, patch } from "./dom.js";
 import { clock, duration } from "./format.js";
 import { badge, lists } from "./lists.js";
 import { notableEvents, overview, warnings } from "./overview.js";
 import { Pager } from "./pager.js";
+import { workerPage } from "./worker.js";
 
 /** @type {import("./api.js").Status | undefined} */
 let status;
 /** @type {import("./api.js").LogEvent[]} */
 let recentEvents = [];
+/** @type {import("./attention.js").Trouble | string} */
+let trouble = "loading";
 let updatedAt = "";
 /** Why the latest request for the status failed. */
 let failure = "";
 let view = "overview";
+/** Whose page the view `worker` shows. */
+let workerName = "";
 let isPaused = false;
 
 const figures = new History();
@@ -38,10 +44,21 @@ async function loadStatus() {
 
 async function loadRows() {
   if (!status) return;
+  if (view === "worker") return loadWorker(status, workerName);
   if (view !== "overview") return pager.refresh(status);
+  trouble = await loadTrouble(status).catch(describe);
   // If the daemon is absent, the request for the status says so.
   recentEvents = (await getList("events", notableEvents).catch(() => ({ rows: recentEvents }))).rows;
   render();
+}
+
+/**
+ * @param {import("./api.js").Status} daemon
+ * @param {string} name
+ */
+async function loadWorker(daemon, name) {
+  const content = await workerPage(daemon, name).catch((error) => [element("p", { class: "alert warn" }, describe(error))]);
+  if (name === workerName) patch(byId("worker"), content);
 }
 
 function offeredLists() {
@@ -50,8 +67,11 @@ function offeredLists() {
 
 function navigate() {
   const [name = "", query] = location.hash.slice(1).split("?");
-  view = offeredLists().some(([offered]) => offered === name) ? name : "overview";
-  pager.open(lists.get(view), new URLSearchParams(query).get("filter") || "");
+  const parameters = new URLSearchParams(query);
+  view = offeredLists().some(([offered]) => offered === (name === "worker" ? "workers" : name)) ? name : "overview";
+  workerName = parameters.get("name") || "";
+  patch(byId("worker"), []);
+  pager.open(lists.get(view), parameters.get("filter") || "");
   render();
   refreshRows();
 }
@@ -64,8 +84,9 @@ function render() {
   if (!status) return;
   renderHeader(status);
   byId("overview").hidden = view !== "overview";
-  byId("list").hidden = view === "overview";
-  if (view === "overview") patch(byId("overview"), overview(status, figures, recentEvents));
+  byId("worker").hidden = view !== "worker";
+  byId("list").hidden = !lists.has(view);
+  if (view === "overview") patch(byId("overview"), overview(status, figures, recentEvents, trouble));
 }
 
 /** @param {import("./api.js").Status} daemon */
@@ -76,8 +97,9 @@ function renderHeader({ name, kind, version, ready, process }) {
     badge(ready ? "ready" : "not ready"), muted(`${kind} ${version}, up ${duration(process.uptime_seconds)}`),
   ]);
   const tabs = [["overview", "Overview"], ...offeredLists().map(([id, list]) => [id, list.title])];
+  const current = view === "worker" ? "workers" : view;
   patch(byId("tabs"), tabs.map(([id, title]) => {
-    return element("a", id === view ? { href: `#${id}`, "aria-current": "page" } : { href: `#${id}` }, title);
+    return element("a", id === current ? { href: `#${id}`, "aria-current": "page" } : { href: `#${id}` }, title);
   }));
 }
 
@@ -92,7 +114,7 @@ byId("pause").addEventListener("click", () => {
 addEventListener("keydown", (event) => {
   if (event.key !== "/" || event.ctrlKey || event.metaKey || event.target === pager.search || !status) return;
   event.preventDefault();
-  if (view === "overview") {
+  if (!lists.has(view)) {
     history.pushState(null, "", status.kind === "server" ? "#workers" : "#streams");
     navigate();
   }

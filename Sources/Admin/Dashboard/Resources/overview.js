@@ -1,13 +1,13 @@
-// The first view: the cluster, this process, and what has happened lately.
+// The first view: what needs attention, the cluster, this process, and what has happened lately.
 
-import { element, muted, state, table } from "./dom.js";
+import { attention, describePeer, expectedPeers } from "./attention.js";
+import { element, muted, section, state, table, tile } from "./dom.js";
 import { age, bytes, count, roundTrip, withProtocol } from "./format.js";
-import { badge, events, healthColumn, reasonColumn } from "./lists.js";
+import { badge, events, healthColumn, reasonColumn, version } from "./lists.js";
 
 /**
  * @typedef {import("./api.js").Status} Status
  * @typedef {import("./api.js").ServerStatus} ServerStatus
- * @typedef {import("./dom.js").Content} Content
  */
 
 /** Leaves out routine connects and disconnects, of which a fleet has thousands. */
@@ -17,14 +17,18 @@ export const notableEvents = { filter: "notice,warning,error,critical,resumed", 
  * @param {Status} status
  * @param {import("./charts.js").History} history
  * @param {import("./api.js").LogEvent[]} recent
+ * @param {import("./attention.js").Trouble | string} trouble or why it is not known
  */
-export function overview(status, history, recent) {
+export function overview(status, history, recent, trouble) {
+  const first = attention(status, trouble);
   const own = section([`This ${status.kind}`, muted("last minute")], charts(status, history));
   const log = section(
     ["Recent events", element("a", { href: "#events" }, "All events")], table(events.columns(status), recent, "No events."));
-  if (status.kind === "client") return [section(["Links"], links(status)), own, section(["Forwards"], forwards(status)), log];
+  if (status.kind === "client") {
+    return [first, section(["Links"], links(status)), own, section(["Forwards"], forwards(status)), log];
+  }
   const cluster = status.role === "single" ? [] : [section(["Cluster"], clusterTiles(status), servers(status))];
-  return [...cluster, own, section(["Services"], services(status)), log];
+  return [first, ...cluster, own, section(["Services"], services(status)), log];
 }
 
 /**
@@ -39,56 +43,40 @@ export function warnings(status) {
   return found.filter(Boolean);
 }
 
-/**
- * @param {Content[]} heading
- * @param {Node[]} content
- */
-function section(heading, ...content) {
-  return element("section", {}, element("h2", {}, ...heading), ...content);
-}
-
-/**
- * @param {string} title
- * @param {string} value
- * @param {Content[]} detail
- * @param {{tone?: string, chart?: Node}} options
- */
-function tile(title, value, detail, { tone = "", chart } = {}) {
-  return element(
-    "div", { class: "panel tile", "data-tile": title.toLowerCase() },
-    element("h3", {}, title), element("p", { class: `value ${tone}` }, value), muted(...detail), chart || "");
-}
-
 /** @param {ServerStatus} status */
-function serverRows({ name, ready, version, peers }) {
-  const own = { name, addr: "", state: ready ? "alive" : "not ready", rtt_seconds: null, version, reason: null };
-  return [own, ...peers].sort((left, right) => left.name.localeCompare(right.name));
+function serverRows(status) {
+  const { name, ready } = status;
+  const own = { name, addr: "", state: ready ? "alive" : "not ready", rtt_seconds: null, version: status.version, reason: null };
+  return [own, ...expectedPeers(status)].sort((left, right) => left.name.localeCompare(right.name));
 }
 
 /** @param {ServerStatus} status */
 function clusterTiles(status) {
-  const { leader, term, engine } = status;
-  const peers = status.peers.filter((peer) => peer.state !== "left");
+  const { leader, term, engine, workers: { online, offline } } = status;
+  const peers = expectedPeers(status);
   const absent = peers.filter((peer) => peer.state !== "alive");
-  const absence = absent.map((peer) => `${peer.name} is ${peer.state}`).join(", ");
+  const absence = absent.map(describePeer).join(", ");
   const total = peers.length + 1;
   return element(
     "div", { class: "tiles" },
     tile("Leader", leader || "none", [`term ${term}, ${engine || "no"} engine`], { tone: leader ? "" : "bad" }),
     quorumTile(status),
     tile("Servers", `${total - absent.length} of ${total}`, [absence || "all alive"], { tone: absence && "warn" }),
-    tile("Workers", count(status.cluster_clients), [`${count(status.clients)} with a session here`]));
+    tile("Workers", `${count(online)} of ${count(online + offline)}`, [offline ? `${count(offline)} offline` : "none offline"], {
+      tone: offline ? "warn" : "",
+    }));
 }
 
 /** @param {ServerStatus} status */
-function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, peers, name, leader }) {
+function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, lost_votes: lost = [], peers, name, leader }) {
   if (engine === "etcd") {
     return tile("Quorum", endpoint && !waiting ? "in etcd" : "waiting", [endpoint || "etcd is not connected"], {
       tone: endpoint && !waiting ? "" : "bad",
     });
   }
   if (voters.length === 0) return tile("Quorum", "none", ["the cluster is not bootstrapped"], { tone: "bad" });
-  const alive = voters.filter((voter) => voter === name || peers.some((peer) => peer.name === voter && peer.state === "alive"));
+  const alive = voters.filter((voter) => !lost.includes(voter))
+    .filter((voter) => voter === name || peers.some((peer) => peer.name === voter && peer.state === "alive"));
   const needed = Math.floor(voters.length / 2) + 1;
   const detail = [`${alive.length} of ${voters.length} voters, ${needed} needed`];
   if (alive.length < needed) return tile("Quorum", "lost", detail, { tone: "bad" });
@@ -104,7 +92,8 @@ function servers(status) {
   /** @param {string} name */
   const role = (name) => {
     if (name === status.leader) return element("strong", {}, "leader");
-    return status.engine === "etcd" ? "member" : status.voters.includes(name) ? "voter" : "no vote";
+    if (status.engine === "etcd") return "member";
+    return status.voters.includes(name) && !(status.lost_votes || []).includes(name) ? "voter" : "no vote";
   };
   return table([
     { title: "Server", style: "name", isPlain: true, cell: ({ name }) => title(name) },
@@ -112,7 +101,7 @@ function servers(status) {
     { title: "Role", isPlain: true, cell: (row) => role(row.name) },
     { title: "Address", isPlain: true, isOptional: true, cell: (row) => row.addr },
     { title: "Round trip", style: "number", cell: (row) => (row.state === "alive" ? roundTrip(row.rtt_seconds) : "") },
-    { title: "Version", cell: (row) => (row.version || "").replace("gotunnel/", "") },
+    { title: "Version", cell: version },
     reasonColumn,
   ], serverRows(status), "");
 }

@@ -64,10 +64,18 @@ struct ClientListing {
         let youngest = records.values.max { $0.since < $1.since }
         guard var row = own ?? youngest.map({ ClientRow(name, $0, servers: []) }) else { return nil }
         row.servers = (row.servers + records.keys).sorted()
-        if self.routing.isTunnelled(name), let node = self.routing.watcher?.withView({ $0.node(named: name) }) ?? nil {
-            row.node = ClientRow.Node(addresses: node.addresses.map { "\($0)" }, podCidrs: node.podCIDRs.map { "\($0)" })
-        }
+        row.node = ClientRow.Node(name, self.routing)
         return row
+    }
+}
+
+extension ClientRow.Node {
+    /// Nil unless a Node is reached through this client.
+    init?(_ client: String, _ routing: RoutingTable) {
+        guard routing.isTunnelled(client), let node = routing.watcher?.withView({ $0.node(named: client) }) ?? nil else {
+            return nil
+        }
+        self.init(addresses: node.addresses.map { "\($0)" }, podCidrs: node.podCIDRs.map { "\($0)" })
     }
 }
 

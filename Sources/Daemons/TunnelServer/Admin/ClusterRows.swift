@@ -18,6 +18,14 @@ extension ClusterView {
         self.leadership?.engine == engine ? self.leadership?.voters.voters.map(\.name) : nil
     }
 
+    /// The voters whose server now has another state directory, and so cannot cast the vote.
+    var lostVotes: [ServerName] {
+        guard let leadership = self.leadership, leadership.engine == .embedded else { return [] }
+        return leadership.voters.voters.filter { voter in
+            self.members.contains { $0.name == voter.name && $0.id != nil && $0.id != voter.id }
+        }.map(\.name)
+    }
+
     /// The other servers sorted by name, followed by the configured addresses that have not answered yet.
     func peers(besides own: ServerName, _ directory: ClusterDirectory) -> [PeerStatus] {
         let software = Dictionary(

@@ -49,12 +49,16 @@ struct ServerAdmin: AdminSource {
         (status.policyDifferences, status.policyUnknown) = (
             differences.isEmpty ? nil : differences, unknown.isEmpty ? nil : unknown
         )
+        status.workers = await self.server.fleet.totals()
+        status.lostVotes = view.lostVotes.isEmpty ? nil : view.lostVotes
         return .server(status)
     }
 
     func clients(_ query: ListQuery) async throws -> Page<ClientRow> {
         await ClientListing(directory: self.shared.directory, routing: self.shared.routing, loops: self.loops).page(query)
     }
+
+    func workers(_ query: ListQuery) async throws -> Page<WorkerRow> { await self.server.fleet.page(query) }
 
     func exposures() async throws -> [ExposureRow] { await ClusterExposures.rows(self.shared.directory, self.loops) }
 

@@ -20,6 +20,8 @@ extension GotunnelServer {
         await self.cluster.hooks.waitUntilIdle()
         // While the listeners still accept: no stream waits for etcd.
         await self.cluster.engine.disconnectFromEtcd()
+        // Likewise: a large history takes a moment to write.
+        await self.fleet.close()
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.interception.freeze() + self.freezeEgress()
         await self.cluster.pause(within: PeerSession.restartWindow)

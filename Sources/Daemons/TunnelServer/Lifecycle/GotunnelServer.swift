@@ -24,6 +24,7 @@ package final class GotunnelServer: Service {
     let reloader: Reloader
     let access: AccessEnforcer
     let enrolment: EnrolmentService
+    let fleet: FleetMonitor
     let startedAt = Timestamp.now()
     private let announcer: Announcer
     private let group: MultiThreadedEventLoopGroup
@@ -110,6 +111,7 @@ package final class GotunnelServer: Service {
             path: path, configEnvironment: configEnvironment, shared: shared, access: self.access, turns: turns,
             links: links,
             egress: egress, cluster: self.cluster, announcer: self.announcer)
+        self.fleet = FleetMonitor(shared, loops: loops)
         self.listener = LinkListener(links, settings: shared.settings)
         self.interception = ServerInterception(shared: shared, loops: loops)
         (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)
@@ -121,6 +123,7 @@ package final class GotunnelServer: Service {
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }
         let ownJoin = Task { await self.enrolment.maintainOwnRecords() }
+        let fleet = Task { await self.fleet.run() }
         self.shared.services.onChange { [weak announcer] in announcer?.publishServices() }
         self.announcer.publishServices()
         try? await gracefulShutdown()
@@ -128,6 +131,9 @@ package final class GotunnelServer: Service {
         await self.drainController.drain(before: .shutdown)
         checks.cancel()
         kubernetes.cancel()
+        fleet.cancel()
+        await fleet.value
+        await self.fleet.close()
         await self.stop()
         await checks.value
         await kubernetes.value

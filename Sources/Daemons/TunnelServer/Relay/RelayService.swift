@@ -15,7 +15,7 @@ final class RelayService: PeerHost {
     private let loop: Int
     private let instance: WireID
     private let rules: Live<ServerRules>
-    private let cluster: any ClusterEngine
+    private let onMessage: (ByteBuffer, ServerName) -> Void
     private let proof: PeerProof
     private let directory: ClusterDirectory
     private let dispatcher: StreamDispatcher
@@ -26,15 +26,17 @@ final class RelayService: PeerHost {
     ///   - loop: the index of the event loop.
     ///   - instance: of this server.
     ///   - routes: told what happens to the outbound sessions, which are their paths through other servers.
+    ///   - onMessage: gets each cluster message, and its sender.
     init(
         loop: Int, instance: WireID, rules: Live<ServerRules>, cluster: any ClusterEngine, proof: PeerProof,
         directory: ClusterDirectory,
-        outbound: PeerPool, routes: ClientRoutes, dispatcher: StreamDispatcher, environment: TransportEnvironment
+        outbound: PeerPool, routes: ClientRoutes, dispatcher: StreamDispatcher, environment: TransportEnvironment,
+        onMessage: @escaping (ByteBuffer, ServerName) -> Void
     ) {
         self.loop = loop
         self.instance = instance
         self.rules = rules
-        self.cluster = cluster
+        self.onMessage = onMessage
         self.proof = proof
         self.directory = directory
         self.outbound = outbound
@@ -58,7 +60,7 @@ final class RelayService: PeerHost {
                 if !report.isLate { signal.notify() }
             },
             asks: { [weak dispatcher] in dispatcher?.serve($1, of: $0, $2, forPeer: $3) },
-            received: { cluster.post(.received($0, from: $1)) })
+            received: onMessage)
     }
 
     var drivers: [SessionDriver] { self.inbound.values.map(\.driver) + self.outbound.drivers }
@@ -101,7 +103,7 @@ final class RelayService: PeerHost {
     func add(_ session: PeerInbound) {
         let (id, server, driver) = (session.id, session.server, session.driver)
         session.onOpen = { [dispatcher] in dispatcher.serve($0, of: driver, $1, forPeer: server) }
-        session.onMessage = { [cluster] in cluster.post(.received($0, from: server)) }
+        session.onMessage = { [onMessage] in onMessage($0, server) }
         session.onLateHeartbeat = { [directory] in if directory.deadServers.contains(server) { driver.end(.peerGone) } }
         session.onEnd = { [weak self] in self?.inbound[id] = nil }
         self.inbound[id] = session
@@ -116,6 +118,12 @@ final class RelayService: PeerHost {
             session.driver.end(.peerGone)
         }
         self.outbound.note(member.name, isDead: isGone, isRestarting: member.state == .restarting)
+    }
+
+    /// The peers that answer and have ``HelloCapability/reports``. To others, a fleet report is a protocol violation.
+    var reportingPeers: Set<ServerName> {
+        let sessions = self.inbound.values.map { ($0.server, $0.driver) } + self.outbound.sessions
+        return Set(sessions.filter { $0.1.isResponsive && $0.1.peerCapabilities & HelloCapability.reports != 0 }.map(\.0))
     }
 
     /// Prefers the outbound session. An inbound one is the fallback, because a path may be open in one direction only.

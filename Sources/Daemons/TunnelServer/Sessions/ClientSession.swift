@@ -30,7 +30,8 @@ final class ClientSession: SessionDelegate {
     let instance: WireID
     let secret: SessionSecret
     let driver: SessionDriver
-    let software: String
+    /// Of its last link: a client that upgrades keeps its session.
+    private(set) var software: String
     let since: Timestamp
     /// Nil with a certificate.
     private(set) var tokenID: String?
@@ -53,6 +54,8 @@ final class ClientSession: SessionDelegate {
     /// When the last PING that the client answered was sent.
     private(set) var answeredPing: Instant?
     private var isLate = false
+    /// The traffic that samples have covered, including those of the previous process.
+    private var sampled: WorkerHistory.Traffic
     /// After a handoff: until when relayed streams wait for the client to resume.
     private var awaitedUntil: Instant?
     var onEnd: (ClientSession, SessionEnd) -> Void = { _, _ in }
@@ -74,6 +77,7 @@ final class ClientSession: SessionDelegate {
         self.since = Timestamp(milliseconds: Int64(clamping: since))
         self.secret = secret
         self.driver = driver
+        self.sampled = WorkerHistory.Traffic(received: driver.received, sent: driver.snapshot().bytesSent)
         self.dependencies = dependencies
         self.routing = SessionRouting(
             client: client.name, isBoundToName: isBoundToName, driver: driver, rules: dependencies.rules,
@@ -133,6 +137,21 @@ final class ClientSession: SessionDelegate {
         return metadata
     }
 
+    /// Each byte is in one sample only.
+    func takeSample() -> SessionSample {
+        let state = self.driver.snapshot()
+        let total = WorkerHistory.Traffic(received: state.bytesReceived, sent: state.bytesSent)
+        let before = exchange(&self.sampled, with: total)
+        let link = WorkerLink(
+            isAttached: state.isAttached, streams: UInt32(clamping: state.streams),
+            roundTrip: UInt32(clamping: (state.roundTrip?.wholeNanoseconds ?? 0) / 1_000))
+        return SessionSample(
+            name: self.name, version: self.software, address: self.address,
+            traffic: .init(
+                received: total.received - min(total.received, before.received), sent: total.sent - min(total.sent, before.sent)),
+            link: self.holdsName ? link : nil, isSeen: state.isAttached)
+    }
+
     /// Whether a relayed stream can be delivered to this client now.
     func state(for destination: Destination) -> StreamRouter.ClientState {
         if case .exposure(_, let exposure) = destination, let reason = self.registration?.prohibition(of: exposure) {
@@ -154,7 +173,7 @@ final class ClientSession: SessionDelegate {
     }
 
     private func linked(by peer: AuthenticatedPeer, _ credential: ClientCredential) {
-        self.address = peer.address
+        (self.address, self.software) = (peer.address, peer.hello.software)
         self.linkedSince = peer.since
         (self.tokenID, self.key, self.certificate) = (peer.token?.id, peer.token?.key, peer.certificate)
         self.use(credential)

@@ -14,6 +14,7 @@ final class SessionTable: LinkHost {
     private let instance: WireID
     private let admission: Admission
     private let missing: MissingClients
+    private let fleet: FleetInbox
     private let refusals: RefusalLog
     private let dependencies: ClientSession.Dependencies
     private let names: NameTable
@@ -25,13 +26,14 @@ final class SessionTable: LinkHost {
 
     /// - Parameter instance: of this server.
     init(
-        instance: WireID, admission: Admission, missing: MissingClients, refusals: RefusalLog,
+        instance: WireID, admission: Admission, missing: MissingClients, fleet: FleetInbox, refusals: RefusalLog,
         environment: TransportEnvironment,
         _ dependencies: ClientSession.Dependencies
     ) {
         self.instance = instance
         self.admission = admission
         self.missing = missing
+        self.fleet = fleet
         self.refusals = refusals
         self.environment = environment
         self.dependencies = dependencies
@@ -137,6 +139,9 @@ final class SessionTable: LinkHost {
         self.byID[session.id] = nil
         if self.names.remove(session) { self.review(session.name) }
         self.admission.release()
+        var sample = session.takeSample()
+        sample.isSeen = end != .resumeExpired
+        self.fleet.add(ended: sample)
         if end == .resumeExpired, self.all(named: session.name).isEmpty { self.missing.lost(session.name) }
     }
 

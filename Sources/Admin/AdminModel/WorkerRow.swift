@@ -1,0 +1,84 @@
+import Support
+
+/// An enrolled worker, or another client that has a session; a row of `/v1/workers`.
+package struct WorkerRow: Codable, Sendable, Equatable {
+    package enum State: String, Codable, Sendable {
+        /// It has a link to some server.
+        case online
+        case offline
+    }
+
+    /// Its session on one server.
+    package struct Link: Codable, Sendable, Equatable {
+        package var server: String
+        /// False while the session waits for a new link.
+        package var linked: Bool
+        /// Left out if that server has not reported them.
+        package var streams: Int?
+        package var rttSeconds: Double?
+
+        private enum CodingKeys: String, CodingKey {
+            case server, linked, streams, rttSeconds
+        }
+
+        package init(server: String, linked: Bool, streams: Int? = nil, rttSeconds: Double? = nil) {
+            (self.server, self.linked, self.streams, self.rttSeconds) = (server, linked, streams, rttSeconds)
+        }
+    }
+
+    package var name: String
+    package var state: State
+    /// False for a client with a hand-written token or a certificate.
+    package var enrolled: Bool
+    /// `null`, like `version` and `addr`, if no server has a record of it.
+    @OrNull package var lastSeen: Timestamp?
+    @OrNull package var version: String?
+    /// Where its latest link came from.
+    @OrNull package var addr: String?
+    /// Bytes received from it and sent to it, by all servers and in all sessions.
+    package var bytesIn: Int
+    package var bytesOut: Int
+    package var links: [Link]
+    package var node: ClientRow.Node?
+
+    private enum CodingKeys: String, CodingKey {
+        case name, state, enrolled, lastSeen, version, addr, bytesIn, bytesOut, links, node
+    }
+
+    package init(
+        name: String, state: State, enrolled: Bool = true, lastSeen: Timestamp? = nil, version: String? = nil,
+        addr: String? = nil, bytesIn: Int = 0, bytesOut: Int = 0, links: [Link] = []
+    ) {
+        (self.name, self.state, self.enrolled, self.links) = (name, state, enrolled, links)
+        (self.bytesIn, self.bytesOut) = (bytesIn, bytesOut)
+        self._lastSeen = OrNull(wrappedValue: lastSeen)
+        self._version = OrNull(wrappedValue: version)
+        self._addr = OrNull(wrappedValue: addr)
+    }
+}
+
+/// The counts of `/v1/workers`.
+package struct WorkerTotals: Codable, Sendable, Equatable {
+    package static let nameLimit = 10
+
+    package var online: Int
+    package var offline: Int
+    /// The first ``nameLimit``, sorted.
+    package var offlineNames: [String]
+
+    private enum CodingKeys: String, CodingKey {
+        case online, offline, offlineNames
+    }
+
+    package init(online: Int, offline: Int, offlineNames: [String]) {
+        (self.online, self.offline, self.offlineNames) = (online, offline, offlineNames)
+    }
+
+    /// Names the offline workers; nil if there are none.
+    package var warning: String? {
+        guard self.offline > 0 else { return nil }
+        let more = self.offline > self.offlineNames.count ? " and \(self.offline - self.offlineNames.count) more" : ""
+        return "\(self.offline == 1 ? "1 worker is" : "\(self.offline) workers are") offline: "
+            + self.offlineNames.joined(separator: ", ") + more
+    }
+}

@@ -1,0 +1,129 @@
+// What needs the operator's attention: the first section of the overview.
+
+import { getList } from "./api.js";
+import { element, muted, section, state } from "./dom.js";
+import { count } from "./format.js";
+import { lastSeen, link, worker } from "./lists.js";
+
+/**
+ * @typedef {import("./api.js").Status} Status
+ * @typedef {import("./api.js").ServerStatus} ServerStatus
+ * @typedef {{tone: string, title: string, detail: import("./dom.js").Content[]}} Item
+ * @typedef {{offline: import("./api.js").Page<import("./api.js").Worker>,
+ *   unhealthy: import("./api.js").Page<import("./api.js").Exposure>}} Trouble
+ */
+
+const filters = { worker: "state=offline", exposure: "healthy=false" };
+/** How many rows of a list are named. */
+const limit = 3;
+
+/**
+ * Reads the lists that the items link to, with the same filters, so that the counts agree.
+ * @param {Status} status
+ * @returns {Promise<Trouble>}
+ */
+export async function loadTrouble({ kind }) {
+  const none = { rows: [], total: 0 };
+  return {
+    offline: kind === "server" ? await getList("workers", { filter: filters.worker, offset: 0, limit }) : none,
+    unhealthy: await getList("exposures", { filter: filters.exposure, offset: 0, limit }),
+  };
+}
+
+/**
+ * The peers that the cluster counts on: those that are there, and its voters. One that was removed is not among them.
+ * @param {ServerStatus} status
+ * @returns {import("./api.js").Peer[]}
+ */
+export function expectedPeers({ name, peers, voters, servers }) {
+  const members = servers || voters;
+  if (members.length === 0) return peers.filter((peer) => peer.state !== "left");
+  const known = peers.filter((peer) => members.includes(peer.name) || !["dead", "left", "unlinked"].includes(peer.state));
+  const unseen = members.filter((member) => member !== name && !known.some((peer) => peer.name === member));
+  const unknown = { addr: "", state: "unlinked", rtt_seconds: null, version: null, reason: null };
+  return [...known, ...unseen.map((member) => ({ name: member, ...unknown }))];
+}
+
+/** @param {import("./api.js").Peer} peer */
+export function describePeer(peer) {
+  return peer.state === "left" ? `${peer.name} has stopped` : `${peer.name} is ${peer.state}`;
+}
+
+/**
+ * @param {Status} status
+ * @param {Trouble | string} trouble or why it is not known
+ */
+export function attention(status, trouble) {
+  const items = [
+    ...(status.kind === "server" ? serverItems(status) : clientItems(status)),
+    ...(typeof trouble === "string" ? [item("idle", "The lists are not checked", trouble)] : listItems(status, trouble)),
+  ];
+  const lines = (items.length > 0 ? items : [item("ok", "Nothing needs attention")]).map(({ tone, title, detail }) => {
+    return element("li", {}, state(title, tone), element("span", {}, ...detail));
+  });
+  return section(["Needs attention"], element("ul", { id: "attention", class: "panel" }, ...lines));
+}
+
+/**
+ * @param {string} tone
+ * @param {string} title
+ * @param {import("./dom.js").Content[]} detail
+ * @returns {Item}
+ */
+function item(tone, title, ...detail) {
+  return { tone, title, detail };
+}
+
+/** @param {ServerStatus} status */
+function serverItems(status) {
+  const { lost_votes: lost = [], policy_differences: differences = [] } = status;
+  const absent = expectedPeers(status).filter((peer) => peer.state !== "alive");
+  const failing = status.services.filter((service) => service.targets.some((target) => !target.healthy));
+  return [
+    ...(status.role === "single" || status.leader ? [] : [item("bad", "The cluster has no leader")]),
+    ...absent.map((row) => item(row.state === "dead" ? "bad" : "warn", `Server ${describePeer(row)}`, row.reason || row.addr)),
+    ...lost.map((name) => item("warn", `Server ${name} has lost its vote`, `run gotunnelctl cluster add ${name}`)),
+    ...(status.settings_problem ? [item("bad", "The cluster settings do not apply", status.settings_problem)] : []),
+    ...differences.map(({ server, keys }) => item("warn", `Server ${server} has another policy`, keys.join(", "))),
+    ...failing.map(({ name, healthy, targets }) => item(
+      healthy ? "warn" : "bad", `Service ${name} ${healthy ? "has lost a target" : "is down"}`,
+      targets.filter((target) => !target.healthy).map(({ addr, reason }) => `${addr}: ${reason || "down"}`).join(", "))),
+  ];
+}
+
+/** @param {import("./api.js").ClientStatus} status */
+function clientItems({ links, forwards, problems = [] }) {
+  return [
+    ...links.filter((row) => ["down", "suspect"].includes(row.state))
+      .map((row) => item("warn", `The link to ${row.server || row.addr} is ${row.state}`, row.reason || "")),
+    ...forwards.filter((row) => !row.healthy).map((row) => item("bad", `Forward ${row.listen} is unhealthy`, row.reason || "")),
+    ...problems.map((problem) => item("bad", "A part has not started", problem)),
+  ];
+}
+
+/**
+ * @param {Status} status
+ * @param {Trouble} trouble
+ */
+function listItems(status, { offline, unhealthy }) {
+  const workers = offline.rows.map((row) => [worker(status, row.name), muted(row.last_seen ? ` seen ${lastSeen(row)}` : "")]);
+  const exposures = unhealthy.rows.map((row) => [`${row.name} of `, worker(status, row.client), muted(` ${row.reason || ""}`)]);
+  return [
+    ...listItem("warn", "worker", "offline", offline.total, workers),
+    ...listItem("bad", "exposure", "unhealthy", unhealthy.total, exposures),
+  ];
+}
+
+/**
+ * @param {string} tone
+ * @param {"worker" | "exposure"} noun
+ * @param {string} adjective
+ * @param {number} total
+ * @param {import("./dom.js").Content[][]} named the first of them
+ */
+function listItem(tone, noun, adjective, total, named) {
+  if (total === 0) return [];
+  const title = total === 1 ? `1 ${noun} is ${adjective}` : `${count(total)} ${noun}s are ${adjective}`;
+  const fields = named.flatMap((parts) => [element("span", { class: "field" }, ...parts), " "]);
+  return [item(tone, title, ...fields, link(`${noun}s`, filters[noun], "List"))];
+}

@@ -1,0 +1,55 @@
+// The page of one worker.
+
+import { getList } from "./api.js";
+import { element, muted, section, table, tile } from "./dom.js";
+import { bytes, clock, count, roundTrip } from "./format.js";
+import { badge, events, exposures, lastSeen, link, streams, version } from "./lists.js";
+
+/** @typedef {import("./api.js").Worker} Worker */
+
+const limit = 10;
+
+/**
+ * @param {import("./api.js").Status} status
+ * @param {string} name
+ */
+export async function workerPage(status, name) {
+  const query = { filter: `client=${name}`, offset: 0, limit };
+  const row = /** @type {Worker[]} */ ((await getList("workers", query)).rows).find((found) => found.name === name);
+  if (!row) return [element("p", { class: "panel empty" }, `No worker is called “${name}”.`)];
+  /** @type {(list: import("./lists.js").List<any>, title: string, emptyText: string) => Promise<Node>} */
+  const part = async (list, title, emptyText) => {
+    const { rows, total } = await getList(list.resource, query);
+    const columns = list.columns(status).filter((column) => column.title !== "Worker");
+    const all = total > rows.length ? link(list.resource, query.filter, `All ${count(total)}`) : "";
+    return section([title, all], table(columns, rows, emptyText));
+  };
+  return [
+    section([`Worker ${name}`, muted(row.enrolled ? "enrolled" : "has a token or certificate from a file")], tiles(row)),
+    section(["Links"], links(row)),
+    await part(exposures, "Exposures", row.links.length > 0 ? "No exposures." : "They are known while it is connected."),
+    await part(streams, `Streams on ${status.name}`, "No streams."),
+    await part(events, `Recent events on ${status.name}`, "No events."),
+  ];
+}
+
+/** @param {Worker} row */
+function tiles(row) {
+  const isOnline = row.state === "online";
+  return element(
+    "div", { class: "tiles" },
+    tile("State", row.state, [row.addr ? `${isOnline ? "from" : "was at"} ${row.addr}` : ""], { tone: isOnline ? "" : "warn" }),
+    tile("Last seen", lastSeen(row), [row.last_seen && !isOnline ? clock(row.last_seen) : ""]),
+    tile("Traffic", bytes(row.bytes_in + row.bytes_out), [`in ${bytes(row.bytes_in)}, out ${bytes(row.bytes_out)}`]),
+    tile("Version", version(row) || "unknown", [row.node ? `Node ${row.node.addresses.join(", ")}` : ""]));
+}
+
+/** @param {Worker} row */
+function links(row) {
+  return table([
+    { title: "Server", style: "name", isPlain: true, cell: ({ server }) => server },
+    { title: "State", isPlain: true, cell: ({ linked }) => badge(linked ? "up" : "waiting") },
+    { title: "Round trip", style: "number", cell: (entry) => (entry.linked ? roundTrip(entry.rtt_seconds) : "") },
+    { title: "Streams", style: "number", cell: (entry) => (entry.streams === undefined ? "" : count(entry.streams)) },
+  ], row.links, "No links.");
+}

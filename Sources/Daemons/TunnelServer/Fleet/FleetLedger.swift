@@ -1,0 +1,176 @@
+import AdminModel
+import Support
+import TunnelWire
+
+/// One reading of a client's session on this server.
+struct SessionSample: Sendable {
+    var name: String
+    var version: String
+    var address: String
+    /// Since the previous reading.
+    var traffic = WorkerHistory.Traffic()
+    /// Nil if the session has ended, or does not hold the name.
+    var link: WorkerLink?
+    /// The client was there a moment ago.
+    var isSeen: Bool
+}
+
+/// One server's knowledge of all workers: where they are linked, and their history. Sans-IO.
+///
+/// The registry says which servers have a session with a worker, and their reports add the details. Each server advances
+/// `lastSeen` by itself while a worker is linked anywhere, so an idle worker causes no messages.
+struct FleetLedger {
+    private struct Entry {
+        var history = WorkerHistory()
+        /// As last reported. One counts only while its server has a session.
+        var links: [ServerName: WorkerLink] = [:]
+        /// The servers that have a session, sorted.
+        var holders: [ServerName] = []
+        var isOnline = false
+        /// The version and the address of the session here.
+        var description: (version: String, address: String)?
+        var listedAt: UInt64
+
+        /// A server before version 0.3.0 sends no reports.
+        func link(at server: ServerName) -> WorkerLink { self.links[server] ?? WorkerLink(isAttached: true) }
+    }
+
+    /// In milliseconds: how long the history of a name that is neither enrolled nor connected is kept. A report can arrive
+    /// before the enrolment record.
+    static let retention: UInt64 = 600_000
+    /// In milliseconds. After a longer gap between updates, this server was paused and its sessions may be long dead.
+    private static let longestGap: UInt64 = 30_000
+    private static let capacity = 200_000
+
+    let server: ServerName
+    private var entries: [String: Entry] = [:]
+    private var enrolled: Set<String> = []
+    private var updatedAt: UInt64
+    private var trustedFrom: UInt64 = 0
+    /// The workers that peers have to be told about.
+    var changed: Set<String> = []
+    /// A worker has come or gone, or a peer knew more about one that is gone.
+    var hasNews = false
+
+    init(server: ServerName, stored: [String: WorkerHistory] = [:], now: UInt64) {
+        (self.server, self.updatedAt) = (server, now)
+        for (name, history) in stored { self.entries[name, default: Entry(listedAt: now)].history.merge(history, now: now) }
+    }
+
+    var names: some Collection<String> { self.entries.keys }
+
+    var histories: [String: WorkerHistory] { self.entries.mapValues(\.history) }
+
+    func item(for name: String) -> FleetReport.Item? {
+        self.entries[name].map { FleetReport.Item(name: name, history: $0.history, link: $0.links[self.server]) }
+    }
+
+    // MARK: Learning
+
+    mutating func merge(_ items: [FleetReport.Item], from peer: ServerName, now: UInt64) {
+        for item in items where peer != self.server && (self.entries.count < Self.capacity || self.entries[item.name] != nil) {
+            var entry = self.entries[item.name] ?? Entry(listedAt: now)
+            let before = entry.history
+            entry.history.merge(item.history, now: now)
+            entry.links[peer] = item.link
+            if !entry.isOnline, entry.history != before { self.hasNews = true }
+            self.entries[item.name] = entry
+        }
+    }
+
+    /// - Parameters:
+    ///   - samples: of all sessions on this server, after those that have ended since the last call.
+    ///   - elsewhere: the other servers that have a session, by client.
+    mutating func update(_ samples: [SessionSample], elsewhere: [String: [ServerName]], enrolled: Set<String>, now: UInt64) {
+        if now > self.updatedAt + Self.longestGap { self.trustedFrom = now + Self.longestGap / 2 }
+        // The clock may have been set back.
+        self.trustedFrom = min(self.trustedFrom, now + Self.longestGap / 2)
+        (self.updatedAt, self.enrolled) = (now, enrolled)
+        var own: [String: WorkerLink] = [:]
+        for sample in samples {
+            self.record(sample, now: now)
+            if let link = sample.link { own[sample.name] = link }
+        }
+        for name in elsewhere.keys where self.entries[name] == nil { self.entries[name] = Entry(listedAt: now) }
+        var forgotten: [String] = []
+        for index in self.entries.values.indices {
+            var (name, entry) = self.entries[index]
+            self.review(name, &entry, own: own[name], elsewhere: elsewhere[name] ?? [], now: now)
+            if self.isListed(name, entry) { entry.listedAt = now }
+            if now > entry.listedAt + Self.retention { forgotten.append(name) }
+            self.entries.values[index] = entry
+        }
+        for name in forgotten { self.entries[name] = nil }
+    }
+
+    private mutating func record(_ sample: SessionSample, now: UInt64) {
+        var entry = self.entries[sample.name] ?? Entry(listedAt: now)
+        let before = entry.history
+        if sample.traffic != WorkerHistory.Traffic() { entry.history.add(sample.traffic, at: self.server) }
+        let isNew = entry.description.map { $0 != (sample.version, sample.address) } ?? true
+        // A backup must not take the place of the holder.
+        if isNew, sample.link != nil || !entry.isOnline {
+            entry.description = (sample.version, sample.address)
+            entry.history.describe(version: sample.version, address: sample.address, now: now)
+            self.hasNews = true
+        }
+        if entry.history != before { self.changed.insert(sample.name) }
+        if sample.isSeen, now >= self.trustedFrom { entry.history.lastSeen = now }
+        self.entries[sample.name] = entry
+    }
+
+    private mutating func review(_ name: String, _ entry: inout Entry, own: WorkerLink?, elsewhere: [ServerName], now: UInt64) {
+        let reported = entry.links[self.server]
+        if own.map({ reported?.resembles($0) != true }) ?? (reported != nil) {
+            entry.links[self.server] = own
+            self.changed.insert(name)
+        }
+        let holders = (own == nil ? elsewhere : elsewhere + [self.server]).sorted()
+        let isOnline = holders.contains { entry.link(at: $0).isAttached }
+        // Every server reports this, so that all agree on a last report that a dying server sent only to some.
+        if holders != entry.holders || isOnline != entry.isOnline {
+            self.changed.insert(name)
+            self.hasNews = true
+        }
+        (entry.holders, entry.isOnline) = (holders, isOnline)
+        if isOnline, now >= self.trustedFrom { entry.history.lastSeen = now }
+    }
+
+    // MARK: Listing
+
+    private func isListed(_ name: String, _ entry: Entry) -> Bool { !entry.holders.isEmpty || self.enrolled.contains(name) }
+
+    /// The enrolled workers, and the other clients that have a session.
+    private var listed: [String] {
+        Array(self.enrolled) + self.entries.filter { !$1.holders.isEmpty && !self.enrolled.contains($0) }.keys
+    }
+
+    var totals: WorkerTotals {
+        let listed = self.listed
+        let offline = listed.filter { self.entries[$0]?.isOnline != true }
+        return WorkerTotals(
+            online: listed.count - offline.count, offline: offline.count,
+            offlineNames: Array(offline.sorted().prefix(WorkerTotals.nameLimit)))
+    }
+
+    func page(_ query: ListQuery) -> Page<WorkerRow> {
+        let names = query.slice(self.listed.filter { query.filter.isEmpty || query.matches(self.row(of: $0)) }.sorted())
+        return Page(rows: names.rows.map(self.row), total: names.total)
+    }
+
+    private func row(of name: String) -> WorkerRow {
+        let entry = self.entries[name] ?? Entry(listedAt: 0)
+        let (history, traffic) = (entry.history, entry.history.totalTraffic)
+        let links = entry.holders.map { server in
+            let link = entry.link(at: server)
+            return WorkerRow.Link(
+                server: server, linked: link.isAttached, streams: entry.links[server].map { Int($0.streams) },
+                rttSeconds: link.roundTrip == 0 ? nil : Double(link.roundTrip) / 1e6)
+        }
+        return WorkerRow(
+            name: name, state: entry.isOnline ? .online : .offline, enrolled: self.enrolled.contains(name),
+            lastSeen: history.lastSeen == 0 ? nil : Timestamp(milliseconds: Int64(clamping: history.lastSeen)),
+            version: history.version.isEmpty ? nil : history.version, addr: history.address.isEmpty ? nil : history.address,
+            bytesIn: Int(clamping: traffic.received), bytesOut: Int(clamping: traffic.sent), links: links)
+    }
+}
