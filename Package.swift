@@ -242,7 +242,7 @@ let package = Package(
             [
                 "Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
                 "Identity", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient",
-                "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore",
+                "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
             ]),
 
         // The test harness.

@@ -105,7 +105,7 @@ import Testing
         #expect(try server.settings.server?.services.map(\.name).contains("web") == true)
         #expect(try server.settings.server?.stateDirectory == machine.stateDirectory(of: .server))
         #expect(try client.settings.client?.forwards.map(\.service) == ["web"])
-        #expect(try client.settings.client?.exposures.map(\.name) == ["ssh"])
+        #expect(try client.settings.client?.exposures.map(\.name) == ["app"])
     }
 
     @Test(arguments: [

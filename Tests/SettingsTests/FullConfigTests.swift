@@ -190,9 +190,7 @@ import Testing
         #expect(!client.isLowLatency)
         #expect(
             checked.notices.map(\.rendered) == [
-                "config.yaml:11: client.exposures[0].remote_port: the exposure is unreachable without a port; write "
-                    + "remote_port: 20022 (or 0: the servers pick one)",
-                "config.yaml:26: client.log_lang: messages are English; log_lang has no effect",
+                "config.yaml:26: client.log_lang: messages are English; log_lang has no effect"
             ])
     }
 

@@ -60,6 +60,10 @@ package struct AdminClient: Sendable {
         try await post("/v1/open-test", OpenTestRequest(target: target), timeout: timeout)
     }
 
+    package func ping(worker: String?) async throws -> [PingProbe] {
+        try await post("/v1/ping", PingRequest(worker: worker), timeout: timeout)
+    }
+
     /// With `wait`, returns when the drain has finished. The daemon's `drain_timeout`, at most a day, bounds that.
     package func drain(wait: Bool) async throws -> ActionResult {
         try await post("/v1/drain", DrainRequest(wait: wait), timeout: wait ? .seconds(86_400) : timeout)
@@ -188,16 +192,19 @@ package struct AdminClient: Sendable {
         if (200..<300).contains(response.status.code) {
             return (bytes, response.headers.first(name: ListQuery.totalHeader).flatMap { Int($0) })
         }
-        let code = Int(response.status.code)
+        throw Self.failure(status: Int(response.status.code), body: bytes)
+    }
+
+    static func failure(status code: Int, body bytes: [UInt8]) -> AdminClientError {
         let message =
             (try? AdminJSON.decode(ErrorBody.self, from: bytes))?.error ?? String(decoding: bytes.prefix(200), as: UTF8.self)
-        throw AdminClientError(
+        return AdminClientError(
             description: PrintableText.lines(message.isEmpty ? "HTTP status \(code)" : message), exitCode: Self.exitCode(code),
             status: code)
     }
 
     /// A plain connect distinguishes failures that the HTTP client's errors do not.
-    private func checkSocket() throws {
+    func checkSocket() throws {
         switch UnixSocket.probe(socket) {
         case .live: return
         case .absent, .stale: throw notRunning()
@@ -260,7 +267,7 @@ package struct AdminClient: Sendable {
 
 extension String {
     /// Everything but letters, digits, `-`, `.` and `_` as `%XX`.
-    fileprivate var percentEncoded: String {
+    var percentEncoded: String {
         var out = ""
         for byte in utf8 {
             switch byte {

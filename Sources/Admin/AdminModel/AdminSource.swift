@@ -15,6 +15,11 @@ package protocol AdminSource: Sendable {
 
     /// Opens a connection to `host:port` as the egress listener would, and says where it went. Throws 502 with the reason if not.
     func openTest(target: String) async throws -> ActionResult
+    /// Opens a stream to an exposure, and returns a TCP socket that leads to it, for the caller to close. Throws 403 if policy
+    /// forbids it, 404 for an unknown name, and 502 with any other reason.
+    func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt
+    /// Sends one probe on each path: from a server to this worker, or from a client, with nil, to its servers.
+    func ping(worker: String?) async throws -> [PingProbe]
     /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
     /// has timed out.
     func drain(wait: Bool) async throws -> ActionResult
@@ -59,6 +64,12 @@ extension AdminSource {
     package func openTest(target: String) async throws -> ActionResult {
         throw AdminError.notSupported("only a server opens streams for the apiserver; run this on a controller")
     }
+
+    package func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt {
+        throw AdminError.notSupported("only servers reach exposures; run this on a controller")
+    }
+
+    package func ping(worker: String?) async throws -> [PingProbe] { throw AdminError.notSupported("this process has no links") }
 
     package func evict(client: String) async throws -> ActionResult {
         throw AdminError.notSupported("this process has no clients to evict")

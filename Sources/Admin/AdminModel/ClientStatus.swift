@@ -26,10 +26,14 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var instance: String?
     /// The parts that have not started, each with its key and the reason, while the client keeps trying; left out otherwise.
     package var problems: [String]?
+    /// The absolute path of its configuration file; nil, like `services`, from a daemon before version 0.3.0.
+    package var config: String?
+    /// The services that its linked servers offer it, sorted.
+    package var services: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
-        case backup, stateInMemory, instance, problems
+        case backup, stateInMemory, instance, problems, config, services
     }
 
     package init(
@@ -126,9 +130,12 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
     package var `protocol`: String?
     /// The address that its port listens on; left out if the servers choose it.
     package var bind: String?
+    /// The linked servers that have accepted it, and those that have not; nil from a daemon before version 0.3.0.
+    package var acceptedBy: [String]?
+    package var refusedBy: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case name, target, port, healthy, reason, `protocol`, bind
+        case name, target, port, healthy, reason, `protocol`, bind, acceptedBy, refusedBy
     }
 
     package init(

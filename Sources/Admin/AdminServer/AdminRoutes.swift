@@ -90,9 +90,30 @@ struct AdminRoutes {
             }
             return try await source.openTest(target: target)
         }
+        addReach(to: router)
         addClusterActions(to: router)
         addEnrolmentActions(to: router)
         addLifecycle(to: router)
+    }
+
+    /// No timeout here: the daemon bounds the attempts.
+    private func addReach(to router: Router<Context>) {
+        let source = source
+        post("/v1/connect", router) { request, _ in
+            guard var wanted = try await body(ConnectionRequest.self, of: request), let socket = CallerSocket.current else {
+                throw AdminError(400, "missing body: expected {\"worker\": \"NAME\", \"exposure\": \"NAME\"}")
+            }
+            wanted.worker = try Self.name(wanted.worker, of: "worker")
+            wanted.exposure = try Self.name(wanted.exposure, of: "exposure")
+            let descriptor = try await source.connect(wanted, for: socket.caller())
+            defer { close(descriptor) }
+            try await socket.pass(descriptor)
+            return ActionResult("connected to \(wanted.exposure) of \(wanted.worker)")
+        }
+        post("/v1/ping", router) { request, _ in
+            let worker = try await body(PingRequest.self, of: request)?.worker
+            return try await source.ping(worker: try worker.map { try Self.name($0, of: "worker") })
+        }
     }
 
     private func addLifecycle(to router: Router<Context>) {

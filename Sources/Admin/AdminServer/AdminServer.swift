@@ -147,7 +147,9 @@ package struct AdminServer: Service {
         return HTTP1Channel(
             responder: { request, writer, channel in
                 let context = BasicRequestContext(source: ApplicationRequestContextSource(channel: channel, logger: logger))
-                let response = try await responder.respond(to: request, context: context)
+                let response = try await CallerSocket.$current.withValue(CallerSocket(channel: channel)) {
+                    try await responder.respond(to: request, context: context)
+                }
                 let mustClose = response.headers[.connection] == "close"
                 try await writer.write(response: response.head, body: response.body)
                 if mustClose { throw ConnectionMustClose() }

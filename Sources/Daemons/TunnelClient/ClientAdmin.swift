@@ -1,5 +1,7 @@
 import AdminModel
 import Daemon
+import FoundationEssentials
+import NIOCore
 import Observability
 import Settings
 import Support
@@ -50,7 +52,25 @@ struct ClientAdmin: AdminSource {
             backup: backup, stateInMemory: self.client.keepsStateInMemory ? true : nil)
         status.instance = "\(self.client.instance)"
         status.problems = self.client.problems.withLock { $0.isEmpty ? nil : $0.map { "\($0.key): \($0.value)" }.sorted() }
+        status.config = URL(filePath: self.client.configuration).absoluteURL.path
+        status.services = try await self.client.onLoop { $0.links.offeredServices }
         return .client(status)
+    }
+
+    func ping(worker: String?) async throws -> [PingProbe] {
+        guard worker == nil else { throw AdminError(400, "a worker pings only its servers: leave out the name") }
+        let (name, eventLoop) = (self.client.name, self.client.eventLoop)
+        return try await self.client.onLoop { worker in
+            if let problem = worker.links.problem { throw AdminError(502, "no link to a server: \(problem)") }
+            let probes = worker.links.connections.compactMap { connection -> EventLoopFuture<PingProbe>? in
+                guard let session = connection.session, let server = connection.peer?.name else { return nil }
+                let path = connection.forwarding == nil ? [name, server] : [name, "(forwarded)", server]
+                let promise = eventLoop.makePromise(of: PingProbe.self)
+                session.ping { promise.succeed(PingProbe(path: path, rttSeconds: $0.roundTrip?.inSeconds, reason: $0.reason)) }
+                return promise.futureResult
+            }
+            return EventLoopFuture.whenAllSucceed(probes, on: eventLoop)
+        }.get()
     }
 
     func clients(_ query: ListQuery) async throws -> Page<ClientRow> {

@@ -26,7 +26,7 @@ package final class GotunnelClient: Service {
     let budget: MemoryBudget
     let totals: TransportTotals
     private let configEnvironment: ConfigEnvironment
-    private let configuration: String
+    let configuration: String
     private let logger: Logger
     private let group: MultiThreadedEventLoopGroup
     private let worker: NIOLoopBound<ClientWorker>

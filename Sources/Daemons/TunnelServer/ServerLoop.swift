@@ -24,7 +24,8 @@ final class ServerLoop {
         var made: [NIOLoopBound<ServerLoop>] = []
         for (index, eventLoop) in eventLoops.enumerated() {
             let loop = eventLoop.submit {
-                NIOLoopBound(ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, tables), eventLoop: eventLoop)
+                NIOLoopBound(
+                    ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, loops, tables), eventLoop: eventLoop)
             }
             made.append(try await loop.get())
         }
@@ -33,7 +34,10 @@ final class ServerLoop {
         return loops
     }
 
-    private init(on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ tables: PerLoop<SessionTable>) {
+    private init(
+        on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ loops: PerLoop<ServerLoop>,
+        _ tables: PerLoop<SessionTable>
+    ) {
         let (rules, directory, logger) = (shared.rules, shared.directory, shared.logger)
         let environment = TransportEnvironment(
             eventLoop: eventLoop, budget: shared.budget, metrics: shared.metrics, isHedging: !Faults.isOn(.hedgingOff))
@@ -66,6 +70,7 @@ final class ServerLoop {
         ) { message, peer in
             switch message.readableBytesView.first {
             case FleetReport.kind: shared.fleetInbox.add(report: message, from: peer)
+            case PingMessage.kind: shared.pinger.received(message, from: peer, loops)
             default: shared.cluster.post(.received(message, from: peer))
             }
         }

@@ -59,7 +59,7 @@ struct Evict: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
 
-    @Argument(help: "The client's name.")
+    @Argument(help: "The client's name.", completion: .workers)
     var client: String
 
     func run() async throws {
@@ -73,7 +73,7 @@ struct Move: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
 
-    @Argument(help: "The client's name.")
+    @Argument(help: "The client's name.", completion: .workers)
     var client: String
 
     @Argument(help: "The name of the server to move it to.")

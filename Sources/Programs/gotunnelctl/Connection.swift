@@ -10,9 +10,10 @@ struct Connection: ParsableArguments {
         completion: .file())
     var socket: String?
 
-    var client: AdminClient {
-        AdminClient(socket: socket ?? Self.defaultSocket(in: .current(environment: ProcessInfo.processInfo.environment)))
-    }
+    var client: AdminClient { client(preferring: .server) }
+
+    /// For a command that is meant for one of the daemons, on a machine that may run both.
+    func client(preferring role: Role) -> AdminClient { AdminClient(socket: socket ?? Self.defaultSocket(preferring: role)) }
 
     /// Rewrites `--socket X status` as `status --socket X`: the parser accepts an option only after its subcommand.
     static func movingLeadingOptions(_ arguments: [String]) -> [String] {
@@ -25,12 +26,14 @@ struct Connection: ParsableArguments {
     }
 
     /// The socket of this user's server or client; else of those that run as root, which members of their group may use.
-    private static func defaultSocket(in configEnvironment: ConfigEnvironment) -> String {
+    static func defaultSocket(preferring role: Role) -> String {
+        let configEnvironment = ConfigEnvironment.current(environment: ProcessInfo.processInfo.environment)
+        let roles = [role] + Role.allCases.filter { $0 != role }
         var system = configEnvironment
         system.environment = [:]
         system.userID = 0
-        let candidates = [configEnvironment, system].flatMap { place in Role.allCases.map { place.adminSocket(for: $0) } }
-        return AdminClient.firstAnswering(of: candidates) ?? configEnvironment.adminSocket(for: .server)
+        let candidates = [configEnvironment, system].flatMap { place in roles.map { place.adminSocket(for: $0) } }
+        return AdminClient.firstAnswering(of: candidates) ?? configEnvironment.adminSocket(for: role)
     }
 }
 

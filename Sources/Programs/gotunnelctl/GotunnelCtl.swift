@@ -24,6 +24,8 @@ struct GotunnelCtl: AsyncParsableCommand {
                     EnrolmentCommands.self,
                 ]),
             CommandGroup(
+                name: "Everyday", subcommands: [Expose.self, Connect.self, Forward.self, ServiceCommands.self, Ping.self]),
+            CommandGroup(
                 name: "Inspection",
                 subcommands: [
                     Status.self, DashboardCommand.self, DoctorCommand.self, Peers.self, Workers.self, Clients.self,

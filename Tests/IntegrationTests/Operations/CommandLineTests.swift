@@ -12,7 +12,8 @@ extension Integration {
             ["gotunnelctl", "move"], ["gotunnelctl", "token"], ["gotunnelctl", "token", "new"], ["gotunnelctl", "token", "list"],
             ["gotunnelctl", "pki"], ["gotunnelctl", "pki", "init"], ["gotunnelctl", "pki", "issue"], ["gotunnelctl", "config"],
             ["gotunnelctl", "config", "check"], ["gotunnelctl", "config", "example"], ["gotunnelctl", "config", "migrate"],
-            ["gotunnelctl", "workers"],
+            ["gotunnelctl", "workers"], ["gotunnelctl", "expose"], ["gotunnelctl", "forward"], ["gotunnelctl", "connect"],
+            ["gotunnelctl", "ping"], ["gotunnelctl", "service", "add"], ["gotunnelctl", "service", "remove"],
         ]
         private static let chaosCommands = [
             "run", "continuity", "cluster", "upgrade", "simulate", "apiserver", "load", "fleet", "traffic", "backend",

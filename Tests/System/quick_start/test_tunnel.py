@@ -8,12 +8,13 @@ import pytest
 from tunnelkit.network import LOOPBACK
 
 from support import ROOT
-from support.processes import wait_for
+from support.processes import temporary_directory, wait_for
+from support.ssh import install_key, make_key, start_sshd
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.needs("ssh", "sshd")]
 
 UNITS = ("gotunnel-server", "gotunnel-client")
-FORWARD_PORT, MAPPED_PORT = 8080, 20022
+FORWARD_PORT = 8080
 
 
 def readme_commands():
@@ -27,9 +28,12 @@ def readme_commands():
 @pytest.fixture(scope="module", autouse=True)
 def tunnel(sandbox, terminal):
     """Follows the README, and enables the examples in the generated files, with a web server as the target of each."""
+    with temporary_directory() as directory:
+        install_key(sandbox, make_key(directory))
+    start_sshd(sandbox)
     for host, line in readme_commands():
         terminal.enter(host, line)
-    for port, text in ((80, "controller"), (22, "worker")):
+    for port, text in ((80, "controller"), (3000, "worker")):
         sandbox.path(f"/tmp/{port}").mkdir()
         sandbox.path(f"/tmp/{port}/index.html").write_text(text)
         sandbox.run("systemd-run", "python3", "-m", "http.server", "--bind", LOOPBACK, "--directory", f"/tmp/{port}", port)
@@ -52,7 +56,22 @@ def test_services_are_enabled(sandbox):
 
 def test_examples_carry_traffic_both_ways(sandbox):
     wait_for_page(sandbox, FORWARD_PORT, "controller")
-    wait_for_page(sandbox, MAPPED_PORT, "worker")
+    exposures = ["gotunnelctl", "exposures", "--json", "--filter", "app"]
+    ports = wait_for("app has a port", lambda: [row["port"] for row in json.loads(sandbox.run(*exposures)) if row["port"]])
+    wait_for_page(sandbox, ports[0], "worker")
+
+
+def test_readme_ends_with_a_login(sandbox):
+    assert readme_commands()[-1][1].startswith("ssh ")
+    assert "Accepted publickey for root" in sandbox.journal("--unit=test-sshd")
+
+
+def test_connect_logs_a_user_that_the_unit_cannot_see(sandbox):
+    """PrivateUsers= maps only root and the service's own user."""
+    user = ["setpriv", "--reuid=4242", "--regid=gotunnel", "--clear-groups"]
+    assert sandbox.run(*user, "gotunnelctl", "connect", "w1", "ssh").startswith("SSH-2.0")
+    fields = json.loads(sandbox.run("gotunnelctl", "events", "--json", "--filter", "user connected"))[0]["fields"]
+    assert "4242" in (fields["uid"], fields.get("reported_uid"))
 
 
 def test_restart_loads_the_secrets_and_keeps_them_private(sandbox):

@@ -41,11 +41,6 @@ struct ExposureDecoder {
             report.problem(entry.line, entry.keyPath("target"), "an exposure needs a target", "write target: \"127.0.0.1:10250\"")
         }
         let ports = entry.found("remote_port", Self.remotePorts(count: targets?.value.count ?? 1))
-        if !entry.has("remote_port") {
-            report.notice(
-                entry.line, entry.keyPath("remote_port"),
-                "the exposure is unreachable without a port; write remote_port: 20022 (or 0: the servers pick one)")
-        }
         let (portProtocol, bind) = (entry.portProtocol(), entry.value("bind", .ipAddress))
         let proxyProtocol = entry.proxyProtocol(over: portProtocol)
         entry.finish()

@@ -24,6 +24,9 @@ extension ServerLinks {
     /// The names of the connected servers.
     var linkedServers: [String] { self.connections.filter(\.isUp).compactMap(\.peer?.name).sorted() }
 
+    /// The services that the connected servers offer.
+    var offeredServices: [String] { Set(self.connections.filter(\.isUp).compactMap(\.services).flatMap(\.keys)).sorted() }
+
     /// Why this client is a backup; nil if it has no link, or holds its name on some server.
     var backupReason: String? {
         let reasons = self.connections.filter(\.isUp).map(\.backupReason)

@@ -17,10 +17,15 @@ final class ExposureRegistry: Sendable {
         var health: HealthTracker
         /// Registration errors, by server name.
         var problems: [String: String] = [:]
+        /// The servers that have answered a registration with these settings.
+        var answered: Set<String> = []
+        /// The version of the last registration before these settings.
+        let precedingVersion: UInt64
         /// The dynamic port that the servers assigned.
         var chosenPort: Int?
 
-        init(_ settings: ExposureSettings) {
+        init(_ settings: ExposureSettings, after version: UInt64) {
+            self.precedingVersion = version
             self.settings = settings
             self.target = DialTarget(settings.target, proxyProtocol: settings.proxyProtocol)
             self.health = HealthTracker(unhealthyAfter: 2)
@@ -70,7 +75,7 @@ final class ExposureRegistry: Sendable {
             for exposure in exposures {
                 let old = state.entries[exposure.name]
                 entries[exposure.name] =
-                    old?.settings == exposure ? old : Entry(exposure)
+                    old?.settings == exposure ? old : Entry(exposure, after: state.version)
             }
             state.entries = entries
         }
@@ -101,7 +106,8 @@ final class ExposureRegistry: Sendable {
     func answered(_ registered: Registered, by server: String, logsRefusals: Bool) {
         for result in registered.results {
             let newProblem: String? = self.state.withLock { state in
-                guard let entry = state.entries[result.name] else { return nil }
+                guard let entry = state.entries[result.name], registered.version > entry.precedingVersion else { return nil }
+                state.entries[result.name]?.answered.insert(server)
                 let problem = entry.problem(in: result)
                 if let port = result.mappedPort, problem == nil { state.entries[result.name]?.chosenPort = Int(port) }
                 state.entries[result.name]?.problems[server] = problem
@@ -122,7 +128,10 @@ final class ExposureRegistry: Sendable {
     /// Discards a server's registration errors when its session ends.
     func forget(server: String) {
         self.state.withLock { state in
-            for name in state.entries.keys { state.entries[name]?.problems[server] = nil }
+            for name in state.entries.keys {
+                state.entries[name]?.problems[server] = nil
+                state.entries[name]?.answered.remove(server)
+            }
         }
     }
 

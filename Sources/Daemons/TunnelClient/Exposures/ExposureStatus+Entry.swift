@@ -12,5 +12,7 @@ extension ExposureStatus {
             name: entry.settings.name, target: "\(entry.settings.target)", port: entry.port,
             healthy: entry.health.isHealthy && !isRefused, reason: entry.problem ?? healthProblem, isUDP: entry.listener.isUDP,
             bind: entry.listener.bind)
+        self.acceptedBy = servers.filter { entry.answered.contains($0) && entry.problems[$0] == nil }
+        self.refusedBy = servers.filter { entry.problems[$0] != nil }
     }
 }

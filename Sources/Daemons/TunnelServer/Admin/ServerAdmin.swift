@@ -106,6 +106,15 @@ struct ServerAdmin: AdminSource {
         }
     }
 
+    func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt {
+        try await ExposureConnector(shared: self.shared, loops: self.loops).connect(request, for: caller)
+    }
+
+    func ping(worker: String?) async throws -> [PingProbe] {
+        guard let worker else { throw AdminError(400, "name the worker to ping; see gotunnelctl workers") }
+        return try await self.shared.pinger.ping(worker, self.shared, self.loops)
+    }
+
     func administer(_ change: ClusterChange) async throws -> ActionResult {
         guard !self.isSingle else {
             throw AdminError.notSupported("this is a single server: configure server.cluster first")

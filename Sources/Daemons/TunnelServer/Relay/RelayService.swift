@@ -120,7 +120,7 @@ final class RelayService: PeerHost {
         self.outbound.note(member.name, isDead: isGone, isRestarting: member.state == .restarting)
     }
 
-    /// The peers that answer and have ``HelloCapability/reports``. To others, a fleet report is a protocol violation.
+    /// The peers that answer and have ``HelloCapability/reports``. To others, messages 7 and 8 are a protocol violation.
     var reportingPeers: Set<ServerName> {
         let sessions = self.inbound.values.map { ($0.server, $0.driver) } + self.outbound.sessions
         return Set(sessions.filter { $0.1.isResponsive && $0.1.peerCapabilities & HelloCapability.reports != 0 }.map(\.0))

@@ -35,6 +35,7 @@ struct Join: AsyncParsableCommand {
 
     @OptionGroup var pods: PodNetworkOption
     @OptionGroup(title: "Worker options") var proxy: ProxyOption
+    @OptionGroup(title: "Worker options") var exposures: ExposeOption
     @OptionGroup(title: "Controller options") var addresses: AddressOptions
     @OptionGroup var options: SetupOptions
 
@@ -75,7 +76,8 @@ struct Join: AsyncParsableCommand {
     private func setup(of existing: Installation) throws -> JoinSetup {
         JoinSetup(
             existing: existing, addresses: existing.role == .server ? try addresses.addresses(for: existing) : nil, pods: pods,
-            startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing), report: SetupReport(options))
+            startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
+            exposures: try exposures.requests(for: existing), report: SetupReport(options))
     }
 
     private func readInvitation() throws -> Invitation {

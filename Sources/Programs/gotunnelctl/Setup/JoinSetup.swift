@@ -1,4 +1,5 @@
 import Addresses
+import AdminClient
 import Enrolment
 import KubernetesSetup
 import Provisioning
@@ -13,6 +14,7 @@ struct JoinSetup: JoinHost {
     let startCommand: String?
     /// Nil unless `--proxy` was given.
     let proxy: ProxySettings?
+    let exposures: [ExposureRequest]
     let report: SetupReport
 
     func join(_ invitation: Invitation, _ request: JoinRequest, deadline: ContinuousClock.Instant, isDryRun: Bool) async throws {
@@ -56,10 +58,31 @@ struct JoinSetup: JoinHost {
         report.summary.advice = joined.advice
         var paragraphs = [try await report.setUp(plan, with: joined.extra, over: joined.existing, startCommand: startCommand)]
         paragraphs += joined.remarks(after: plan)
+        paragraphs += try await expose(isRunning: report.summary.running == true)
         if let addresses, existing.record == nil { report.warn(about: addresses) }
         if addresses == nil, joined.record.kubernetes, !existing.machine.isKubernetesNode {
             paragraphs.append("To make it a node, run kubeadm join as usual.")
         }
         try report.finish(paragraphs)
+    }
+
+    /// After the join, which a refused exposure must not undo. Returns how to reach them.
+    private func expose(isRunning: Bool) async throws -> [String] {
+        guard !exposures.isEmpty else { return [] }
+        guard isRunning else {
+            try await report.run(exposures.steps(for: existing), on: existing.machine)
+            return []
+        }
+        var paragraphs: [String] = []
+        for request in exposures {
+            do {
+                paragraphs.append(try await request.offer(AdminClient(socket: existing.machine.adminSocket(of: .client))))
+            } catch let failure as Failure {
+                let reason = failure.message.trimmingPrefix("gotunnelctl: ")
+                throw Failure("the worker has joined, but \(reason)", exitCode: failure.exitCode)
+            }
+            report.report("expose \(request.target) as \(request.name)", .done)
+        }
+        return paragraphs
     }
 }

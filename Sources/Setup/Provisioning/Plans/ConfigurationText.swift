@@ -85,9 +85,10 @@ enum ConfigurationText {
               # forwards:
               #   - {listen: "127.0.0.1:8080", service: web}
 
-              # An exposure listens on every controller and connects to an address on this side.
+              # An exposure lets the controllers reach an address on this side. gotunnelctl expose adds one, too.
+              # With remote_port, they also listen on a port for it; 0 lets them pick a free one.
               # exposures:
-              #   - {name: ssh, target: "127.0.0.1:22", remote_port: 20022}
+              #   - {name: app, target: "127.0.0.1:3000", remote_port: 0}
 
             """
     }

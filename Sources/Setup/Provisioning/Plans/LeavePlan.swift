@@ -99,6 +99,10 @@ package struct LeavePlan: Sendable {
         steps += EtcdProfile.File.allCases.filter { existing.record?.etcd?.files[$0] != nil }.map { .remove(machine.secret($0)) }
         steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
         if role == .server { steps.append(.remove(machine.lowPortDropIn)) }
+        // The next cluster must not inherit what was offered to this one.
+        if let path = ManagedDropIn.path(of: existing.configurationPath), existing.dropIns[path] != nil {
+            steps.append(.remove(path))
+        }
         if existing.pendingJoin != nil { steps.append(.remove(machine.pendingJoin(of: role))) }
         // Last, so that an interrupted run can be repeated.
         return steps + [.remove(machine.record(of: role))]

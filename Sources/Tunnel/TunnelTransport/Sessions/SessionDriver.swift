@@ -65,6 +65,7 @@ package final class SessionDriver {
     var isAnswering = false
     var unadopted: Deque<(id: StreamID, adopt: () -> Void)> = []
     var lastHeartbeat: HeartbeatReport?
+    var pings: [PendingPing] = []
     /// Locally opened streams that are not answered yet, oldest first.
     var openings: Deque<(id: StreamID, deadline: Instant)> = []
     let timer = TimerQueue.Timer()

@@ -1,0 +1,45 @@
+/// Body of `POST /v1/connect`.
+package struct ConnectionRequest: Codable, Sendable {
+    package var worker: String
+    package var exposure: String
+    /// The user's ID as the caller states it, which behind sudo is not that of its process.
+    package var uid: UInt32?
+
+    package init(worker: String, exposure: String, uid: UInt32? = nil) {
+        (self.worker, self.exposure, self.uid) = (worker, exposure, uid)
+    }
+}
+
+/// The process at the other end of the admin socket, as the kernel names it.
+package struct AdminCaller: Sendable {
+    package var pid: Int32
+    package var uid: UInt32
+
+    package init(pid: Int32, uid: UInt32) { (self.pid, self.uid) = (pid, uid) }
+}
+
+/// Body of `POST /v1/ping`.
+package struct PingRequest: Codable, Sendable {
+    /// Only on a server.
+    package var worker: String?
+
+    package init(worker: String? = nil) { self.worker = worker }
+}
+
+/// One probe on one path; `POST /v1/ping` returns a list of them.
+package struct PingProbe: Codable, Sendable, Equatable {
+    /// The machines that it passes, beginning with the one that was asked.
+    package var path: [String]
+    /// Left out if there was no answer.
+    package var rttSeconds: Double?
+    /// Why there was none.
+    package var reason: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case path, rttSeconds, reason
+    }
+
+    package init(path: [String], rttSeconds: Double?, reason: String?) {
+        (self.path, self.rttSeconds, self.reason) = (path, rttSeconds, reason)
+    }
+}

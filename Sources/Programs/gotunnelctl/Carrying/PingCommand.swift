@@ -1,0 +1,34 @@
+import AdminModel
+import ArgumentParser
+import Support
+
+/// `gotunnelctl ping`.
+struct Ping: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Measure the round trip to a worker, or from one to its servers.",
+        discussion: "Sends three probes on each path through the tunnel. Exits 69 if none is answered.")
+
+    @Argument(help: "On a controller: the worker's name.", completion: .workers)
+    var worker: String?
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var output: Output
+
+    func run() async throws {
+        let admin = connection.client(preferring: worker == nil ? .client : .server)
+        var all: [PingProbe] = []
+        for round in 0..<3 {
+            if round > 0 { try await Task.sleep(for: .milliseconds(200)) }
+            let probes = try await admin.ping(worker: worker)
+            all += probes
+            for probe in probes where !output.json {
+                let line = "\(probe.path.joined(separator: " > ")): \(probe.reason ?? HumanText.roundTrip(probe.rttSeconds))"
+                Console.write(PrintableText.clean(line, limit: 1_000) + "\n")
+            }
+        }
+        if output.json { try Console.write(json: all) }
+        guard all.contains(where: { $0.reason == nil }) else {
+            throw Failure("no probe was answered; run gotunnelctl doctor on both ends", exitCode: 69)
+        }
+    }
+}

@@ -1,0 +1,57 @@
+import Addresses
+import Settings
+import Support
+
+/// What the operator names on the command line of `expose`, `forward` and `service`.
+package enum Endpoint {
+    /// `PORT`, which means one on 127.0.0.1, or `HOST:PORT`.
+    package static func address(_ text: String) throws(SetupError) -> HostPort {
+        guard let address = HostPort(UInt16(text) == nil ? text : "127.0.0.1:\(text)") else {
+            throw SetupError(.usage, "\(Self.quoted(text)) is neither a port from 1 to 65535 nor HOST:PORT")
+        }
+        return address
+    }
+
+    /// The same, or `unix:PATH`.
+    package static func target(_ text: String) throws(SetupError) -> TargetAddress {
+        if let address = try? Self.address(text) { return .network(address) }
+        guard text.hasPrefix("unix:/"), text.utf8.count - 5 <= UnixSocket.longestPath, PrintableText.clean(text) == text else {
+            throw SetupError(.usage, "\(Self.quoted(text)) is not a target; write a port, HOST:PORT or unix:/PATH")
+        }
+        return .unix(String(text.dropFirst(5)))
+    }
+
+    /// The name of an exposure or a service.
+    package static func name(_ text: String) throws(SetupError) -> String {
+        guard let name = Names.label(text) else {
+            throw SetupError(.usage, "\(Self.quoted(text)) is not a valid name; use up to 63 letters, digits and hyphens")
+        }
+        return name
+    }
+
+    private static func quoted(_ text: String) -> String { "\"\(PrintableText.clean(text, limit: 80))\"" }
+}
+
+/// The arguments of `gotunnelctl expose`.
+package struct ExposureRequest: Sendable, Equatable {
+    private static let usualNames = [
+        22: "ssh", 80: "http", 443: "https", 3306: "mysql", 3389: "rdp", 5432: "postgres", 5900: "vnc", 6379: "redis",
+    ]
+
+    package let name: String
+    package let target: TargetAddress
+    /// The mapped port; 0 for a dynamic one.
+    package let port: Int?
+    let isNameGiven: Bool
+
+    package init(target text: String, name: String? = nil, port: Int? = nil) throws(SetupError) {
+        let target = try Endpoint.target(text)
+        guard let chosen = name ?? target.hostPort.map({ Self.usualNames[$0.port] ?? "port-\($0.port)" }) else {
+            throw SetupError(.usage, "a Unix socket needs --name")
+        }
+        guard (0...65_535).contains(port ?? 0) else {
+            throw SetupError(.usage, "--port takes a port from 1 to 65535, or 0 to let the controllers pick one")
+        }
+        (self.name, self.target, self.port, self.isNameGiven) = (try Endpoint.name(chosen), target, port, name != nil)
+    }
+}

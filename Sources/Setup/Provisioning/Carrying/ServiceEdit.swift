@@ -1,0 +1,47 @@
+import Settings
+
+/// What `gotunnelctl service add` and `remove` do to the text of the cluster settings. Other lines and comments stay.
+package enum ServiceEdit {
+    /// Returns `text` itself if it has this service already.
+    package static func adding(_ name: String, target: TargetAddress, to text: String) throws -> String {
+        if let old = try SharedSettings(parsing: text, name: "settings").services.first(where: { $0.name == name }) {
+            if old.targets.contains(target) { return text }
+            let targets = old.targets.map(\.description).joined(separator: ", ")
+            throw SetupError(.usage, "\(name) already leads to \(targets); remove it first, or run gotunnelctl settings edit")
+        }
+        return try Self.setting(name, to: .mapping([("targets", .list([.string(target)]))]), in: text)
+    }
+
+    /// Nil if there is no such service.
+    package static func removing(_ name: String, from text: String) throws -> String? {
+        guard try SharedSettings(parsing: text, name: "settings").services.contains(where: { $0.name == name }) else {
+            return nil
+        }
+        return try Self.setting(name, to: nil, in: text)
+    }
+
+    private static func setting(_ name: String, to service: ConfigValue?, in text: String) throws -> String {
+        guard let root = ConfigValue(parsing: text), root.isMapping else {
+            // Nothing but comments.
+            let lines = ConfigValue.nothing.setting([name], to: service).lines(key: "services", indent: "")
+            return text + (text.isEmpty || text.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
+        }
+        let wanted = root.setting(root.keys == ["server"] ? ["server", "services", name] : ["services", name], to: service)
+        guard let edited = ConfigEditor.edit(text, to: wanted) else {
+            throw SetupError(
+                .configuration, "the layout of the settings does not allow this change; run gotunnelctl settings edit")
+        }
+        return edited
+    }
+}
+
+extension ConfigValue {
+    /// With the value at this path replaced, added or, for nil, removed. Names are compared as the decoder does, in lower case.
+    fileprivate func setting(_ path: ArraySlice<String>, to value: ConfigValue?) -> ConfigValue {
+        guard let first = path.first else { return value ?? .nothing }
+        let key = self.keys.first { $0.lowercased() == first } ?? first
+        let new = path.count == 1 ? value : (self[key] ?? .nothing).setting(path.dropFirst(), to: value)
+        let keys = self[key] == nil ? self.keys + [key] : self.keys
+        return .mapping(keys.compactMap { other in (other == key ? new : self[other]).map { (other, $0) } })
+    }
+}
