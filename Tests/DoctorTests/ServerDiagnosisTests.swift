@@ -103,16 +103,42 @@ import Testing
         #expect(both.problems.map(\.check) == [.identity, .mtu])
     }
 
-    @Test func aServerProbesItselfOnlyWhileItRunsAndRemovedPeersAreOptional() throws {
+    @Test func aServerProbesItselfOnlyWhileItRunsAndKnowsWhichPeersAreGone() throws {
         var settings = ServerSettings(name: "c1", tokens: [], stateDirectory: "", admin: AdminSettings(socket: ""))
         settings.cluster = ClusterSettings(
             advertise: nil, peers: try ["10.0.0.1:17000", "10.0.0.2:17000", "10.0.0.3:17000"].map(address), secrets: [])
         let local: Set = [try #require(IPAddress("10.0.0.1"))]
-        func targets(_ daemon: DaemonFacts) -> [String] {
-            ServerTargets.of(server: settings, daemon: daemon, local: local).map { "\($0.address.host) \($0.kind)" }
+        func targets(_ daemon: DaemonFacts, known: [String: [HostPort]]? = nil) -> [String] {
+            ServerTargets.of(server: settings, daemon: daemon, local: local, known: known).map { "\($0.address.host) \($0.kind)" }
         }
         #expect(targets(daemon(.stopped)) == ["10.0.0.2 required", "10.0.0.3 required"])
-        let running = server { ($0.cluster, $0.peers) = ("aa", [PeerStatus(name: "c2", addr: "10.0.0.2:17000", state: .dead)]) }
-        #expect(targets(running) == ["127.0.0.1 listener", "10.0.0.2 required", "10.0.0.3 optional"])
+        let moved = ["c2": [try address("10.0.0.9:17000")]]
+        #expect(targets(daemon(.stopped), known: moved) == ["10.0.0.9 required", "10.0.0.2 unlisted", "10.0.0.3 unlisted"])
+
+        func running(_ peers: PeerStatus...) -> DaemonFacts {
+            server { ($0.cluster, $0.voters, $0.peers) = ("aa", ["c1", "c2"], peers) }
+        }
+        let (voter, removed) = (
+            PeerStatus(name: "c2", addr: "10.0.0.2:17000", state: .dead),
+            PeerStatus(name: "c3", addr: "10.0.0.3:17000", state: .dead)
+        )
+        #expect(targets(running(voter, removed)) == ["127.0.0.1 listener", "10.0.0.2 required", "10.0.0.3 unlisted"])
+        #expect(targets(running(), known: moved).dropFirst() == ["10.0.0.9 optional", "10.0.0.2 unlisted", "10.0.0.3 unlisted"])
+        #expect(targets(running()).dropFirst() == ["10.0.0.2 optional", "10.0.0.3 optional"], "c2 was never seen")
+    }
+
+    @Test func anUnlistedAddressMattersOnlyIfSomethingIsThereOrNothingElseAnswers() throws {
+        func findings(_ unlisted: ProbeOutcome, other: ProbeOutcome) throws -> [Finding] {
+            let servers = try zip([(unlisted, ServerTarget.Kind.unlisted), (other, .optional)], ["10.0.0.1:1", "10.0.0.2:1"]).map
+            {
+                ServerFacts(
+                    target: .init(address: try address($1), kind: $0.1),
+                    endpoints: [.init(address: try address($1), outcome: $0.0)])
+            }
+            return ServerDiagnosis(servers: servers).findings
+        }
+        #expect(try findings(.connectionRefused, other: Self.answer()).problems.isEmpty)
+        #expect(try findings(.rejected("wrong token"), other: Self.answer()).blames(.identity, .warning, "wrong token"))
+        #expect(try findings(.connectionRefused, other: .connectionRefused).problems.count == 2)
     }
 }

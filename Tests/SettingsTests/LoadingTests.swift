@@ -246,8 +246,8 @@ import Testing
         let error = #expect(throws: SettingsError.self) { try ConfigLocator.locate(argument: nil, in: configEnvironment()) }
         #expect(
             error?.lines == [
-                "config.yaml: no configuration: looked for config.yaml and /etc/gotunnel/config.yaml; write one (gotunnelctl config "
-                    + "example server or client) or name it with --config"
+                "config.yaml: no configuration: looked for config.yaml and /etc/gotunnel/config.yaml; set this machine up with "
+                    + "gotunnelctl init or gotunnelctl join, or name a file with --config"
             ])
     }
 

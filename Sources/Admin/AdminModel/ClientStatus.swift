@@ -122,7 +122,7 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
     package var target: String
     /// The mapped port on the servers; `null` when it has none.
     @OrNull package var port: Int?
-    /// The target answers; while it does not, the exposure is withdrawn.
+    /// The target answers, and a linked server has not refused it.
     package var healthy: Bool
     /// Why it is not healthy, or what a server has refused; `null` otherwise.
     @OrNull package var reason: String?

@@ -100,6 +100,19 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     }
 }
 
+extension ServerStatus {
+    /// The voters, or with etcd the servers that the cluster lists.
+    package var members: [String] { servers ?? voters }
+
+    /// The peers that the cluster counts on: its members, and any other that is there. One that was removed is not among them.
+    package var expectedPeers: [PeerStatus] {
+        guard !members.isEmpty else { return peers.filter { $0.state != .left } }
+        let known = peers.filter { members.contains($0.name) || ![.dead, .left, .unlinked].contains($0.state) }
+        let unseen = members.filter { member in member != name && !known.contains { $0.name == member } }
+        return known + unseen.map { PeerStatus(name: $0, addr: "", state: .unlinked) }
+    }
+}
+
 /// One peer as this server sees it; a row of `/v1/peers`.
 package struct PeerStatus: Codable, Sendable, Equatable {
     package enum State: String, Codable, Sendable, CaseIterable {

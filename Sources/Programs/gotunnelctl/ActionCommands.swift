@@ -55,7 +55,10 @@ struct Reload: AsyncParsableCommand {
 struct Evict: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "End a client's session and reset its streams.",
-        discussion: "The client may reconnect at once; to keep it out, remove its token and reload.")
+        discussion: """
+            The client may reconnect at once. To keep it out, run gotunnelctl revoke; for a hand-written token, remove that \
+            and reload.
+            """)
 
     @OptionGroup var connection: Connection
 

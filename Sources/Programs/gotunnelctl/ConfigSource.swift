@@ -13,16 +13,31 @@ struct ConfigSource: ParsableArguments {
 
     static var configEnvironment: ConfigEnvironment { .current(environment: ProcessInfo.processInfo.environment) }
 
-    /// The files to read: the one that a daemon would find, else those of the systemd units.
+    /// The files to read: the one that a daemon would find, else those of the systemd units. Another program's `./config.yaml`
+    /// does not count.
     static func locate(_ argument: String?) throws -> [String] {
-        do {
-            return [try ConfigLocator.locate(argument: argument, in: configEnvironment)]
-        } catch {
-            let names = (try? FileManager.default.contentsOfDirectory(atPath: PackageLayout.directory)) ?? []
-            let files = PackageLayout.configurations(among: names)
-            guard !files.isEmpty else { throw error }
-            return files
-        }
+        let (environment, local) = (configEnvironment, ConfigLocator.defaults[0])
+        let found = Result { try ConfigLocator.locate(argument: argument, in: environment) }
+        let isNamed = argument != nil || environment.environment[ConfigLocator.variable]?.isEmpty == false
+        if case .success(let path) = found, isNamed || path != local || !isForeign(path) { return [path] }
+        if let path = ConfigLocator.defaults.dropFirst().first(where: environment.files.exists) { return [path] }
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: PackageLayout.directory)) ?? []
+        let files = PackageLayout.configurations(among: names)
+        guard files.isEmpty else { return files }
+        throw SettingsError([
+            Problem(
+                file: try found.get(), line: nil, key: nil, message: "no configuration: ./\(local) seems to be another program's",
+                hint: "set this machine up with gotunnelctl init or gotunnelctl join, or name the file to check it anyway")
+        ])
+    }
+
+    /// A file with mistakes is still gotunnel's if it has one of the sections, and a key for credentials or servers.
+    private static func isForeign(_ path: String) -> Bool {
+        guard let text = try? SettingsLoader.text(of: path, in: configEnvironment),
+            (try? SettingsLoader.check(path: path, in: configEnvironment, readsFiles: false)) == nil
+        else { return false }
+        return !text.contains(/(?m)^\W*(server|client)\W*:/)
+            || !text.contains(/(tokens?(_file)?|server_addrs?|client_ca|state_dir)"? *:/)
     }
 
     /// This process's environment, plus what systemd sets for the service that reads `file`.

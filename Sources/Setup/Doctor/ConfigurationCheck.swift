@@ -26,7 +26,11 @@ package struct ConfigurationCheck: Sendable {
             self.notices = settings.notices.map(\.rendered)
             if readsFiles { try self.checkMachine(settings) }
         } catch let error as SettingsError {
-            self.problems = error.lines
+            // The service may well read what this user cannot, and a secret must not be given away to pass a check.
+            let hint = FileError.permissionDenied.hint
+            self.problems = error.lines.map {
+                environment.userID == 0 ? $0 : $0.replacing(hint, with: "run this command as root")
+            }
             // A missing secret does not prevent the checks that need none.
             self.settings = try? SettingsLoader.check(path: path, in: environment, readsFiles: false)
         } catch {

@@ -47,8 +47,9 @@ package struct Examination: Sendable {
         let daemon = await self.daemon(.server, settings.admin)
         let credentials = try? settings.credentials(in: self.environment)
         let local = Set(((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } })
+        let known = GotunnelServer.knownPeers(stateDirectory: settings.stateDirectory)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
-            .facts(of: ServerTargets.of(server: settings, daemon: daemon, local: local))
+            .facts(of: ServerTargets.of(server: settings, daemon: daemon, local: local, known: known))
         async let egress = EgressProbe(settings: settings, environment: self.environment, timeout: self.timeout)
             .facts(isRunning: daemon.status != nil)
         let expiries =
@@ -61,7 +62,9 @@ package struct Examination: Sendable {
         findings += QuorumDiagnosis.findings(daemon, configuredEngine: settings.cluster?.engine ?? .embedded)
         findings += PolicyDiagnosis.findings(daemon)
         findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
-        findings += DaemonDiagnosis.services(daemon)
+        findings += DaemonDiagnosis.services(daemon, failures: await TargetProbe.failures(of: daemon, timeout: self.timeout))
+        findings += FleetDiagnosis.findings(
+            daemon, unhealthy: await HostProbe.unhealthyExposures(of: daemon, timeout: self.timeout))
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
         if let kubernetes = settings.kubernetes, kubernetes.hasPodNetwork {
             findings += await self.pods(kubernetes.intercept, daemon)

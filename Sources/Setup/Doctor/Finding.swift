@@ -5,6 +5,7 @@ package struct Finding: Sendable, Equatable, Encodable {
     package enum Check: String, Sendable, Encodable, CaseIterable {
         case configuration, daemon, dns, port, identity, clock, mtu, congestion, limits, quorum, policy, expiry, services
         case interception, egress, kubernetes, kubelet, pods
+        case workers
     }
 
     /// In order of severity.

@@ -44,7 +44,7 @@ extension Integration {
                 let admin = pair.clientAdmin
                 let reason = try await eventually("an exposure with a reason") {
                     let row = try await admin.status()["exposures"][0]
-                    return row["healthy"].bool == false ? row["reason"].text : nil
+                    return row["healthy"].bool == false && !row["refused_by"].items.isEmpty ? row["reason"].text : nil
                 }
                 #expect(reason.contains("worker-1") || reason.contains("port"), "\(reason)")
                 // The client adds the server's name; the server does not.

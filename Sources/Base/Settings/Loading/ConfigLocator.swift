@@ -14,7 +14,7 @@ package enum ConfigLocator {
         throw SettingsError([
             Problem(
                 file: "config.yaml", line: nil, key: nil, message: "no configuration: looked for \(places)",
-                hint: "write one (gotunnelctl config example server or client) or name it with --config")
+                hint: "set this machine up with gotunnelctl init or gotunnelctl join, or name a file with --config")
         ])
     }
 }

@@ -30,7 +30,7 @@ package enum FileError: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     /// What to do about it.
-    var hint: String {
+    package var hint: String {
         switch self {
         case .missing: "create it or fix the path"
         case .isDirectory: "name the file inside it"

@@ -6,11 +6,13 @@ import TunnelWire
 extension ExposureStatus {
     /// Healthy if the target is, and at least one connected server has not refused the exposure.
     init(_ entry: ExposureRegistry.Entry, servers: [String]) {
-        let isRefused = servers.isEmpty ? !entry.problems.isEmpty : servers.allSatisfy { entry.problems[$0] != nil }
+        let isRefused = servers.allSatisfy { entry.problems[$0] != nil }
         let healthProblem = entry.health.isHealthy ? nil : entry.health.reason ?? "its target is down"
         self.init(
             name: entry.settings.name, target: "\(entry.settings.target)", port: entry.port,
-            healthy: entry.health.isHealthy && !isRefused, reason: entry.problem ?? healthProblem, isUDP: entry.listener.isUDP,
+            healthy: entry.health.isHealthy && !isRefused,
+            reason: entry.problem ?? healthProblem ?? (servers.isEmpty ? "no link to a server" : nil),
+            isUDP: entry.listener.isUDP,
             bind: entry.listener.bind)
         self.acceptedBy = servers.filter { entry.answered.contains($0) && entry.problems[$0] == nil }
         self.refusedBy = servers.filter { entry.problems[$0] != nil }

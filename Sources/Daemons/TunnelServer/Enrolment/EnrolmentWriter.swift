@@ -10,6 +10,8 @@ final class EnrolmentWriter: Sendable {
     private let store: EnrolmentStore
     private let directory: ClusterDirectory
     private let queue = Mutex<(last: Task<Void, Never>?, length: Int)>((nil, 0))
+    /// Why the latest write got no answer; nil if it got one.
+    private let lastFailure = Mutex<EnrolmentError?>(nil)
 
     private static let queueLimit = 1_024
     /// For waiting in the queue and for retries; the engine has its own timeout for a leader.
@@ -70,7 +72,9 @@ final class EnrolmentWriter: Sendable {
             var transaction = self.begin()
             let result = Result { () throws(EnrolmentError) in try operation(&transaction) }
             do {
-                switch try await self.engine.administer(.write(transaction.writes)) {
+                let outcome = try await self.engine.administer(.write(transaction.writes))
+                self.lastFailure.withLock { $0 = nil }
+                switch outcome {
                 case .done, .assigned:
                     await self.awaitCopy(of: transaction.writes)
                     return result
@@ -78,10 +82,13 @@ final class EnrolmentWriter: Sendable {
                 case .conflict: try await Task.sleep(for: .milliseconds(.random(in: 5...50)))
                 }
             } catch {
-                return .failure(EnrolmentError(.unanswered, "\(error)"))
+                let failure = EnrolmentError(.unanswered, "\(error)")
+                self.lastFailure.withLock { $0 = failure }
+                return .failure(failure)
             }
         }
-        return .failure(Self.busy)
+        // The time may have gone by behind a transaction that was waiting for a leader.
+        return .failure(self.lastFailure.withLock { $0 } ?? Self.busy)
     }
 
     /// A follower gets the leader's answer just before it learns of the commit. Whatever the caller does next must see the change.

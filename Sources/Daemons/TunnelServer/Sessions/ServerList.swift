@@ -58,7 +58,9 @@ extension ServerSettings {
         known: KnownPeers = KnownPeers()
     ) -> [PeerServer] {
         let own = PeerServer(name: self.name, addresses: self.advertise.map(\.peerAddress))
-        let living = others.filter { $0.state != .dead } + others.filter { $0.state == .dead }
+        // Gossip remembers a dead server for a while after it was removed.
+        let dead = others.filter { $0.state == .dead && (voters.isEmpty || voters.contains($0.name)) }
+        let living = others.filter { $0.state != .dead } + dead
         let members = living.map { member in
             let advertised = advertised[member.name] ?? []
             return PeerServer(name: member.name, addresses: advertised.isEmpty ? member.addresses : advertised)

@@ -89,7 +89,7 @@ struct Revoke: AsyncParsableCommand {
         let messages: [String]
     }
 
-    @Argument(help: "A worker's name, or the name or ID of an invitation; see gotunnelctl enrolment list.")
+    @Argument(help: "A worker's name, or the name or ID of an invitation; see gotunnelctl enrolment list.", completion: .workers)
     var name: String
 
     @OptionGroup var connection: Connection

@@ -30,11 +30,11 @@ enum DaemonDiagnosis {
         case .forbidden(let reason): return Finding(.daemon, .skipped, reason)
         case .unresponsive(let reason):
             return Finding(.daemon, .fault, reason, remedy: "see its log, and restart it if it hangs")
-        case .running(let status): return Self.running(status, ownVersion: version)
+        case .running(let status): return Self.running(status, socket: facts.socket, ownVersion: version)
         }
     }
 
-    private static func running(_ status: DaemonStatus, ownVersion: String) -> Finding {
+    private static func running(_ status: DaemonStatus, socket: String, ownVersion: String) -> Finding {
         let (version, isDraining, reason) =
             switch status {
             case .server(let server): (server.version, server.draining, server.reason)
@@ -47,7 +47,7 @@ enum DaemonDiagnosis {
         guard version == ownVersion else {
             return Finding(
                 .daemon, .warning, "version \(version) is running, but gotunnelctl is \(ownVersion)",
-                remedy: "run gotunnelctl upgrade")
+                remedy: "run gotunnelctl upgrade --socket \(socket)")
         }
         return Finding(.daemon, .ok, "ready, version \(version), up \(HumanText.duration(status.process.uptimeSeconds))")
     }
@@ -58,21 +58,27 @@ enum DaemonDiagnosis {
         return match.2.map { "gotunnel-client@\($0)" } ?? match.1.map { "gotunnel-\($0)" }
     }
 
-    static func services(_ facts: DaemonFacts) -> [Finding] {
+    /// - Parameter failures: why doctor's own connection to a target has failed, by its address.
+    static func services(_ facts: DaemonFacts, failures: [String: String] = [:]) -> [Finding] {
         switch facts.status {
-        case .server(let status)?: Self.services(of: status)
+        case .server(let status)?: Self.services(of: status, failures: failures)
         case .client(let status)?: Self.services(of: status)
         case nil: [Finding(.services, .skipped, facts.absence)]
         }
     }
 
-    private static func services(of status: ServerStatus) -> [Finding] {
+    private static func services(of status: ServerStatus, failures: [String: String]) -> [Finding] {
         let findings = status.services.flatMap { service in
-            service.targets.filter { !$0.healthy }.map { target in
+            let down = service.targets.compactMap { target in
+                let failure = service.protocol == nil ? failures[target.addr] : nil
+                return (target.healthy ? failure : target.reason ?? "no reason given").map {
+                    "target \(target.addr) is down: \($0)"
+                }
+            }
+            return down.map {
                 Finding(
-                    .services, service.healthy ? .warning : .fault, about: service.name,
-                    "target \(target.addr) is down: \(target.reason ?? "no reason given")",
-                    remedy: "start it, or correct server.services")
+                    .services, down.count < service.targets.count ? .warning : .fault, about: service.name, $0,
+                    remedy: "start it, or correct the service in server.services or the cluster settings")
             }
         }
         return findings.limited().orIfEmpty(Finding(.services, .ok, "\(counted(status.services.count, "service")), none down"))
@@ -87,9 +93,11 @@ enum DaemonDiagnosis {
         let forwards = status.forwards.filter { !$0.healthy }.map { forward in
             Finding(
                 .services, .fault, about: "forward \(forward.listen) to \(forward.service)", forward.reason ?? "unhealthy",
-                remedy: forward.reason?.hasPrefix("cannot listen") == true
+                remedy: forward.cannotListen
                     ? "free the address, which the client keeps trying, or change it in client.forwards"
-                    : "check client.forwards, and run gotunnelctl doctor on the server")
+                    : status.services?.contains(forward.service) == false
+                        ? "on a controller, run gotunnelctl service add \(forward.service) TARGET, or allow it under clients"
+                        : "run gotunnelctl doctor on a controller")
         }
         let parts = (status.problems ?? []).map {
             Finding(.services, .fault, $0, remedy: "remove the cause; the client keeps trying")
@@ -97,11 +105,18 @@ enum DaemonDiagnosis {
         let exposures = status.exposures.filter { !$0.healthy || $0.reason != nil }.map { exposure in
             Finding(
                 .services, .fault, about: "exposure \(exposure.name)", exposure.reason ?? "unhealthy",
-                remedy: exposure.healthy
-                    ? "choose another remote_port, or allow it on the server"
-                    : "start \(exposure.target), or correct client.exposures")
+                remedy: Self.remedy(for: exposure))
         }
         let total = "\(counted(status.forwards.count, "forward")) and \(counted(status.exposures.count, "exposure"))"
         return (parts + forwards + exposures).limited().orIfEmpty(Finding(.services, .ok, "\(total), none down"))
+    }
+
+    /// Nil if it is not known, or if a server's refusal has it.
+    private static func remedy(for exposure: ExposureStatus) -> String? {
+        if exposure.isPortTaken {
+            return "set its remote_port to another port, or to 0 for a free one, and reload"
+        }
+        if exposure.awaitsPort { return "run gotunnelctl doctor on a controller" }
+        return exposure.refusedBy?.isEmpty == true ? "start \(exposure.target), or correct the exposure's target" : nil
     }
 }

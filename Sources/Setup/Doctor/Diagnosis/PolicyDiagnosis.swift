@@ -18,9 +18,9 @@ enum PolicyDiagnosis {
                 "it runs a version before 0.3.0, which ignores the cluster settings and does not report its policy",
                 remedy: "upgrade it")
         }
-        let absent = status.peers.filter { $0.state != .alive && $0.state != .left }.map(\.name)
+        let absent = status.expectedPeers.filter { $0.state != .alive }.map(\.name)
         let agreement =
-            if status.peers.isEmpty {
+            if status.expectedPeers.isEmpty {
                 Finding(.policy, .ok, "there is no other server")
             } else if absent.isEmpty {
                 Finding(.policy, .ok, "the files of all servers agree")

@@ -21,10 +21,16 @@ enum QuorumDiagnosis {
 
     private static func embedded(_ status: ServerStatus) -> [Finding] {
         guard !status.voters.isEmpty else { return [Self.unformed(status)] }
-        let isVoter = status.voters.contains(status.name) && status.role != .learner
-        let learner = Finding(.quorum, .warning, "this server has no vote", remedy: "run gotunnelctl cluster add \(status.name)")
-        return [Self.majority(status)] + (isVoter ? [] : [learner])
+        let lost = status.lostVotes ?? []
+        let isLearner = !status.voters.contains(status.name) || status.role == .learner
+        let others = lost.filter { $0 != status.name }.map {
+            Finding(.quorum, .warning, about: $0, "it has lost its state, and with it its vote", remedy: Self.add($0))
+        }
+        let own = Finding(.quorum, .warning, "this server has no vote", remedy: Self.add(status.name))
+        return [Self.majority(status, without: lost + (isLearner ? [status.name] : []))] + others + (isLearner ? [own] : [])
     }
+
+    private static func add(_ name: String) -> String { "run gotunnelctl cluster add \(name)" }
 
     private static func unformed(_ status: ServerStatus) -> Finding {
         guard !status.peers.isEmpty else {
@@ -40,14 +46,17 @@ enum QuorumDiagnosis {
                 : "it waits for \(missing.joined(separator: ", "))")
     }
 
-    private static func majority(_ status: ServerStatus) -> Finding {
+    /// - Parameter voteless: servers that cannot vote, even if a voter has their name.
+    private static func majority(_ status: ServerStatus, without voteless: [String]) -> Finding {
         let up = Set(status.peers.filter { $0.state == .alive || $0.state == .restarting }.map(\.name) + [status.name])
-        let down = status.voters.filter { !up.contains($0) }
-        let (total, needed) = (status.voters.count, status.voters.count / 2 + 1)
-        let tally = "\(total - down.count) of \(counted(total, "voter")) reachable"
+        let able = status.voters.filter { !voteless.contains($0) }
+        let down = able.filter { !up.contains($0) }
+        let (total, needed, present) = (status.voters.count, status.voters.count / 2 + 1, able.count - down.count)
+        let tally = "\(present) of \(counted(total, "voter")) can vote"
         let restore = "bring back \(down.joined(separator: ", "))"
-        guard total - down.count >= needed else {
-            return Finding(.quorum, .fault, "lost: \(tally), \(needed) needed", remedy: restore)
+        guard present >= needed else {
+            let recovery = "see \"Recover from a lost majority\" in cluster-maintenance.md"
+            return Finding(.quorum, .fault, "lost: \(tally), \(needed) needed", remedy: able.count >= needed ? restore : recovery)
         }
         guard let leader = status.leader else {
             return Finding(
@@ -55,9 +64,12 @@ enum QuorumDiagnosis {
                 remedy: "if this lasts, run gotunnelctl doctor on the other servers")
         }
         guard down.isEmpty else {
+            let removal = "run gotunnelctl cluster remove \(down.count == 1 ? down[0] : "NAME")"
             return Finding(
-                .quorum, .warning, "\(leader) leads, \(tally)", remedy: "\(restore), or run gotunnelctl cluster remove")
+                .quorum, .warning, "\(leader) leads, \(tally)", remedy: "\(restore), or if it is gone for good, \(removal)")
         }
+        // The findings about the lost votes have the remedy.
+        guard able.count == total else { return Finding(.quorum, .warning, "\(leader) leads, \(tally)") }
         guard total != 2 else {
             return Finding(.quorum, .warning, "\(leader) leads, but 2 voters tolerate no failure", remedy: "add a third server")
         }

@@ -25,13 +25,23 @@ struct ServerDiagnosis {
     }
 
     var findings: [Finding] {
+        // A client that reaches no other address has to make do with these.
+        let isServed = self.own != nil || self.servers.contains(where: \.isServed)
+        let isGone = { (server: ServerFacts) in isServed && server.target.kind == .unlisted && server.isSilent }
+        let gone = self.servers.filter(isGone).map {
+            Finding(.port, .skipped, about: "\($0.target.address)", "no answer, but the cluster does not list this address")
+        }
+        return ServerDiagnosis(servers: self.servers.filter { !isGone($0) }, own: self.own).findings(besides: gone)
+    }
+
+    private func findings(besides gone: [Finding]) -> [Finding] {
         let subjects = self.servers.flatMap(Self.subjects)
         let answering = subjects.filter { $0.endpoint.outcome.identity != nil }
         let others = answering.filter { !$0.kind.isOwn }
         let isAlone = self.servers.allSatisfy(\.target.kind.isOwn)
         let none = isAlone ? "there is no other server" : "needs a handshake with \(self.own == nil ? "a" : "another") server"
         let checks: [(Finding.Check, [Finding])] = [
-            (.port, subjects.map(Self.port) + self.servers.compactMap(Self.bypass)),
+            (.port, subjects.map(Self.port) + self.servers.compactMap(Self.bypass) + gone),
             (.identity, subjects.compactMap { self.identity($0, among: answering) }),
             (.clock, others.compactMap(Self.clock)),
             (.mtu, subjects.compactMap(Self.mtu)),
@@ -96,6 +106,9 @@ struct ServerDiagnosis {
 
     private func identity(_ subject: Subject, among answering: [Subject]) -> Finding? {
         switch subject.endpoint.outcome {
+        case .rejected(let reason) where reason.contains("or revoked"):
+            let remedy = "if it is not listed, run gotunnelctl invite on a controller, and join again here"
+            return subject.finding(.identity, subject.severity, reason, remedy: remedy)
         case .rejected(let reason), .failed(let reason): return subject.finding(.identity, subject.severity, reason)
         default: break
         }

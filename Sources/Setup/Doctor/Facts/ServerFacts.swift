@@ -8,8 +8,10 @@ struct ServerTarget: Sendable, Equatable {
     enum Kind: Sendable {
         /// In the configuration, or a member of the cluster.
         case required
-        /// Announced by a server, or a former peer. The tunnel may work without it.
+        /// Announced by a server, or a member that has stopped. The tunnel may work without it.
         case optional
+        /// Only in the configuration, while the cluster lists other addresses. Its server may have moved, or been removed.
+        case unlisted
         /// Where this machine's server listens.
         case listener
         /// Where this machine's server tells clients to dial. Many NATs do not let it reach itself there.
@@ -82,6 +84,16 @@ struct ServerFacts: Sendable {
     /// A proxy from the environment that failed, although the server can be reached without it.
     var bypassedProxy: ProxyURL?
     var endpoints: [Endpoint] = []
+
+    /// Nothing accepts a connection there.
+    var isSilent: Bool {
+        self.endpoints.allSatisfy {
+            switch $0.outcome {
+            case .connectionRefused, .unreachable: true
+            default: false
+            }
+        }
+    }
 
     var isServed: Bool { self.endpoints.contains { $0.outcome.identity != nil } }
 }

@@ -10,6 +10,14 @@ enum HostProbe {
         DaemonFacts(role: role, config: config, socket: socket, state: await Self.state(role, socket, timeout))
     }
 
+    static func unhealthyExposures(of daemon: DaemonFacts, timeout: Duration) async -> Page<ExposureRow>? {
+        let (admin, query) = (AdminClient(socket: daemon.socket, timeout: timeout), ListQuery(filter: "healthy=false", limit: 10))
+        guard daemon.server != nil, let answer = try? await admin.list("exposures", query), let total = answer.total,
+            let rows: [ExposureRow] = try? AdminClient.decode(answer.body)
+        else { return nil }
+        return Page(rows: rows, total: total)
+    }
+
     private static func state(_ role: Role, _ socket: String, _ timeout: Duration) async -> DaemonFacts.State {
         do {
             let status = try await AdminClient(socket: socket, timeout: timeout).status()

@@ -28,8 +28,3 @@ enum Readiness {
 
     private static func detail(_ reason: String?) -> String { reason.map { " (\($0))" } ?? "" }
 }
-
-extension ServerStatus {
-    /// The voters, or with etcd the servers that the cluster lists.
-    package var members: [String] { servers ?? voters }
-}

@@ -1,0 +1,29 @@
+import AdminModel
+
+/// The check `workers`. What is wrong on another machine is only a warning on this one.
+enum FleetDiagnosis {
+    /// - Parameter unhealthy: the first of the cluster's unhealthy exposures; nil if the server has not listed them.
+    static func findings(_ daemon: DaemonFacts, unhealthy: Page<ExposureRow>?) -> [Finding] {
+        guard let status = daemon.server else { return [Finding(.workers, .skipped, daemon.absence)] }
+        guard let workers = status.workers else { return [Finding(.workers, .skipped, "the server is too old to list them")] }
+        let offline = workers.warning.map {
+            Finding(
+                .workers, .warning, $0, remedy: "start each and run gotunnelctl doctor there, or revoke one that is gone for good"
+            )
+        }
+        let exposures = (unhealthy?.rows ?? []).map {
+            Finding(
+                .workers, .warning, about: "exposure \($0.name) of \($0.client)", $0.reason ?? "unhealthy",
+                remedy: $0.reason?.hasPrefix("\(status.name): ") == true ? nil : "run gotunnelctl doctor on \($0.client)")
+        }
+        let rest: Finding? =
+            switch unhealthy.map({ $0.total - $0.rows.count }) {
+            case nil: Finding(.workers, .skipped, "the server has not listed the exposures")
+            case 0?: nil
+            case let count?:
+                Finding(.workers, .warning, "and \(count) more", remedy: "see gotunnelctl exposures --filter healthy=false")
+            }
+        return ([offline].compactMap(\.self) + exposures + [rest].compactMap(\.self))
+            .orIfEmpty(Finding(.workers, .ok, "\(counted(workers.online, "worker")) online, none offline, no exposure unhealthy"))
+    }
+}
