@@ -2,7 +2,6 @@
 
 import os
 import select
-import shutil
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,13 +10,10 @@ from urllib.parse import urlsplit
 import pytest
 from tunnelkit.network import is_listening
 
-from support import logs
-from support.processes import supervised, temporary_directory, wait_for
+from support.processes import temporary_directory, wait_for
 
-pytest.importorskip("selenium", reason="python3-selenium is not installed; run scripts/setup dashboard")
-
-from .page import DESKTOP, REPORT, TIMEOUT_SECONDS, Page, start_browser  # noqa: E402
-from .scenario import FLEET, start_dashboard, start_fleet, start_markup_client, start_scenario  # noqa: E402
+from .page import REPORT, TIMEOUT_SECONDS
+from .scenario import FLEET, start_dashboard, start_fleet, start_markup_client, start_scenario
 
 pytestmark = pytest.mark.needs("chromedriver")
 
@@ -26,21 +22,6 @@ MARKUP = "<img src=x onerror=alert(1)>"
 LEADER = "[data-tile=leader] .value"
 NAMES = "#rows td.name"
 FAILOVER_SECONDS = 2.0
-
-
-@pytest.fixture(scope="module")
-def tab():
-    """The browser's only tab. A failure leaves a screenshot of it."""
-    def screenshot():
-        browser.save_screenshot(str(REPORT / "failure.png"))
-        return f"see {REPORT / 'failure.png'}"
-
-    shutil.rmtree(REPORT, ignore_errors=True)
-    REPORT.mkdir(parents=True)
-    with supervised(REPORT) as children, start_browser() as browser, logs.on_failure(screenshot):
-        tab = Page(browser, children)
-        tab.emulate(DESKTOP, "light")
-        yield tab
 
 
 def watch_failover(page, leader):

@@ -10,20 +10,20 @@ from .namespaces import network_namespace
 
 class Sandbox:
     def __init__(self, init):
-        self._init = init
+        self.init = init
 
     def path(self, path):
         """Where this process finds a file of the sandbox."""
-        return Path(f"/proc/{self._init}/root{path}")
+        return Path(f"/proc/{self.init}/root{path}")
 
     def network(self, name=None):
         """Enters the sandbox's network namespace, or one that `ip netns` has made in it."""
-        return network_namespace(self.path(f"/run/netns/{name}") if name else f"/proc/{self._init}/ns/net")
+        return network_namespace(self.path(f"/run/netns/{name}") if name else f"/proc/{self.init}/ns/net")
 
     def command(self, *words):
         """The command line that runs `words` inside."""
         namespaces = ["--mount", "--pid", "--ipc", "--uts", "--net", "--root", "--wd"]
-        return ["nsenter", f"--target={self._init}", *namespaces, "--", *words]
+        return ["nsenter", f"--target={self.init}", *namespaces, "--", *words]
 
     def run(self, *words, **options):
         return processes.run(*self.command(*words), **options)

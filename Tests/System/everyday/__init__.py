@@ -1,0 +1,1 @@
+"""`workers`, `expose`, `forward`, `service`, `connect` and `ping` on three controllers."""

@@ -1,0 +1,210 @@
+"""The faults of the chaos harness, and the rows of the troubleshooting tables, that concern servers."""
+
+import os
+import resource
+import shutil
+import signal
+import subprocess
+
+import pytest
+from tunnelkit.network import LOOPBACK, free_ports
+
+from support.processes import run
+
+pytestmark = pytest.mark.root
+
+
+def test_killed_server(clinic):
+    clinic.children.kill("c3")
+    clinic.finding(clinic.c1, "warning quorum", "2 of 3", "bring back c3")
+    clinic.finding(clinic.w1, "port", "start gotunnel-server there")
+    clinic.start_as_told(clinic.c3)
+    clinic.assert_healthy()
+
+
+def test_lost_quorum(clinic):
+    clinic.children.kill("c2")
+    clinic.children.kill("c3")
+    clinic.finding(clinic.c1, "fault quorum", "bring back c2, c3")
+    clinic.start_as_told(clinic.c2)
+    clinic.start_as_told(clinic.c3)
+    clinic.assert_healthy()
+
+
+@pytest.mark.parametrize("asked", ["c1", "c3"])
+def test_lost_disk(clinic, asked):
+    clinic.children.kill("c3")
+    shutil.rmtree(clinic.c3.state)
+    clinic.c3.start()
+    machine = getattr(clinic, asked)
+    clinic.finding(machine, "warning quorum", "2 of 3")
+    clinic.follow(machine, clinic.finding(machine, "warning quorum", "cluster add c3"))
+    clinic.assert_healthy()
+
+
+def test_server_that_is_gone_for_good(clinic):
+    """The first one, which the others' files list. Nobody asks for it afterwards, also after a restart."""
+    clinic.children.kill("c1")
+    clinic.follow(clinic.c2, clinic.finding(clinic.c2, "warning quorum", "cluster remove c1"))
+    clinic.controllers.remove(clinic.c1)
+    clinic.machines.remove(clinic.c1)
+    clinic.finding(clinic.c2, "warning quorum", "add a third server")
+    clinic.machines.append(clinic.controller("c4"))
+    clinic.assert_healthy()
+    clinic.c2.stop()
+    assert [line.split()[1] for line in clinic.doctor(clinic.c2)] == ["daemon"]
+    clinic.start_as_told(clinic.c2)
+    clinic.assert_healthy()
+
+
+def test_server_that_has_moved(clinic):
+    clinic.c1.stop()
+    clinic.c1.setup_command("readdress", "--advertise", f"{LOOPBACK}:{free_ports(1)[0]}")
+    clinic.c1.start()
+    clinic.assert_healthy()
+
+
+def test_hung_server(clinic):
+    clinic.children.process("c3").send_signal(signal.SIGSTOP)
+    clinic.finding(clinic.c1, "fault port", "not hung")
+    clinic.finding(clinic.c3, "fault daemon", "restart it")
+    clinic.children.kill("c3")
+    clinic.c3.start()
+    clinic.assert_healthy()
+
+
+def test_drained_server(clinic):
+    clinic.run(clinic.c2, "drain")
+    clinic.follow(clinic.c2, clinic.finding(clinic.c2, "warning daemon", "draining"))
+    clinic.assert_healthy()
+
+
+@pytest.mark.needs("nft")
+def test_firewall(clinic):
+    port = clinic.ports["c3"]
+    run("nft", f"""add table ip test; add chain ip test in {{ type filter hook input priority 0; }}
+        add rule ip test in tcp dport {port} drop""")
+    for machine in (clinic.c1, clinic.w1):
+        clinic.finding(machine, "port", f"firewalls allow TCP port {port}")
+    run("nft", f"insert rule ip test in tcp dport {port} accept")
+    clinic.assert_healthy()
+
+
+def test_few_file_descriptors(clinic):
+    pid = clinic.children.process("c2").pid
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (len(os.listdir(f"/proc/{pid}/fd")) + 24, limits[1]))
+    clinic.finding(clinic.c2, "fault limits", "raise LimitNOFILE")
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+    clinic.assert_healthy()
+
+
+def test_full_disk(clinic):
+    state, saved = clinic.c2.state, clinic.directory / "saved"
+    clinic.c2.stop()
+    shutil.copytree(state, saved)
+    run("mount", "-t", "tmpfs", "-o", "size=4m,mode=700", "tmpfs", state)
+    try:
+        shutil.copytree(saved, state, dirs_exist_ok=True)
+        clinic.c2.start()
+        with pytest.raises(OSError, match="No space left"):
+            (state / "filler").write_bytes(bytes(8 << 20))
+        clinic.finding(clinic.c2, "fault limits", "free some space")
+        (state / "filler").unlink()
+        clinic.assert_healthy()
+    finally:
+        run("umount", "--lazy", state)
+
+
+def test_other_cluster_secret(clinic):
+    secret = clinic.c3.configuration.parent / "secrets/cluster-secret"
+    original = secret.read_text()
+    clinic.c3.stop()
+    secret.write_text(run(clinic.programs / "gotunnelctl", "token", "new"))
+    clinic.c3.start()
+    clinic.finding(clinic.c3, "identity", "secret")
+    secret.write_text(original)
+    clinic.run(clinic.c3, "reload")
+    clinic.assert_healthy()
+
+
+def test_damaged_state_file(clinic):
+    clinic.c3.stop()
+    state = clinic.c3.state / "cluster.state"
+    state.write_bytes(state.read_bytes()[:20])
+    clinic.finding(clinic.c3, "fault configuration", str(state), "away")
+    state.rename(clinic.directory / "damaged")
+    clinic.start_as_told(clinic.c3)
+    clinic.follow(clinic.c3, clinic.finding(clinic.c3, "warning quorum", "cluster add c3"))
+    clinic.assert_healthy()
+
+
+def test_state_file_that_others_can_read(clinic):
+    clinic.c3.stop()
+    state = clinic.c3.state / "cluster.state"
+    state.chmod(0o644)
+    clinic.finding(clinic.c3, "fault configuration", str(state), "chmod 600")
+    state.chmod(0o600)
+    clinic.start_as_told(clinic.c3)
+    clinic.assert_healthy()
+
+
+def test_copy_of_another_servers_state(clinic):
+    clinic.c3.stop()
+    shutil.rmtree(clinic.c3.state)
+    shutil.copytree(clinic.c2.state, clinic.c3.state)
+    clinic.finding(clinic.c3, "fault configuration", "cluster.state", "away")
+    clinic.c3.state.rename(clinic.directory / "copy")
+    clinic.start_as_told(clinic.c3)
+    clinic.follow(clinic.c3, clinic.finding(clinic.c3, "warning quorum", "cluster add c3"))
+    clinic.assert_healthy()
+
+
+def test_two_servers_with_one_name(clinic):
+    clinic.c3.stop()
+    shutil.rmtree(clinic.c3.state)
+    wrong = clinic.drop_in(clinic.c3, "name: c2")
+    clinic.c3.start()
+    clinic.finding(clinic.c1, "fault identity", "also called c2", "its own name")
+    clinic.c3.stop()
+    wrong.unlink()
+    clinic.finding(clinic.c3, "fault configuration", "cluster.state", "away")
+    (clinic.c3.state / "cluster.state").unlink()
+    clinic.start_as_told(clinic.c3)
+    clinic.follow(clinic.c3, clinic.finding(clinic.c3, "warning quorum", "cluster add c3"))
+    clinic.assert_healthy()
+
+
+def test_server_of_another_cluster(clinic):
+    clinic.children.stop_together(["c1", "c2", "c3"])
+    shutil.rmtree(clinic.c3.state)
+    clinic.c3.start()
+    clinic.run(clinic.c3, "cluster", "init")
+    clinic.c1.start()
+    clinic.c2.start()
+    clinic.finding(clinic.c1, "fault identity", "c3 belongs to cluster", "empty state directory")
+    clinic.c3.stop()
+    shutil.rmtree(clinic.c3.state)
+    clinic.c3.start()
+    clinic.follow(clinic.c1, clinic.finding(clinic.c1, "warning quorum", "cluster add c3"))
+    clinic.assert_healthy()
+
+
+def test_policies_that_differ(clinic):
+    keys = 'clients: {"w*": {}}'
+    clinic.drop_in(clinic.c2, keys)
+    clinic.run(clinic.c2, "reload")
+    clinic.finding(clinic.c1, "warning policy", "make the files agree and reload")
+    for machine in (clinic.c1, clinic.c3):
+        clinic.drop_in(machine, keys)
+        clinic.run(machine, "reload")
+    clinic.assert_healthy()
+
+
+def test_concurrent_commands_name_the_missing_leader(clinic):
+    clinic.children.stop_together(["c2", "c3"])
+    clinic.finding(clinic.c1, "fault quorum")
+    commands = [subprocess.Popen(clinic.command(clinic.c1, "invite", name), stderr=subprocess.PIPE, text=True) for name in "abc"]
+    for command in commands:
+        assert "no leader" in command.communicate(timeout=60)[1]
+        assert command.returncode == 75

@@ -1,0 +1,84 @@
+"""Controllers and workers on loopback, set up as an operator would."""
+
+import json
+
+from tunnelkit.network import LOOPBACK, free_ports
+
+from .machines import Machine
+from .processes import attempt, wait_for
+
+
+class Site:
+    def __init__(self, directory, programs, children):
+        self.directory = directory
+        self.programs = programs
+        self.children = children
+        self.controllers = []
+        self.ports = {}
+        """Where each controller listens, by its name."""
+
+    def machine(self, name, role):
+        return Machine(self.directory / name, role, self.programs, self.children)
+
+    def controller(self, name):
+        machine, self.ports[name] = self.machine(name, "server"), free_ports(1)[0]
+        command = ["join", self.controllers[0].invite("--controller")] if self.controllers else ["init"]
+        machine.set_up(*command, "--advertise", f"{LOOPBACK}:{self.ports[name]}", "--listen", LOOPBACK)
+        self.controllers.append(machine)
+        return machine
+
+    def worker(self, name, *options, keys="links: 1"):
+        machine = self.machine(name, "client")
+        self.drop_in(machine, keys)
+        machine.set_up("join", self.controllers[0].invite(name), *options)
+        return machine
+
+    @staticmethod
+    def drop_in(machine, keys, name="test"):
+        """Keys in flow style. They apply at the next reload or start."""
+        path = machine.configuration.with_suffix(".d") / f"{name}.yaml"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(f"{machine.role}: {{{keys}}}\n")
+        return path
+
+    def command(self, machine, *arguments):
+        return [str(word) for word in (self.programs / "gotunnelctl", *arguments, "--socket", machine.admin.path)]
+
+    def attempt(self, machine, *arguments, **options):
+        return attempt(*self.command(machine, *arguments), **options)
+
+    def run(self, machine, *arguments):
+        result = self.attempt(machine, *arguments)
+        assert result.returncode == 0, result
+        return result.stdout
+
+    def refusal(self, machine, code, *arguments):
+        """The one line with which a command fails."""
+        result = self.attempt(machine, *arguments)
+        assert (result.returncode, result.stdout, len(result.stderr.splitlines())) == (code, "", 1), result
+        return result.stderr
+
+    @staticmethod
+    def workers(controller):
+        return {row["name"]: row for row in controller.admin.get_json("/v1/workers")}
+
+    def bystander(self, *workers):
+        """A controller that has no session with any of the workers, once it knows that they are online."""
+        def find():
+            for controller in self.controllers:
+                rows = [self.workers(controller)[worker.name] for worker in workers]
+                servers = [link["server"] for row in rows for link in row["links"]]
+                if all(row["state"] == "online" for row in rows) and controller.name not in servers:
+                    return controller
+            return None
+
+        return wait_for("a controller has no session with the workers", find)
+
+    def doctor(self, machine):
+        """The warnings and faults as `STATUS CHECK SUBJECT: MESSAGE; REMEDY`, except about this kernel's congestion control."""
+        options = ["--json", "--timeout", 3, "--config", machine.configuration]
+        result = attempt(self.programs / "gotunnelctl", "doctor", *options, timeout=120)
+        return [
+            f"{line['status']} {line['check']} {line.get('subject', '')}: {line['message']}; {line.get('remedy', '')}"
+            for daemon in json.loads(result.stdout)["daemons"] for line in daemon["checks"]
+            if line["status"] in ("warning", "fault") and line["check"] != "congestion"]
