@@ -175,8 +175,8 @@ let package = Package(
         library(
             "Dashboard", in: .admin, [],
             embedding: [
-                "api.js", "charts.js", "dom.js", "format.js", "icon.svg", "index.html", "lists.js", "main.js", "overview.js",
-                "pager.js", "style.css",
+                "api.js", "attention.js", "charts.js", "dom.js", "format.js", "icon.svg", "index.html", "lists.js", "main.js",
+                "overview.js", "pager.js", "style.css", "worker.js",
             ]),
         library("Observability", in: .admin, ["AdminModel", "Support", "CoreMetrics", "Logging"]),
 
@@ -243,7 +243,7 @@ let package = Package(
             [
                 "Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
                 "Identity", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient",
-                "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore",
+                "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
             ]),
 
         // The test harness.
@@ -323,9 +323,9 @@ let package = Package(
         tests(
             "TunnelServerTests",
             [
-                "Addresses", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept",
-                "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire",
-                "Logging", "NIOCore",
+                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity",
+                "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport",
+                "TunnelWire", "Logging", "NIOCore",
             ]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(

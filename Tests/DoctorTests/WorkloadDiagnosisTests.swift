@@ -36,6 +36,15 @@ import Testing
         #expect(finding.status == .fault && finding.remedy?.contains(cause) == true)
     }
 
+    @Test func aDNSFailureNamesThePodsThatAreOutOfReach() throws {
+        let (target, range) = (try #require(HostPort("10.96.0.1:443")), try #require(CIDR("10.244.0.0/24")))
+        let dns = WorkloadFacts.Attempt(target: try #require(HostPort("10.96.0.10:53")), failure: "no answer in time")
+        let facts = WorkloadFacts(address: try #require(IPAddress("10.244.1.2")), apiserver: .init(target: target), dns: dns)
+        let diagnosis = WorkloadDiagnosis(
+            neighbours: NeighbourFacts(), needs: FirewallNeeds(), reachesPods: true, unrouted: [range])
+        #expect(diagnosis.workloads(facts)[1].remedy?.contains("10.244.0.0/24 are out of this host's reach") == true)
+    }
+
     @Test func aPodOutsideEveryPodCIDRBlamesTheCNI() throws {
         let finding = try #require(try self.findings(NeighbourFacts(cni: "10-calico.conflist"), pod: "10.244.80.194").first)
         #expect(finding.status == .fault && finding.message.contains("(10-calico.conflist) has address pools"))

@@ -8,12 +8,18 @@ package protocol AdminSource: Sendable {
     func status() async throws -> DaemonStatus
     func peers() async throws -> [PeerStatus]
     func clients(_ query: ListQuery) async throws -> Page<ClientRow>
+    func workers(_ query: ListQuery) async throws -> Page<WorkerRow>
     func exposures() async throws -> [ExposureRow]
     func streams() async throws -> [StreamRow]
     func routes() async throws -> [RouteRow]
 
     /// Opens a connection to `host:port` as the egress listener would, and says where it went. Throws 502 with the reason if not.
     func openTest(target: String) async throws -> ActionResult
+    /// Opens a stream to an exposure, and returns a TCP socket that leads to it, for the caller to close. Throws 403 if policy
+    /// forbids it, 404 for an unknown name, and 502 with any other reason.
+    func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt
+    /// Sends one probe on each path: from a server to this worker, or from a client, with nil, to its servers.
+    func ping(worker: String?) async throws -> [PingProbe]
     /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
     /// has timed out.
     func drain(wait: Bool) async throws -> ActionResult
@@ -51,9 +57,19 @@ extension AdminSource {
 
     package func routes() async throws -> [RouteRow] { [] }
 
+    package func workers(_ query: ListQuery) async throws -> Page<WorkerRow> {
+        throw AdminError.notSupported("only servers know the workers; run this on a controller")
+    }
+
     package func openTest(target: String) async throws -> ActionResult {
         throw AdminError.notSupported("only a server opens streams for the apiserver; run this on a controller")
     }
+
+    package func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt {
+        throw AdminError.notSupported("only servers reach exposures; run this on a controller")
+    }
+
+    package func ping(worker: String?) async throws -> [PingProbe] { throw AdminError.notSupported("this process has no links") }
 
     package func evict(client: String) async throws -> ActionResult {
         throw AdminError.notSupported("this process has no clients to evict")

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Daemon
 import Logging
 import NIOCore
@@ -23,7 +24,8 @@ final class ServerLoop {
         var made: [NIOLoopBound<ServerLoop>] = []
         for (index, eventLoop) in eventLoops.enumerated() {
             let loop = eventLoop.submit {
-                NIOLoopBound(ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, tables), eventLoop: eventLoop)
+                NIOLoopBound(
+                    ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, loops, tables), eventLoop: eventLoop)
             }
             made.append(try await loop.get())
         }
@@ -32,7 +34,10 @@ final class ServerLoop {
         return loops
     }
 
-    private init(on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ tables: PerLoop<SessionTable>) {
+    private init(
+        on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ loops: PerLoop<ServerLoop>,
+        _ tables: PerLoop<SessionTable>
+    ) {
         let (rules, directory, logger) = (shared.rules, shared.directory, shared.logger)
         let environment = TransportEnvironment(
             eventLoop: eventLoop, budget: shared.budget, metrics: shared.metrics, isHedging: !Faults.isOn(.hedgingOff))
@@ -52,7 +57,7 @@ final class ServerLoop {
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
             isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         self.sessions = SessionTable(
-            instance: shared.instance, admission: shared.admission, missing: shared.missing,
+            instance: shared.instance, admission: shared.admission, missing: shared.missing, fleet: shared.fleetInbox,
             refusals: shared.refusals,
             environment: environment,
             ClientSession.Dependencies(
@@ -62,8 +67,14 @@ final class ServerLoop {
             ))
         self.relay = RelayService(
             loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, proof: shared.proof,
-            directory: directory, outbound: peers,
-            routes: self.routes, dispatcher: dispatcher, environment: environment)
+            directory: directory, outbound: peers, routes: self.routes, dispatcher: dispatcher, environment: environment
+        ) { message, peer in
+            switch message.readableBytesView.first {
+            case FleetReport.kind: shared.fleetInbox.add(report: message, from: peer)
+            case PingMessage.kind: shared.pinger.received(message, from: peer, loops)
+            default: shared.cluster.post(.received(message, from: peer))
+            }
+        }
         self.egress = EgressService(
             rules: rules, table: shared.routing, sessions: tables, metrics: shared.egressMetrics, environment: environment,
             logger: logger)

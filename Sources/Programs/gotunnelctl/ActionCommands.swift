@@ -55,11 +55,14 @@ struct Reload: AsyncParsableCommand {
 struct Evict: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "End a client's session and reset its streams.",
-        discussion: "The client may reconnect at once; to keep it out, remove its token and reload.")
+        discussion: """
+            The client may reconnect at once. To keep it out, run gotunnelctl revoke; for a hand-written token, remove that \
+            and reload.
+            """)
 
     @OptionGroup var connection: Connection
 
-    @Argument(help: "The client's name.")
+    @Argument(help: "The client's name.", completion: .workers)
     var client: String
 
     func run() async throws {
@@ -73,7 +76,7 @@ struct Move: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
 
-    @Argument(help: "The client's name.")
+    @Argument(help: "The client's name.", completion: .workers)
     var client: String
 
     @Argument(help: "The name of the server to move it to.")

@@ -25,11 +25,12 @@ struct GotunnelCtl: AsyncParsableCommand {
                     EnrolmentCommands.self,
                 ]),
             CommandGroup(
+                name: "Everyday", subcommands: [Expose.self, Connect.self, Forward.self, ServiceCommands.self, Ping.self]),
+            CommandGroup(
                 name: "Inspection",
                 subcommands: [
-                    Status.self, DashboardCommand.self, DoctorCommand.self, Peers.self, Clients.self, Exposures.self,
-                    Streams.self, Routes.self,
-                    Events.self, OpenTest.self, Leader.self,
+                    Status.self, DashboardCommand.self, DoctorCommand.self, Peers.self, Workers.self, Clients.self,
+                    Exposures.self, Streams.self, Routes.self, Events.self, OpenTest.self, Leader.self,
                 ]),
             CommandGroup(
                 name: "Control",

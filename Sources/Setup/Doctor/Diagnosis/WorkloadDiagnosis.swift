@@ -9,6 +9,8 @@ struct WorkloadDiagnosis {
     var reachesPods = false
     /// The podCIDRs that the pod network knows; empty without it.
     var podCIDRs: [CIDR] = []
+    /// The ranges of pods that the daemon does not route, such as those in one of the host's networks.
+    var unrouted: [CIDR] = []
 
     private static let sync = "run gotunnelctl firewall-sync"
 
@@ -57,7 +59,9 @@ struct WorkloadDiagnosis {
                 findings.append(Finding(.workloads, .ok, about: subject, "reaches \(what) at \(attempt.target)"))
                 continue
             }
-            let remedy = strays.isEmpty || attempt.target == facts.apiserver.target ? self.cause : nil
+            let remedy =
+                strays.isEmpty || attempt.target == facts.apiserver.target
+                ? self.cause(mayBeUnrouted: attempt.target != facts.apiserver.target) : nil
             findings.append(
                 Finding(
                     .workloads, .fault, about: subject, "does not reach \(what) at \(attempt.target): \(failure)", remedy: remedy)
@@ -67,9 +71,12 @@ struct WorkloadDiagnosis {
     }
 
     /// The likeliest first.
-    private var cause: String {
+    private func cause(mayBeUnrouted: Bool) -> String {
         if let firewall = self.neighbours.firewalls.first(where: { !$0.isPrepared }) {
             return "the firewall \(firewall.name) is active and lacks gotunnel's rules: \(Self.sync)"
+        }
+        if mayBeUnrouted, let range = self.unrouted.first {
+            return "the pods in \(range) are out of this host's reach, and it may be among them: see the check pods"
         }
         if let rule = self.neighbours.conflictingRules.first {
             return "the routing rule \"\(rule)\" collides with interception: choose another mark or route_table under kubernetes"
