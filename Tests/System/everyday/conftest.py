@@ -8,6 +8,8 @@ from support.processes import supervised, temporary_directory
 def site(programs):
     with temporary_directory() as directory, supervised(directory) as children:
         site = Site(directory, programs, children)
-        for name in ("c1", "c2", "c3"):
+        for number, name in enumerate(("c1", "c2", "c3"), start=1):
+            # Every controller listens on each mapped port, so on one machine each needs an address of its own.
+            site.drop_in(site.machine(name, "server"), f"exposures: {{bind: 127.0.1.{number}}}", "bind")
             site.controller(name)
         yield site
