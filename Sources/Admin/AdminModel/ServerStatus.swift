@@ -56,11 +56,15 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var policyDifferences: [PolicyDifference]?
     /// The linked servers of versions before 0.3.0, which neither report their policy nor apply the cluster settings.
     package var policyUnknown: [String]?
+    /// Nil from a daemon before version 0.3.0.
+    package var workers: WorkerTotals?
+    /// The voters that have come back with another state directory, and so cannot vote; absent if there are none.
+    package var lostVotes: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
-        case settingsRevision, settingsProblem, policyDifferences, policyUnknown
+        case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes
     }
 
     package init(
@@ -93,6 +97,19 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         self.services = services
         self.process = process
         self.sessions = sessions
+    }
+}
+
+extension ServerStatus {
+    /// The voters, or with etcd the servers that the cluster lists.
+    package var members: [String] { servers ?? voters }
+
+    /// The peers that the cluster counts on: its members, and any other that is there. One that was removed is not among them.
+    package var expectedPeers: [PeerStatus] {
+        guard !members.isEmpty else { return peers.filter { $0.state != .left } }
+        let known = peers.filter { members.contains($0.name) || ![.dead, .left, .unlinked].contains($0.state) }
+        let unseen = members.filter { member in member != name && !known.contains { $0.name == member } }
+        return known + unseen.map { PeerStatus(name: $0, addr: "", state: .unlinked) }
     }
 }
 

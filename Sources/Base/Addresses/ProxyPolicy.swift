@@ -15,5 +15,13 @@ package enum ProxyPolicy: Sendable, Equatable {
         }
     }
 
+    /// The proxy, whichever hosts it is for.
+    package var url: ProxyURL? {
+        switch self {
+        case .direct: nil
+        case .required(let url), .preferred(let url, _): url
+        }
+    }
+
     package var isRequired: Bool { if case .required = self { true } else { false } }
 }

@@ -32,6 +32,8 @@ final class SharedState: Sendable {
     let admission = Admission()
     let enrolment: EnrolmentStore
     let missing = MissingClients()
+    let fleetInbox = FleetInbox()
+    let pinger = WorkerPinger()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()
     let egressMetrics = EgressMetrics()

@@ -30,7 +30,8 @@ struct NodeExamination: Sendable {
         let diagnosis = WorkloadDiagnosis(
             neighbours: await NeighbourProbe.facts(role: self.daemon.role, needs: self.needs, intercept: self.intercept),
             needs: self.needs,
-            reachesPods: self.intercept?.includesPods == true, podCIDRs: routes.compactMap { CIDR($0.destination) })
+            reachesPods: self.intercept?.includesPods == true, podCIDRs: routes.compactMap { CIDR($0.destination) },
+            unrouted: routes.filter { $0.state == .refused }.compactMap { CIDR($0.destination) })
         guard hasWorkloads else { return findings + diagnosis.firewall }
         guard self.daemon.status != nil else {
             return findings + [Finding(.workloads, .skipped, self.daemon.absence)] + diagnosis.firewall

@@ -29,7 +29,7 @@ extension ServerLinks {
 
     /// Keeps the links out of the node network's device.
     func exemptLinks(also more: [HostPort] = []) {
-        let ports = (self.directory.addresses + more).map(\.port) + self.dialer.proxyPorts
+        let ports = (self.directory.addresses + more).map(\.port) + (self.dialer.proxy.url.map { [$0.address.port] } ?? [])
         self.packets?.device.set(.worker(linkPorts: Set(ports)))
     }
 

@@ -49,12 +49,16 @@ struct ServerAdmin: AdminSource {
         (status.policyDifferences, status.policyUnknown) = (
             differences.isEmpty ? nil : differences, unknown.isEmpty ? nil : unknown
         )
+        status.workers = await self.server.fleet.totals()
+        status.lostVotes = view.lostVotes.isEmpty ? nil : view.lostVotes
         return .server(status)
     }
 
     func clients(_ query: ListQuery) async throws -> Page<ClientRow> {
         await ClientListing(directory: self.shared.directory, routing: self.shared.routing, loops: self.loops).page(query)
     }
+
+    func workers(_ query: ListQuery) async throws -> Page<WorkerRow> { await self.server.fleet.page(query) }
 
     func exposures() async throws -> [ExposureRow] { await ClusterExposures.rows(self.shared.directory, self.loops) }
 
@@ -100,6 +104,15 @@ struct ServerAdmin: AdminSource {
         case .success(let path): return ActionResult("\(target): connected to \(path)")
         case .failure(let error): throw AdminError(502, "\(target): \(error)")
         }
+    }
+
+    func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt {
+        try await ExposureConnector(shared: self.shared, loops: self.loops).connect(request, for: caller)
+    }
+
+    func ping(worker: String?) async throws -> [PingProbe] {
+        guard let worker else { throw AdminError(400, "name the worker to ping; see gotunnelctl workers") }
+        return try await self.shared.pinger.ping(worker, self.shared, self.loops)
     }
 
     func administer(_ change: ClusterChange) async throws -> ActionResult {

@@ -31,7 +31,8 @@ struct KubernetesSync: Sendable {
         }
         return RoutingTable(
             watcher: watcher, tunnelled: try TunnelledNodesFile(directory: settings.stateDirectory).load(),
-            pods: kubernetes.hasPodNetwork ? PodTable(clusterCIDRs: kubernetes.clusterCIDRs) : nil, logger: logger)
+            pods: kubernetes.hasPodNetwork ? PodTable(clusterCIDRs: kubernetes.clusterCIDRs) : nil,
+            nodes: kubernetes.nodeNetwork.isEnabled ? NodeDirectory() : nil, logger: logger)
     }
 
     /// Runs until it is cancelled.
