@@ -58,7 +58,7 @@ struct EtcdError: Error, Equatable, CustomStringConvertible {
 
     /// The gateway is a gRPC client of its own etcd.
     private static let gatewayCertificate =
-        "its JSON gateway cannot connect to etcd itself: the certificate in etcd's --cert-file needs the key usage clientAuth"
+        "its JSON gateway cannot connect to etcd itself: check that the certificate in its --cert-file has the key usage clientAuth"
 
     private static let explanations: [(message: String, explanation: String)] = [
         ("user name is empty", Self.unauthenticated.description),
@@ -69,7 +69,7 @@ struct EtcdError: Error, Equatable, CustomStringConvertible {
         ("invalid user ID or password", "it refuses server.cluster.etcd.user or its password"),
         ("permission denied", "permission denied: grant the user's role readwrite on the prefix"),
         ("tls: bad certificate", Self.gatewayCertificate),
-        ("tls: unsupported certificate", Self.gatewayCertificate),
+        ("connection closed", Self.gatewayCertificate),
         ("error reading server preface", Self.gatewayCertificate),
         ("no leader", "it has no quorum"),
     ]
