@@ -54,8 +54,11 @@ def test_leave_removes_every_trace(lab):
 
 @pytest.fixture
 def without_gotunnel(lab):
-    if host_path("c1", "/etc/gotunnel/server.yaml").exists():
+    if host_path("w1", "/etc/gotunnel/client.yaml").exists():
         _leave_everywhere(lab)
+    elif host_path("c1", "/etc/gotunnel/server.yaml").exists():
+        # An earlier test has run init again.
+        manual.enter("c1", "gotunnelctl leave").output()
 
 
 @pytest.mark.usefixtures("without_gotunnel")
