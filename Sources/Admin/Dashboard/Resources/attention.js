@@ -10,7 +10,7 @@ import { lastSeen, link, worker } from "./lists.js";
  * @typedef {import("./api.js").ServerStatus} ServerStatus
  * @typedef {{tone: string, title: string, detail: import("./dom.js").Content[]}} Item
  * @typedef {{offline: import("./api.js").Page<import("./api.js").Worker>,
- *   unhealthy: import("./api.js").Page<import("./api.js").Exposure>}} Trouble
+ *   unhealthy: import("./api.js").Page<import("./api.js").Exposure>}} FleetProblems
  */
 
 const filters = { worker: "state=offline", exposure: "healthy=false" };
@@ -20,9 +20,9 @@ const limit = 3;
 /**
  * Reads the lists that the items link to, with the same filters, so that the counts agree.
  * @param {Status} status
- * @returns {Promise<Trouble>}
+ * @returns {Promise<FleetProblems>}
  */
-export async function loadTrouble({ kind }) {
+export async function loadFleetProblems({ kind }) {
   const none = { rows: [], total: 0 };
   return {
     offline: kind === "server" ? await getList("workers", { filter: filters.worker, offset: 0, limit }) : none,
@@ -51,12 +51,14 @@ export function describePeer(peer) {
 
 /**
  * @param {Status} status
- * @param {Trouble | string} trouble or why it is not known
+ * @param {FleetProblems | string} fleetProblems or why it is not known
  */
-export function attention(status, trouble) {
+export function attention(status, fleetProblems) {
   const items = [
     ...(status.kind === "server" ? serverItems(status) : clientItems(status)),
-    ...(typeof trouble === "string" ? [item("idle", "The lists are not checked", trouble)] : listItems(status, trouble)),
+    ...(typeof fleetProblems === "string"
+      ? [item("idle", "The lists are not checked", fleetProblems)]
+      : listItems(status, fleetProblems)),
   ];
   const lines = (items.length > 0 ? items : [item("ok", "Nothing needs attention")]).map(({ tone, title, detail }) => {
     return element("li", {}, state(title, tone), element("span", {}, ...detail));
@@ -103,7 +105,7 @@ function clientItems({ links, forwards, problems = [] }) {
 
 /**
  * @param {Status} status
- * @param {Trouble} trouble
+ * @param {FleetProblems} fleetProblems
  */
 function listItems(status, { offline, unhealthy }) {
   const workers = offline.rows.map((row) => [worker(status, row.name), muted(row.last_seen ? ` seen ${lastSeen(row)}` : "")]);

@@ -1,7 +1,7 @@
 // Polls the daemon, and shows the view that the address names, such as `#workers?filter=eu-` or `#worker?name=w1`.
 
 import { describe, getList, getStatus, poll } from "./api.js";
-import { loadTrouble } from "./attention.js";
+import { loadFleetProblems } from "./attention.js";
 import { History } from "./charts.js";
 import { byId, element, muted, patch } from "./dom.js";
 import { clock, duration } from "./format.js";
@@ -14,8 +14,8 @@ import { workerPage } from "./worker.js";
 let status;
 /** @type {import("./api.js").LogEvent[]} */
 let recentEvents = [];
-/** @type {import("./attention.js").Trouble | string} */
-let trouble = "loading";
+/** @type {import("./attention.js").FleetProblems | string} */
+let fleetProblems = "loading";
 let updatedAt = "";
 /** Why the latest request for the status failed. */
 let failure = "";
@@ -46,7 +46,7 @@ async function loadRows() {
   if (!status) return;
   if (view === "worker") return loadWorker(status, workerName);
   if (view !== "overview") return pager.refresh(status);
-  trouble = await loadTrouble(status).catch(describe);
+  fleetProblems = await loadFleetProblems(status).catch(describe);
   // If the daemon is absent, the request for the status says so.
   recentEvents = (await getList("events", notableEvents).catch(() => ({ rows: recentEvents }))).rows;
   render();
@@ -86,7 +86,7 @@ function render() {
   byId("overview").hidden = view !== "overview";
   byId("worker").hidden = view !== "worker";
   byId("list").hidden = !lists.has(view);
-  if (view === "overview") patch(byId("overview"), overview(status, figures, recentEvents, trouble));
+  if (view === "overview") patch(byId("overview"), overview(status, figures, recentEvents, fleetProblems));
 }
 
 /** @param {import("./api.js").Status} daemon */

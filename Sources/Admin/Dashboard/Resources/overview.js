@@ -17,10 +17,10 @@ export const notableEvents = { filter: "notice,warning,error,critical,resumed", 
  * @param {Status} status
  * @param {import("./charts.js").History} history
  * @param {import("./api.js").LogEvent[]} recent
- * @param {import("./attention.js").Trouble | string} trouble or why it is not known
+ * @param {import("./attention.js").FleetProblems | string} fleetProblems or why it is not known
  */
-export function overview(status, history, recent, trouble) {
-  const first = attention(status, trouble);
+export function overview(status, history, recent, fleetProblems) {
+  const first = attention(status, fleetProblems);
   const own = section([`This ${status.kind}`, muted("last minute")], charts(status, history));
   const log = section(
     ["Recent events", element("a", { href: "#events" }, "All events")], table(events.columns(status), recent, "No events."));
