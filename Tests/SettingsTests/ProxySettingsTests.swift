@@ -11,6 +11,7 @@ import Testing
     @Test(arguments: [
         ("proxy.example.org:3128", "http://proxy.example.org:3128"), ("HTTP://Proxy/", "http://proxy:1080"),
         ("socks5h://[2001:db8::1]", "socks5://[2001:db8::1]:1080"), ("socks5://u:p@192.0.2.1:9050", "socks5://192.0.2.1:9050"),
+        ("https://proxy", "https://proxy:443"),
     ])
     func urlsHaveCurlsDefaults(text: String, shown: String) throws {
         #expect(try ProxyURL(text).description == shown)
@@ -28,7 +29,7 @@ import Testing
         (["https_proxy": "a", "HTTPS_PROXY": "b", "all_proxy": "c"], "a"), (["https_proxy": "", "HTTPS_PROXY": "b"], "b"),
         (["all_proxy": "c", "ALL_PROXY": "d"], "c"), (["ALL_PROXY": "d", "no_proxy": "other", "NO_PROXY": "*"], "d"),
         (["http_proxy": "e", "HTTP_PROXY": "e"], nil), (["ALL_PROXY": "d", "NO_PROXY": "example.org"], nil),
-        (["HTTPS_PROXY": "https://unsupported"], nil),
+        (["HTTPS_PROXY": "socks4://unsupported"], nil),
     ])
     func variablesAreReadInCurlsOrder(variables: [String: String], host: String?) throws {
         let policy = try ProxySettings.environment.policy(in: configEnvironment(variables))
@@ -44,6 +45,12 @@ import Testing
     ])
     func exceptionsMatchAsInCurl(list: String, host: String, isMatch: Bool) throws {
         #expect(NoProxyList(list).contains(try #require(Host(host))) == isMatch)
+    }
+
+    @Test func theNameDecidesForItsAddresses() throws {
+        let policy = ProxyPolicy.preferred(try ProxyURL("p:1"), except: NoProxyList("example.org,192.0.2.0/24"))
+        #expect(policy.decided(for: .name("a.example.org")).proxy(for: "198.51.100.1") == nil)
+        #expect(policy.decided(for: .name("a.example.com")).proxy(for: "192.0.2.1") != nil)
     }
 
     @Test func theKeyOverridesTheEnvironment() throws {

@@ -29,13 +29,33 @@ import TunnelWire
     }
 
     @Test(arguments: [
-        ("HTTP/1.1 407 YTpi\r\n", "authentication failed (HTTP 407)"), ("HTTP/1.1 403 No\r\n", "it forbids CONNECT"),
+        ("HTTP/1.1 407 YTpi\r\n\r\n", "authentication failed (HTTP 407)"), ("HTTP/1.1 403 No\r\n", "it forbids CONNECT"),
         ("HTTP/1.1 502 No\r\n", "it cannot reach the server"), ("SSH-2.0-OpenSSH\r\n", "its answer is not HTTP"),
     ])
     func anHTTPFailureIsExplainedWithoutTheProxysText(response: String, reason: String) {
         var handshake = Self.http
         let failure = #expect(throws: ProxyHandshake.Failure.self) { try Self.answer(&handshake, Array(response.utf8)) }
         #expect(failure?.description.hasPrefix(reason) == true && failure?.description.contains("YTpi") == false)
+    }
+
+    @Test(arguments: [
+        (["NTLM"], "it offers only NTLM authentication; run a local relay", false),
+        (["Negotiate", "ntlm"], "it offers only NTLM and Negotiate authentication", false),
+        (["Digest realm=\"a\""], "it does not offer Basic", false),
+        (["NTLM, Basic realm=\"a\""], "authentication failed", true), ([], "authentication failed", true),
+    ])
+    func onlyAProxyThatTakesPasswordsCanRefuseOne(challenges: [String], reason: String, isPasswordRefused: Bool) {
+        var handshake = Self.http
+        let response = "HTTP/1.1 407 No\r\n" + challenges.map { "Proxy-Authenticate: \($0)\r\n" }.joined() + "\r\n"
+        let failure = #expect(throws: ProxyHandshake.Failure.self) { try Self.answer(&handshake, Array(response.utf8)) }
+        #expect(failure?.description.hasPrefix(reason) == true && failure?.isPasswordRefused == isPasswordRefused)
+    }
+
+    @Test func aPasswordThatWasNotSentIsNotRefused() {
+        var handshake = ProxyHandshake(httpTo: "a.org", port: 443, basicCredentials: nil)
+        #expect(throws: ProxyHandshake.Failure("it requires authentication; add a user name and password")) {
+            try Self.answer(&handshake, Array("HTTP/1.1 407 No\r\n\r\n".utf8))
+        }
     }
 
     @Test(arguments: ["a", "a: b\r\n"])

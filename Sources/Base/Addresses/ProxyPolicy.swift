@@ -15,5 +15,11 @@ package enum ProxyPolicy: Sendable, Equatable {
         }
     }
 
+    /// The policy for every address of this host. `NO_PROXY` applies to what the user wrote, not to what that resolves to.
+    package func decided(for host: Host) -> ProxyPolicy {
+        guard case .preferred(let url, let exceptions) = self else { return self }
+        return exceptions.contains(host) ? .direct : .preferred(url, except: NoProxyList(""))
+    }
+
     package var isRequired: Bool { if case .required = self { true } else { false } }
 }

@@ -3,7 +3,9 @@ import Support
 /// An outbound proxy: `[SCHEME://][USER[:PASSWORD]@]HOST[:PORT]`, with curl's defaults.
 package struct ProxyURL: Sendable, Hashable, CustomStringConvertible {
     package enum Scheme: String, Sendable {
-        case http, socks5
+        case http, https, socks5
+
+        fileprivate var defaultPort: Int { self == .https ? 443 : 1_080 }
     }
 
     /// Why a text is not a proxy's URL. Never contains any part of it.
@@ -22,21 +24,22 @@ package struct ProxyURL: Sendable, Hashable, CustomStringConvertible {
     /// In bytes, for the user name and for the password (RFC 1929).
     package static let longestCredential = 255
     private static let longestText = 2_048
-    private static let defaultPort = 1_080
-    private static let form = "write http://HOST:PORT or socks5://HOST:PORT"
+    private static let form = "write http://HOST:PORT, https://HOST:PORT or socks5://HOST:PORT"
 
     package init(_ text: String) throws(ParseError) {
         guard text.utf8.count <= Self.longestText else { throw ParseError(message: "the URL is too long", hint: Self.form) }
         let separator = text.firstRange(of: "://")
         switch separator.map({ text[..<$0.lowerBound].lowercased() }) ?? "http" {
         case "http": scheme = .http
+        case "https": scheme = .https
         case "socks5", "socks5h": scheme = .socks5
-        default: throw ParseError(message: "the proxy's scheme is not http, socks5 or socks5h", hint: Self.form)
+        default: throw ParseError(message: "the proxy's scheme is not http, https, socks5 or socks5h", hint: Self.form)
         }
         let rest = text[(separator?.upperBound ?? text.startIndex)...]
         // The last @ counts, so that no part of a badly encoded password is taken for the host, and logged.
         let at = rest.lastIndex(of: "@")
-        address = try Self.address(rest[(at.map(rest.index(after:)) ?? rest.startIndex)...].prefix { $0 != "/" })
+        let authority = rest[(at.map(rest.index(after:)) ?? rest.startIndex)...].prefix { $0 != "/" }
+        address = try Self.address(authority, defaultPort: scheme.defaultPort)
         let credentials = at.map { rest[..<$0].split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false) } ?? []
         user = try credentials.first.map(Self.decode)
         password = try credentials.dropFirst().first.map(Self.decode).map(Secret.init)
@@ -48,7 +51,7 @@ package struct ProxyURL: Sendable, Hashable, CustomStringConvertible {
     /// With the user name but not the password; parsing gives both back.
     package var textWithoutPassword: String { "\(scheme.rawValue)://\(user.map { Self.encode($0) + "@" } ?? "")\(address)" }
 
-    private static func address(_ text: Substring) throws(ParseError) -> HostPort {
+    private static func address(_ text: Substring, defaultPort: Int) throws(ParseError) -> HostPort {
         let hasPort = text.contains(":") && !text.hasSuffix("]")
         guard let address = HostPort(hasPort ? String(text) : "\(text):\(defaultPort)") else {
             throw ParseError(message: "the proxy's host or port is invalid", hint: form)

@@ -24,7 +24,7 @@ extension GotunnelClient {
         _ settings: ClientSettings, _ configEnvironment: ConfigEnvironment
     ) throws -> (link: RequestLink, expiries: [CertificateExpiry]) {
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
-        proof.trustFronts()
+        proof.applyToFronts()
         return (proof.requestLink(settings), proof.expiries)
     }
 

@@ -66,7 +66,7 @@ package final class GotunnelClient: Service {
         let counts = LinkCounts()
         let pods = settings.kubernetes?.hasPodNetwork == true ? PodInterception(node: settings.name, logger: logger) : nil
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
-        proof.trustFronts()
+        proof.applyToFronts()
         let worker = try await loop.submit {
             let dialer = proof.dialer(settings, party: party, eventLoop: loop)
             let environment = TransportEnvironment(
@@ -239,7 +239,7 @@ package final class GotunnelClient: Service {
         }.get()
         self.settings.withLock { $0 = settings }
         self.proof.withLock { $0 = proof }
-        proof.trustFronts()
+        proof.applyToFronts()
         self.exposures.apply(settings.exposures)
         self.prefetchTargets()
         self.budget.setLimit(settings.memoryBudget)

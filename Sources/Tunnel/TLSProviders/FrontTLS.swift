@@ -7,7 +7,8 @@ import Settings
 import Synchronization
 import TLSAPI
 
-/// TLS with a WebSocket front. This is ordinary HTTPS, so it uses swift-nio-ssl with any `tls.provider`, and allows TLS 1.2.
+/// TLS with a WebSocket front or an `https://` proxy. This is ordinary HTTPS, so it uses swift-nio-ssl with any `tls.provider`,
+/// and allows TLS 1.2.
 enum FrontTLS {
     /// The context is made on first use, because parsing the system's CAs takes time and memory.
     private static let state = Mutex<(added: FrontAuthorities, context: NIOSSLContext?)>((FrontAuthorities(), nil))
@@ -42,12 +43,13 @@ enum FrontTLS {
         return try NIOSSLContext(configuration: configuration)
     }
 
-    static func add(to pipeline: ChannelPipeline.SynchronousOperations, host: Host) throws {
+    /// - Parameter peer: what messages call the other end.
+    static func add(to pipeline: ChannelPipeline.SynchronousOperations, host: Host, peer: String) throws {
         guard let context = Self.context else {
-            throw TLSError(.setup, "cannot load the CAs for the front's certificate from \(Self.configuredRoots ?? "/etc/ssl")")
+            throw TLSError(.setup, "cannot load the CAs for the \(peer)'s certificate from \(Self.configuredRoots ?? "/etc/ssl")")
         }
         let tls = try NIOSSLClientHandler(context: context, serverHostname: host.dnsName)
-        try pipeline.addHandlers(tls, FrontCheck(host: host, tls: tls))
+        try pipeline.addHandlers(tls, FrontCheck(host: host, peer: peer, tls: tls))
     }
 }
 
@@ -68,10 +70,12 @@ private final class FrontCheck: ChannelInboundHandler {
     typealias InboundIn = NIOAny
 
     private let host: Host
+    private let peer: String
     private let tls: NIOSSLClientHandler
 
-    init(host: Host, tls: NIOSSLClientHandler) {
+    init(host: Host, peer: String, tls: NIOSSLClientHandler) {
         self.host = host
+        self.peer = peer
         self.tls = tls
     }
 
@@ -79,7 +83,7 @@ private final class FrontCheck: ChannelInboundHandler {
         if case .handshakeCompleted? = event as? TLSUserEvent,
             self.tls.peerCertificate?._subjectAlternativeNames().contains(where: self.matches) != true
         {
-            return context.fireErrorCaught(TLSError(.handshake, "the front's certificate is not for \(self.host)"))
+            return context.fireErrorCaught(TLSError(.handshake, "the \(self.peer)'s certificate is not for \(self.host)"))
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -100,8 +104,10 @@ private final class FrontCheck: ChannelInboundHandler {
         // The link's own TLS detects truncation.
         case NIOSSLError.uncleanShutdown, is NIOSSLCloseTimedOutError: return
         case NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("CERTIFICATE_VERIFY_FAILED"):
-            reason = "the front's certificate has expired or is not from a CA of this system: add its CA, or set SSL_CERT_FILE"
-        case NIOSSLError.handshakeFailed: reason = "TLS handshake with the front failed: check that it serves HTTPS on this port"
+            reason =
+                "the \(self.peer)'s certificate has expired or is not from a CA of this system: add its CA, or set SSL_CERT_FILE"
+        case NIOSSLError.handshakeFailed:
+            reason = "TLS handshake with the \(self.peer) failed: check that it serves HTTPS on this port"
         default: return context.fireErrorCaught(error)
         }
         context.fireErrorCaught(TLSError(.handshake, reason))

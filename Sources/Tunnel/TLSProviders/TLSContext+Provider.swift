@@ -16,6 +16,8 @@ extension TLSContext {
     package static func dialer(
         certificate: ServerCertificate? = nil, trust: CertificateTrust? = nil, provider: TLSProviderName = .default
     ) throws -> TLSContext {
-        try TLSContext(dialing: certificate, trust: trust, library: provider.library)
+        var context = try TLSContext(dialing: certificate, trust: trust, library: provider.library)
+        context.proxyTLS = { try FrontTLS.add(to: $0, host: $1, peer: "proxy") }
+        return context
     }
 }

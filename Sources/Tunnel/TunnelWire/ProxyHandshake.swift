@@ -13,8 +13,16 @@ package struct ProxyHandshake: Sendable {
     /// Repeats no text from the proxy, which could echo the credentials.
     package struct Failure: Error, Equatable, CustomStringConvertible {
         package let description: String
+        /// The proxy has checked the password and refused it.
+        package var isPasswordRefused = false
 
         package init(_ description: String) { self.description = description }
+
+        fileprivate static func passwordRefused(_ what: String) -> Failure {
+            var failure = Failure("\(what); \(ProxyHandshake.credentialsHint)")
+            failure.isPasswordRefused = true
+            return failure
+        }
     }
 
     private enum State {
@@ -27,12 +35,16 @@ package struct ProxyHandshake: Sendable {
     /// The limit on all that a proxy sends before it has connected, in bytes.
     package static let longestResponse = 32_768
     private static let credentialsHint = "check the user name and password"
+    private static let credentialsMissing = Failure("it requires authentication; add a user name and password")
 
     package let firstMessage: ByteBuffer
     private var state: State
     private var input = ByteBuffer()
     /// The status of the HTTP response whose header fields are being skipped.
     private var status: Int?
+    /// The authentication schemes that it offers, lower-cased.
+    private var schemes: Set<String> = []
+    private var hasSentBasicCredentials = false
 
     /// - Parameter basicCredentials: `USER:PASSWORD` in Base64.
     package init(httpTo host: String, port: UInt16, basicCredentials: String?) {
@@ -41,6 +53,7 @@ package struct ProxyHandshake: Sendable {
         self.firstMessage = ByteBuffer(
             string: "CONNECT \(authority) HTTP/1.1\r\nHost: \(authority)\r\nUser-Agent: gotunnel\r\n\(authorization)\r\n")
         self.state = .httpResponse
+        self.hasSentBasicCredentials = basicCredentials != nil
     }
 
     /// A name, a user name and a password have at most 255 bytes each.
@@ -69,12 +82,12 @@ package struct ProxyHandshake: Sendable {
             guard let (version, method) = self.input.readMultipleIntegers(as: (UInt8, UInt8).self) else { return .wait }
             guard version == 5 else { throw Self.mismatch("SOCKS5") }
             if method == 0 { return self.send(request, then: .socksReply) }
-            guard let login else { throw Failure("it requires authentication; add a user name and password") }
+            guard let login else { throw Self.credentialsMissing }
             guard method == 2 else { throw Failure("it does not accept authentication by user name and password") }
             return self.send(login, then: .socksLogin(request: request))
         case .socksLogin(let request):
             guard let (_, status) = self.input.readMultipleIntegers(as: (UInt8, UInt8).self) else { return .wait }
-            guard status == 0 else { throw Failure("authentication failed; \(Self.credentialsHint)") }
+            guard status == 0 else { throw Failure.passwordRefused("authentication failed") }
             return self.send(request, then: .socksReply)
         case .socksReply: return try self.readSOCKSReply()
         }
@@ -95,12 +108,33 @@ package struct ProxyHandshake: Sendable {
                 self.status = try Self.status(in: line)
                 continue
             }
-            guard line.isEmpty else { continue }
+            guard line.isEmpty else {
+                self.noteChallenges(in: line)
+                continue
+            }
+            if status >= 400 { throw self.authenticationFailure(status) }
             if status >= 200 { return .connected(unread: self.input.slice()) }
             // An interim response; the final one follows.
             self.status = nil
         }
         return .wait
+    }
+
+    private mutating func noteChallenges(in line: ByteBufferView) {
+        let field = String(decoding: line, as: UTF8.self).lowercased().split(separator: ":", maxSplits: 1)
+        guard field.count == 2, field[0] == "proxy-authenticate" else { return }
+        let challenges = field[1].split(separator: ",")
+        self.schemes.formUnion(challenges.compactMap { $0.split(whereSeparator: \.isWhitespace).first.map(String.init) })
+    }
+
+    private func authenticationFailure(_ status: Int) -> Failure {
+        guard self.schemes.isEmpty || self.schemes.contains("basic") else {
+            let offered = ["NTLM", "Negotiate"].filter { self.schemes.contains($0.lowercased()) }.joined(separator: " and ")
+            guard !offered.isEmpty else { return Failure("it does not offer Basic authentication; enable that on the proxy") }
+            return Failure(
+                "it offers only \(offered) authentication; run a local relay such as cntlm or px, and use that as the proxy")
+        }
+        return self.hasSentBasicCredentials ? .passwordRefused("authentication failed (HTTP \(status))") : Self.credentialsMissing
     }
 
     /// Without its line break. Read bytes stay in `input`, so its indices count from the start of the response.
@@ -113,15 +147,14 @@ package struct ProxyHandshake: Sendable {
         return view[..<end].last == UInt8(ascii: "\r") ? view[..<(end - 1)] : view[..<end]
     }
 
-    /// Throws for a status other than 1xx and 2xx.
+    /// Throws for a failure, unless it is one of authentication, which the header fields explain.
     private static func status(in line: ByteBufferView) throws(Failure) -> Int {
         let words = line.split(separator: UInt8(ascii: " "), maxSplits: 2)
         guard line.starts(with: "HTTP/1.".utf8), words.count > 1, let status = Int(String(decoding: words[1], as: UTF8.self)),
             (100...599).contains(status)
         else { throw Self.mismatch("HTTP") }
         switch status {
-        case ..<300: return status
-        case 401, 407: throw Failure("authentication failed (HTTP \(status)); \(Self.credentialsHint)")
+        case ..<300, 401, 407: return status
         case 403, 405: throw Failure("it forbids CONNECT to this host or port (HTTP \(status)); allow it, or use port 443")
         case 500...: throw Failure("it cannot reach the server (HTTP \(status))")
         default: throw Failure("it rejected CONNECT (HTTP \(status))")

@@ -5,6 +5,7 @@ import random
 import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from pathlib import Path
 from threading import Event
 
 from tunnelkit.admin import AdminSocket, make_token, output_of
@@ -121,6 +122,17 @@ class Site:
             f"daemon off; master_process off; pid {self.directory}/nginx.pid; error_log stderr; events {{}}\n"
             f"http {{ access_log off; {temporary}\n{server}}}\n")
         self.start_front("nginx", ["nginx", "-e", "stderr", "-c", path], 443)
+
+    def start_squid(self, rules, port=3128):
+        """`rules` has at least a port and `http_access`. Squid runs as a user of its own, who may read `/run/squid`."""
+        (home := Path("/run/squid")).mkdir(exist_ok=True)
+        home.chmod(0o777)
+        (path := home / "squid.conf").write_text(
+            "pid_filename none\ncache deny all\ncache_mem 0\npinger_enable off\nvisible_hostname proxy\nnetdb_filename none\n"
+            f"dns_nameservers {LOOPBACK}\ncache_log {home}/cache.log\naccess_log none\nshutdown_lifetime 0 seconds\n{rules}\n")
+        # It leaves shared memory behind when it is killed.
+        command = f"mount -t tmpfs tmpfs /dev/shm && exec squid -N -d 1 -f {path}"
+        self.start_front("squid", ["unshare", "--mount", "sh", "-c", command], port)
 
     def connect(self):
         """Waits for the client's link, and returns a connection through it that has carried data."""

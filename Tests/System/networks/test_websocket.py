@@ -75,6 +75,31 @@ def test_errors_name_their_cause(site):
     assert_refusal(site, URL, "the front answered 502")
 
 
+def test_front_that_wants_a_header(site):
+    site.start_servers()
+    guard = 'if ($http_authorization != "Bearer sesame") { return 403; }\n        proxy_pass'
+    site.start_nginx(example("websocket").replace("proxy_pass", guard))
+    (secret := site.directory / "gateway-token").write_text("Bearer expired\n")
+    secret.chmod(0o600)
+    site.start_client(example("websocket headers").replace("/etc/gotunnel", str(site.directory)), GATEWAY_ID="sesame-id")
+    site.wait_for_log(CLIENT, "the front answered 403 Forbidden: it denies access")
+    secret.write_text("Bearer sesame\n")
+    assert "client.websocket_headers" in site.ctl("reload", "--socket", site.admin(CLIENT).path)
+    site.connect().close()
+    assert not re.search("sesame|Bearer|check the path", site.log(CLIENT) + json.dumps(site.get(CLIENT, "/v1/status")))
+
+
+def test_redirects(site):
+    site.start_servers()
+    targets = {"old": "/gotunnel", "loop": "/loop", "login": "https://other.example.org/?token=sesame"}
+    rules = "".join(f"    location = /{path} {{ return 302 {target}; }}\n" for path, target in targets.items())
+    site.start_nginx(example("websocket").replace("    location", rules + "    location"))
+    assert_refusal(site, f"wss://{FRONT_NAME}/loop", "the front redirects more than 3 times")
+    assert_refusal(site, f"wss://{FRONT_NAME}/login", "the front redirects to another origin, https://other.example.org:")
+    site.start_client(dialling(f"wss://{FRONT_NAME}/old"))
+    site.connect().close()
+
+
 def test_enrolment(site):
     """init, invite, join, doctor and leave, and a client that starts with only the URL that it has learned."""
     site.start_nginx(example("websocket"))

@@ -24,6 +24,7 @@ struct ClientDecoder {
         settings.token = token(settings)
         settings.proxy = section.proxySettings(context)
         settings.websocketCAFile = section.filePath("websocket_ca_file", "/etc/gotunnel/front-ca.crt", context)?.value
+        settings.websocketHeaders = section.webSocketHeaders(context)
         settings.kubernetes = section.section("kubernetes").map(kubernetes)
         // With a link to each of the usual three controllers, no apiserver depends on another controller to reach this node.
         if settings.kubernetes != nil { settings.links = 3 }

@@ -12,6 +12,7 @@ extension ClientSettings: KeyedSettings {
             Key("allow_weak_token", \.allowWeakToken, withSameMethod),
             Key("server_addrs", \.servers, .live, or: "server_addr"),
             Key("websocket_ca_file", \.websocketCAFile, .live),
+            Key("websocket_headers", \.websocketHeaders, .live),
             Key("proxy", \.proxy, .live, or: "proxy_password", "proxy_password_file"),
             Key("links", \.links, .live),
             Key("forwards", \.forwards, .live),

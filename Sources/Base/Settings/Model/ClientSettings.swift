@@ -14,8 +14,9 @@ package struct ClientSettings: Sendable, Equatable {
     package var serverName: String?
     /// How links leave this machine.
     package var proxy = ProxySettings.environment
-    /// CAs that a WebSocket front's certificate may come from, besides the system's.
+    /// CAs that the certificate of a WebSocket front or an HTTPS proxy may come from, besides the system's.
     package var websocketCAFile: String?
+    package var websocketHeaders = WebSocketHeaders()
     /// How many servers to hold a session with, 1 to 8. Default 2, and 3 on a Kubernetes node.
     package var links = 2
     /// Listeners here that open streams to services.

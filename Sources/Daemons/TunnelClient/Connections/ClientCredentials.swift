@@ -23,6 +23,7 @@ package enum ClientCredentials {
         private let pins: CertificatePins
         private let proxy: ProxyPolicy
         private let frontCAs: FrontAuthorities
+        private let frontHeaders: WebSocketHeaders.Resolved
 
         package init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
@@ -34,10 +35,16 @@ package enum ClientCredentials {
             self.frontCAs = try StartupError.naming("client.websocket_ca_file") {
                 try settings.websocketCAFile.map(FrontAuthorities.init(file:)) ?? FrontAuthorities()
             }
+            self.frontHeaders = try StartupError.naming("client.websocket_headers") {
+                try settings.websocketHeaders.resolved(in: configEnvironment)
+            }
         }
 
         /// From the next dial on.
-        func trustFronts() { self.frontCAs.install() }
+        func applyToFronts() {
+            self.frontCAs.install()
+            self.frontHeaders.install()
+        }
 
         /// The configuration keys whose files have other contents than those that `old` was loaded from.
         func changedKeys(since old: Proof) -> [String] {
@@ -49,6 +56,7 @@ package enum ClientCredentials {
             if self.trust?.version.authorities != old.trust?.version.authorities { keys.append("client.tls.ca") }
             if self.proxy != old.proxy { keys.append("client.proxy") }
             if self.frontCAs != old.frontCAs { keys.append("client.websocket_ca_file") }
+            if self.frontHeaders != old.frontHeaders { keys.append("client.websocket_headers") }
             return keys
         }
 

@@ -127,6 +127,7 @@ final class ServerLinks {
         self.directory.replaceConfigured(settings.servers)
         self.plan.setLinks(settings.links)
         self.entriesChanged()
+        if history?.forgetRefusedPassword() == true { self.hurry() }
         for connection in self.connections {
             self.reviewUse(of: connection)
             self.sendClaims(to: connection)

@@ -22,14 +22,18 @@ extension Installation {
         let settings: ProxySettings = role == .client ? proxy ?? self.proxy : .direct
         // The daemon reports a file that is unusable.
         websocketCAFile.flatMap { try? FrontAuthorities(file: $0) }?.install()
+        try? websocketHeaders?.resolved(in: ConfigSource.configEnvironment).install()
         return EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: ConfigSource.configEnvironment))
     }
 }
 
 extension SetupRecord {
-    /// The service does not inherit this environment, so the CAs that it adds are kept for a worker that has a `wss://` address.
-    var websocketCAFromEnvironment: String? {
-        guard addresses.contains(where: { $0.contains("://") }) else { return nil }
+    /// The service does not inherit this environment, so the CAs that it adds are kept for a worker that has a `wss://` address
+    /// or an `https://` proxy.
+    /// - Parameter newProxy: one that is not in the record yet.
+    func websocketCAFromEnvironment(newProxy: ProxyURL? = nil) -> String? {
+        let isProxyHTTPS = (newProxy ?? proxy.flatMap { try? ProxyURL($0) })?.scheme == .https
+        guard addresses.contains(where: { $0.contains("://") }) || isProxyHTTPS else { return nil }
         return FrontAuthorities.added(by: ConfigSource.configEnvironment.environment)
     }
 }

@@ -52,7 +52,9 @@ struct JoinSetup: JoinHost {
     }
 
     private func setUp(_ joined: Joined) async throws {
-        let plan = try joined.plan(addresses: addresses, proxy: proxy, websocketCA: joined.record.websocketCAFromEnvironment)
+        let newProxy: ProxyURL? = if case .url(let url, _)? = proxy { url } else { joined.inheritedProxy }
+        let websocketCA = joined.record.websocketCAFromEnvironment(newProxy: newProxy)
+        let plan = try joined.plan(addresses: addresses, proxy: proxy, websocketCA: websocketCA)
         report.summary.advice = joined.advice
         var paragraphs = [try await report.setUp(plan, with: joined.extra, over: joined.existing, startCommand: startCommand)]
         paragraphs += joined.remarks(after: plan)

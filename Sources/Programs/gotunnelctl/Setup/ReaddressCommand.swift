@@ -80,7 +80,7 @@ struct Readdress: AsyncParsableCommand {
             }
         }
         return try SetupPlan.worker(
-            existing, record: record, token: secret, websocketCA: record.websocketCAFromEnvironment,
+            existing, record: record, token: secret, websocketCA: record.websocketCAFromEnvironment(),
             explicit: ["client.server_addrs"])
     }
 }

@@ -10,7 +10,7 @@ package struct Joined {
     package let extra: ExtraSteps
     var etcd: EtcdProfile?
     /// The proxy of the environment, if it was the way to the servers.
-    var inheritedProxy: ProxyURL?
+    package internal(set) var inheritedProxy: ProxyURL?
     /// What is left to do for the operator of a new controller.
     package internal(set) var advice: String?
 

@@ -78,6 +78,9 @@ package struct Installation: Sendable {
         return record?.hasWebSocketCA == true ? machine.websocketCA : nil
     }
 
+    /// `client.websocket_headers`, which only an edit or a drop-in sets.
+    package var websocketHeaders: WebSocketHeaders? { editedSettings?.client?.websocketHeaders }
+
     /// Whether the host name has changed since the machine was set up, as on a cloned disk.
     package var hasNewHostName: Bool { record?.hostName.map { $0 != machine.hostName } ?? false }
 

@@ -1,5 +1,6 @@
 import Addresses
 import NIOCore
+import Synchronization
 
 /// Tries the routes of a `DialPlan` until one gives a link.
 struct DialDriver {
@@ -7,6 +8,7 @@ struct DialDriver {
 
     let request: ConnectorRequest
     let proxy: ProxyPolicy
+    let proxyTLS: TLSContext.ProxyTLS?
     let history: DialHistory?
     /// Makes one connection and its handshake.
     let attempt: (ConnectorRequest, any LinkConnector, @escaping Completion) -> Void
@@ -19,12 +21,13 @@ struct DialDriver {
     private func follow(_ plan: DialPlan, _ completion: @escaping Completion) {
         var request = self.request
         request.maxSegment = plan.route.maxSegment ?? request.maxSegment
-        var connector: any LinkConnector = plan.route.proxy.map(ProxyConnector.init) ?? TCPConnector()
+        var connector: any LinkConnector =
+            plan.route.proxy.map { ProxyConnector(proxy: $0, addTLS: self.proxyTLS) } ?? TCPConnector()
         let watch = PacketLossWatch()
         if self.history != nil {
             connector = WatchedConnector(base: connector, watch: NIOLoopBound(watch, eventLoop: request.eventLoop))
         }
-        self.attempt(request, connector) { result in
+        self.connect(request, over: connector, through: plan.route.proxy) { result in
             watch.stop()
             var plan = plan
             switch result {
@@ -42,6 +45,23 @@ struct DialDriver {
                 self.history?.update(from: plan, isLinked: false, to: request)
                 completion(.failure(error))
             }
+        }
+    }
+
+    /// Makes the attempt, unless it would repeat a refused password too soon.
+    private func connect(
+        _ request: ConnectorRequest, over connector: any LinkConnector, through proxy: ProxyURL?,
+        _ completion: @escaping Completion
+    ) {
+        guard let proxy, let history = self.history else { return self.attempt(request, connector, completion) }
+        if let objection = history.passwordBackoff.withLock({ $0.objection(to: proxy, now: .now) }) {
+            // Callers expect a dial to return before it completes.
+            return request.eventLoop.assumeIsolated().execute { completion(.failure(objection)) }
+        }
+        self.attempt(request, connector) { result in
+            let failure: HandshakeError? = if case .failure(let error) = result { error } else { nil }
+            let reported = history.passwordBackoff.withLock { $0.finished(through: proxy, with: failure, now: .now) }
+            completion(reported.map { .failure($0) } ?? result)
         }
     }
 }

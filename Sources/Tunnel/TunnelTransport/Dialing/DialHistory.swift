@@ -17,6 +17,7 @@ package final class DialHistory: Sendable {
     private static let capacity = 1_024
 
     private let records = Mutex<[Address: DialPlan.Record]>([:])
+    let passwordBackoff = Mutex(PasswordBackoff())
     private let report: @Sendable (Event, _ address: String) -> Void
 
     package init(report: @escaping @Sendable (Event, _ address: String) -> Void = { _, _ in }) { self.report = report }
@@ -26,6 +27,14 @@ package final class DialHistory: Sendable {
 
     /// Whether the last link to this address was made without a proxy.
     package func isDirect(host: String, port: Int) -> Bool { self.record(host: host, port: port).isDirect }
+
+    /// Lets the next dial try a password that the proxy has refused. Returns whether there was one.
+    package func forgetRefusedPassword() -> Bool {
+        self.passwordBackoff.withLock { backoff in
+            defer { backoff = PasswordBackoff() }
+            return backoff.isActive
+        }
+    }
 
     func record(host: String, port: Int) -> DialPlan.Record {
         self.records.withLock { $0[Address(host: host, port: port)] } ?? DialPlan.Record()

@@ -18,6 +18,7 @@ final class PacketLossWatch {
     static func padding(on channel: any Channel) -> Int { (TCPInfo.of(channel)?.path?.delivered ?? .max) < 1_200 ? 1_460 : 0 }
 
     func start(on channel: any Channel) {
+        self.stop()
         self.timer = channel.eventLoop.assumeIsolated().scheduleTask(in: Self.interval) { self.sample(channel) }
     }
 

@@ -1,23 +1,40 @@
 import Addresses
 import FoundationEssentials
 import NIOCore
+import NIOTLS
+import TLSAPI
 import TunnelWire
 
-/// Connects through an HTTP or SOCKS5 proxy, which resolves the server's name. Nothing of it stays in the pipeline.
+/// Connects through an HTTP, HTTPS or SOCKS5 proxy, which resolves the server's name. Only its TLS stays in the pipeline.
 struct ProxyConnector: LinkConnector {
     let proxy: ProxyURL
+    let addTLS: TLSContext.ProxyTLS?
 
     func connect(_ request: ConnectorRequest) -> EventLoopFuture<any Channel> {
         var toProxy = request
         (toProxy.host, toProxy.port) = (self.proxy.address.host.description, self.proxy.address.port)
         return TCPConnector().connect(toProxy).flatMap { channel in
-            let handler = ProxyHandler(self.handshake(for: request), timeout: request.handshakeTimeout, on: channel.eventLoop)
-            do { try channel.pipeline.syncOperations.addHandler(handler) } catch { handler.connected.fail(error) }
+            let handler = ProxyHandler(
+                self.handshake(for: request), awaitsTLS: self.proxy.scheme == .https, timeout: request.handshakeTimeout,
+                on: channel.eventLoop)
+            do {
+                if self.proxy.scheme == .https {
+                    guard let addTLS = self.addTLS else { throw ProxyHandshake.Failure("these links cannot use HTTPS") }
+                    try addTLS(channel.pipeline.syncOperations, self.proxy.address.host)
+                }
+                try channel.pipeline.syncOperations.addHandler(handler)
+            } catch {
+                channel.close(promise: nil)
+                handler.connected.fail(error)
+            }
             return handler.connected.futureResult
         }.flatMapErrorThrowing { error in
             // Never `isConnectionRefused`: neither a refusal by the proxy nor one that it reports shows that the server is gone.
-            var failure = HandshakeError(.disconnected, "proxy \(self.proxy): \(ConnectFailure(error).reason)")
+            let refusal = error as? ProxyHandshake.Failure
+            let reason = refusal?.description ?? (error as? TLSError)?.description ?? ConnectFailure(error).reason
+            var failure = HandshakeError(.disconnected, "proxy \(self.proxy): \(reason)")
             failure.isConnectFailure = true
+            failure.isProxyPasswordRefused = refusal?.isPasswordRefused == true
             throw failure
         }
     }
@@ -27,7 +44,7 @@ struct ProxyConnector: LinkConnector {
         let credentials = self.proxy.user.map { (user: $0, password: self.proxy.password?.reveal() ?? "") }
         switch self.proxy.scheme {
         case .socks5: return ProxyHandshake(socksTo: request.host, port: port, credentials: credentials)
-        case .http:
+        case .http, .https:
             let basic = credentials.map { Data("\($0.user):\($0.password)".utf8).base64EncodedString() }
             return ProxyHandshake(httpTo: request.host, port: port, basicCredentials: basic)
         }
@@ -42,20 +59,33 @@ private final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler
 
     let connected: EventLoopPromise<any Channel>
     private var handshake: ProxyHandshake
+    /// The password must not be sent before the proxy's certificate is verified.
+    private let awaitsTLS: Bool
     private let timeout: TimeAmount
     /// Nil once the exchange is over.
     private var timer: Scheduled<Void>?
 
-    init(_ handshake: ProxyHandshake, timeout: TimeAmount, on eventLoop: any EventLoop) {
+    init(_ handshake: ProxyHandshake, awaitsTLS: Bool, timeout: TimeAmount, on eventLoop: any EventLoop) {
         self.handshake = handshake
+        self.awaitsTLS = awaitsTLS
         self.timeout = timeout
         self.connected = eventLoop.makePromise()
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: self.timeout) {
-            self.errorCaught(context: context, error: ProxyHandshake.Failure("no answer within \(self.timeout.text)"))
+            let failure = ProxyHandshake.Failure(
+                "no answer within \(self.timeout.text); if it is slow, raise client.dial_timeout")
+            self.errorCaught(context: context, error: failure)
         }
+        if !self.awaitsTLS { self.begin(context) }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .handshakeCompleted? = event as? TLSUserEvent { self.begin(context) }
+    }
+
+    private func begin(_ context: ChannelHandlerContext) {
         context.writeAndFlush(self.wrapOutboundOut(self.handshake.firstMessage), promise: nil)
     }
 
@@ -77,11 +107,10 @@ private final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler
 
     private func finish(_ context: ChannelHandlerContext, unread: ByteBuffer) {
         self.timer.take()?.cancel()
-        let channel = context.channel
-        channel.pipeline.syncOperations.removeHandler(context: context, promise: nil)
-        self.connected.succeed(channel)
+        self.connected.succeed(context.channel)
         // Only something other than a gotunnel server speaks first, which the handlers that were just added report.
-        if unread.readableBytes > 0 { channel.pipeline.fireChannelRead(unread) }
+        if unread.readableBytes > 0 { context.fireChannelRead(self.wrapInboundOut(unread)) }
+        context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

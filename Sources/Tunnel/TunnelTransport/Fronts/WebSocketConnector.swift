@@ -1,5 +1,7 @@
+import Addresses
 import NIOCore
 import NIOTLS
+import Support
 import TLSAPI
 import TunnelWire
 
@@ -11,20 +13,38 @@ package struct WebSocketConnector: LinkConnector {
     /// Appends handlers that encrypt the connection, verify the front, and fire `TLSUserEvent.handshakeCompleted`.
     package typealias AddTLS = @Sendable (ChannelPipeline.SynchronousOperations) throws -> Void
 
+    private static let mostRedirects = 3
+
     private let base: any LinkConnector
-    private let authority: String
-    private let path: String
+    private let url: HostPort
+    private let headers: [String: Secret]
     private let addTLS: AddTLS
 
-    /// - Parameter authority: the host and port as the URL has them.
-    package init(base: any LinkConnector, authority: String, path: String, addTLS: @escaping AddTLS) {
+    /// - Parameter headers: added to the request, by name.
+    package init(base: any LinkConnector, url: HostPort, headers: [String: Secret], addTLS: @escaping AddTLS) {
         self.base = base
-        self.authority = authority
-        self.path = path
+        self.url = url
+        self.headers = headers
         self.addTLS = addTLS
     }
 
     package func connect(_ request: ConnectorRequest) -> EventLoopFuture<any Channel> {
+        self.open(self.url.webSocketPath ?? "/", request, redirects: 0)
+    }
+
+    private func open(_ path: String, _ request: ConnectorRequest, redirects: Int) -> EventLoopFuture<any Channel> {
+        self.upgrade(path, request).flatMapError { error in
+            guard let redirect = error as? Redirect else { return request.eventLoop.makeFailedFuture(error) }
+            guard redirects < Self.mostRedirects else {
+                let reason =
+                    "the front redirects more than \(Self.mostRedirects) times: check the path, and the front's rules for it"
+                return request.eventLoop.makeFailedFuture(HandshakeError(.disconnected, reason))
+            }
+            return self.open(redirect.path, request, redirects: redirects + 1)
+        }
+    }
+
+    private func upgrade(_ path: String, _ request: ConnectorRequest) -> EventLoopFuture<any Channel> {
         self.base.connect(request).flatMapErrorThrowing { error in
             var error = HandshakeError(connecting: error)
             // It is the front that refuses, which does not show that the server and its sessions are gone.
@@ -32,7 +52,8 @@ package struct WebSocketConnector: LinkConnector {
             throw error
         }.flatMap { channel in
             let opened = channel.eventLoop.makePromise(of: (any Channel).self)
-            let handler = UpgradeHandler(authority: self.authority, path: self.path, limit: request.handshakeTimeout, opened)
+            let handler = UpgradeHandler(
+                url: self.url, path: path, headers: self.headers, limit: request.handshakeTimeout, opened)
             do {
                 try self.addTLS(channel.pipeline.syncOperations)
                 try channel.pipeline.syncOperations.addHandler(handler)
@@ -45,11 +66,18 @@ package struct WebSocketConnector: LinkConnector {
     }
 }
 
+/// The front wants the request repeated with another path.
+private struct Redirect: Error {
+    let path: String
+}
+
 /// Drives the client's opening handshake, then replaces itself with a `WebSocketStream`.
 private final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
     private let handshake = WebSocketHandshake()
+    private let url: HostPort
+    private let path: String
     private let request: HTTPHead
     private let limit: TimeAmount
     /// Nil once the handshake is over.
@@ -57,8 +85,10 @@ private final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandl
     private var timer: Scheduled<Void>?
     private var received = ByteBuffer()
 
-    init(authority: String, path: String, limit: TimeAmount, _ opened: EventLoopPromise<any Channel>) {
-        self.request = self.handshake.request(authority: authority, path: path)
+    init(url: HostPort, path: String, headers: [String: Secret], limit: TimeAmount, _ opened: EventLoopPromise<any Channel>) {
+        self.url = url
+        self.path = path
+        self.request = self.handshake.request(authority: url.authority, path: path, adding: headers)
         self.limit = limit
         self.opened = opened
     }
@@ -85,6 +115,9 @@ private final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandl
         self.received.writeImmutableBuffer(self.unwrapInboundIn(data))
         do {
             guard let response = try HTTPHead.read(from: &self.received, searched: searched) else { return }
+            if let path = try WebSocketHandshake.redirect(in: response, from: self.url, path: self.path) {
+                return self.fail(Redirect(path: path), context)
+            }
             try self.handshake.verify(response)
             try WebSocketStream.add(to: context.pipeline.syncOperations, as: .client)
         } catch let error as WireError {
@@ -102,7 +135,7 @@ private final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandl
         self.fail(error as? HandshakeError ?? HandshakeError(.tls, reason), context)
     }
 
-    private func fail(_ error: HandshakeError, _ context: ChannelHandlerContext) {
+    private func fail(_ error: any Error, _ context: ChannelHandlerContext) {
         guard let opened = self.opened.take() else { return }
         context.close(promise: nil)
         opened.fail(error)

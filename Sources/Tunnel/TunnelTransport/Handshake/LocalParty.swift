@@ -88,6 +88,7 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     /// No TCP connection was established.
     package var isConnectFailure = false
     package var isConnectionRefused = false
+    var isProxyPasswordRefused = false
 
     init(_ failure: HandshakeFailure, _ detail: String, closeFrame: Close? = nil, heard: Close? = nil) {
         self.failure = failure

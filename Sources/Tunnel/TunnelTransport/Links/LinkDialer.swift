@@ -93,9 +93,11 @@ package struct LinkDialer {
         let request = ConnectorRequest(
             host: host, port: port, eventLoop: self.eventLoop,
             connectTimeout: timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout,
-            handshakeTimeout: self.handshakeLimit, localAddress: self.localAddress, maxSegment: self.maxSegment)
+            // A proxy or front makes a connection of its own before it answers.
+            handshakeTimeout: max(self.handshakeLimit, self.connectTimeout), localAddress: self.localAddress,
+            maxSegment: self.maxSegment)
         func tryRoutes(names: DialerNames, completion: @escaping DialDriver.Completion) {
-            let driver = DialDriver(request: request, proxy: self.proxy, history: self.history) {
+            let driver = DialDriver(request: request, proxy: self.proxy, proxyTLS: self.tls.proxyTLS, history: self.history) {
                 self.attempt($0, over: $1, setup, names: names, completion: $2)
             }
             driver.run(isResume: ticket != nil, completion: completion)

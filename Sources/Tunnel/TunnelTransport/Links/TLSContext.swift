@@ -1,3 +1,4 @@
+import Addresses
 import Foundation
 import Identity
 import NIOConcurrencyHelpers
@@ -9,6 +10,11 @@ import TLSAPI
 package struct TLSContext: Sendable {
     package static let applicationProtocol = "gotunnel/1"
 
+    /// Appends handlers that encrypt a connection, verify that it is to this host, and fire `TLSUserEvent.handshakeCompleted`.
+    package typealias ProxyTLS = @Sendable (ChannelPipeline.SynchronousOperations, Addresses.Host) throws -> Void
+
+    /// For `https://` proxies. It is ordinary HTTPS, which the providers of links do not offer.
+    package var proxyTLS: ProxyTLS?
     private let factory: any TLSHandlerFactory
     let trust: CertificateTrust?
     /// The roles that the other end's certificate may have.
