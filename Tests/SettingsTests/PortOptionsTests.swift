@@ -43,9 +43,9 @@ import Testing
         #expect(try client(Self.file(client: forwards)).forwards.map(\.portProtocol) == [.tcp, .udp])
     }
 
-    @Test func aUDPServiceIsCheckedOnlyOnRequest() throws {
+    @Test func aUDPServiceIsCheckedByTCPOnlyOnRequest() throws {
         let line = "services: {a: {targets: ['h:53'], protocol: udp}, b: {targets: ['h:53'], protocol: udp, health: {type: tcp}}}"
-        #expect(try server(Self.file(server: line)).services.map(\.health.kind) == [.off, .tcp])
+        #expect(try server(Self.file(server: line)).services.map(\.health.kind) == [.passive, .tcp])
     }
 
     @Test func allowBindIsReloaded() throws {
@@ -89,8 +89,10 @@ import Testing
             "target: 'h:1', remote_port: 0, bind: 0.0.0.0",
             "remote_port: a dynamic port cannot have bind; write a fixed port, such as remote_port: 20022"),
         InvalidLine(
-            "target: 'h:1', protocol: udp, proxy_protocol: v2",
-            "proxy_protocol: the PROXY header is sent on TCP only; remove it or protocol: udp"),
+            "target: 'h:1', protocol: udp, proxy_protocol: v1",
+            "proxy_protocol: version 1 has no header for UDP; write proxy_protocol: v2"),
+        InvalidLine(
+            "target: 'h:1', idle_timeout: 1m", "idle_timeout: only UDP flows end when idle; remove it, or write protocol: udp"),
         InvalidLine(
             "target: 'h:1', proxy_protocol: true",
             #"proxy_protocol: expected one of v1, v2, found "true"; write proxy_protocol: v2"#),
@@ -111,12 +113,11 @@ import Testing
             ])
     }
 
-    @Test(arguments: ["type: passive", "interval: 1s"])
-    func aUDPServiceHasNoCheckOfItsOwn(health: String) {
+    @Test func theCheckOfAUDPServiceNeedsAType() {
         #expect(
-            problems(Self.file(server: "services: {a: {targets: ['h:53'], protocol: udp, health: {\(health)}}}")) == [
-                "config.yaml:2: server.services.a.health.type: a UDP target can be checked only on its TCP port; "
-                    + "write type: tcp if it listens there too, or remove health"
+            problems(Self.file(server: "services: {a: {targets: ['h:53'], protocol: udp, health: {interval: 1s}}}")) == [
+                "config.yaml:2: server.services.a.health.type: the default, tcp, may not suit a UDP target; "
+                    + "write type: tcp if it listens there too, else type: passive"
             ])
     }
 }

@@ -168,16 +168,20 @@ extension Session {
     @Test func aFlowExpiresWhenNeitherDirectionCarriesAnything() throws {
         var couple = try Couple()
         let (idle, busy, short) = (try couple.openFlow(), try couple.openFlow(), try couple.openFlow())
-        couple.dialer.setIdleTimeout(.seconds(10), ofFlow: short)
+        let long = try couple.openFlow()
+        couple.acceptor.setIdleTimeout(.seconds(10), ofFlow: short)
+        couple.acceptor.setIdleTimeout(.seconds(125), ofFlow: long)
         var ended: [String] = []
         for second in 1...130 {
-            couple.acceptor.sendDatagram(busy, .zeros(1), now: couple.now)
+            couple.dialer.sendDatagram(busy, .zeros(1), now: couple.now)
             try couple.pass(1_000)
             _ = couple.dialer.onTimer(now: couple.now)
-            ended += couple.dialer.ended().map { "\(second) s: \($0)" }
+            _ = couple.acceptor.onTimer(now: couple.now)
+            #expect(couple.dialer.ended() == [], "only the answerer knows the timeout")
+            ended += couple.acceptor.ended().map { "\(second) s: \($0)" }
         }
-        #expect(ended == ["10 s: \(short) idle", "120 s: \(idle) idle"])
-        #expect(couple.acceptor.flowCount == 1)
+        #expect(ended == ["10 s: \(short) idle", "120 s: \(idle) idle", "125 s: \(long) idle"])
+        #expect(couple.dialer.flowCount == 1)
     }
 
     @Test func atTheLimitTheHostWithMostFlowsLosesItsLeastRecentlyUsed() throws {

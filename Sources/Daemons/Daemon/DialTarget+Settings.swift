@@ -3,12 +3,13 @@ import TunnelTransport
 import TunnelWire
 
 extension DialTarget {
-    package init(_ address: TargetAddress, proxyProtocol: ProxyProtocolVersion?) {
+    package init(_ address: TargetAddress, proxyProtocol: ProxyProtocolVersion?, idleTimeout: Duration? = nil) {
         switch address {
         case .network(let address): self.init(host: address.host.description, port: address.port)
         case .unix(let path): self.init(unixPath: path)
         }
         self.proxyProtocol = proxyProtocol.map { $0 == .v1 ? .v1 : .v2 }
+        self.idleTimeout = idleTimeout
     }
 }
 

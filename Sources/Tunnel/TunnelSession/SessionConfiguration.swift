@@ -16,7 +16,7 @@ package struct SessionConfiguration: Sendable {
     package var streams = 16_384
     /// The limit on concurrent flows, which do not count as streams. At the limit, old flows make room.
     package var flows = 65_536
-    /// A flow ends when it has carried nothing for this long: the least that RFC 4787 allows a NAT.
+    /// The answerer ends a flow that has carried nothing for this long: the least that RFC 4787 allows a NAT.
     package var flowIdleTimeout: Duration = .seconds(120)
     /// The limit on datagrams that wait for the link, over all flows.
     package var datagramQueue = 512 << 10

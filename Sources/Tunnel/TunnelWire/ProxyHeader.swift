@@ -1,6 +1,6 @@
 import NIOCore
 
-/// The header of the PROXY protocol, by which a proxy tells the receiver of a TCP connection where it came from.
+/// The header of the PROXY protocol, by which a proxy tells the receiver of a TCP connection or a datagram where it came from.
 ///
 /// Specified in <https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt>.
 package struct ProxyHeader: Equatable, Sendable {
@@ -31,10 +31,11 @@ package struct ProxyHeader: Equatable, Sendable {
         self.destination = SocketAddress(ip: to.count < from.count ? prefix + to : to, port: destination?.port)
     }
 
-    package func encoded(_ version: Version) -> ByteBuffer {
+    /// - Parameter transport: version 1 knows only TCP.
+    package func encoded(_ version: Version, for transport: TransportProtocol = .tcp) -> ByteBuffer {
         switch version {
         case .v1: self.v1
-        case .v2: self.v2
+        case .v2: self.v2(transport)
         }
     }
 
@@ -45,14 +46,15 @@ package struct ProxyHeader: Equatable, Sendable {
         return ByteBuffer(string: "PROXY \(source.protocol == .inet ? "TCP4" : "TCP6") \(addresses.joined(separator: " "))\r\n")
     }
 
-    private var v2: ByteBuffer {
+    private func v2(_ transport: TransportProtocol) -> ByteBuffer {
         var buffer = ByteBuffer(bytes: Self.v2Signature)
         guard let source = self.source, let destination = self.destination else {
             buffer.writeMultipleIntegers(V2.local, UInt8(0), UInt16(0))
             return buffer
         }
         let addresses = [source, destination].compactMap(\.ipBytes).joined()
-        buffer.writeMultipleIntegers(V2.proxy, source.protocol == .inet ? V2.tcp4 : V2.tcp6, UInt16(addresses.count + 4))
+        let (v4, v6) = transport == .tcp ? (V2.tcp4, V2.tcp6) : (V2.udp4, V2.udp6)
+        buffer.writeMultipleIntegers(V2.proxy, source.protocol == .inet ? v4 : v6, UInt16(addresses.count + 4))
         buffer.writeBytes(addresses)
         buffer.writeMultipleIntegers(UInt16(source.port ?? 0), UInt16(destination.port ?? 0))
         return buffer
@@ -64,6 +66,8 @@ package struct ProxyHeader: Equatable, Sendable {
         static let proxy: UInt8 = 0x21
         static let tcp4: UInt8 = 0x11
         static let tcp6: UInt8 = 0x21
+        static let udp4: UInt8 = 0x12
+        static let udp6: UInt8 = 0x22
     }
 }
 

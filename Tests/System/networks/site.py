@@ -87,22 +87,22 @@ class Site:
         self.children.log_path(name).write_text("")
         self.children.start(name, [self.programs / f"gotunnel-{role}", "--config", configuration], env=os.environ | environment)
 
-    def start_servers(self, keys="", count=1):
-        """`keys` is the start of each configuration file, such as an example."""
+    def start_servers(self, keys="", count=1, services=""):
+        """`keys` is the start of each configuration file, such as an example. `services` are entries besides `echo`."""
         addresses = {name: f"{host}:17000" for name, host in list(SERVERS.items())[:count]}
         secret = make_token(self.programs, self.directory / "cluster-secret")
         for name, address in addresses.items():
             lines = [f'addr: "{address}"', "drain_timeout: 0s", f"exposures: {{bind: {SERVERS[name]}}}",
-                     f'services: {{echo: {{targets: ["{LOOPBACK}:{self.echo.port}"]}}}}']
+                     f'services: {{echo: {{targets: ["{LOOPBACK}:{self.echo.port}"]}}, {services}}}']
             if count > 1:
                 lines.append(f"cluster: {{peers: {list(addresses.values())}, secret_file: {secret}}}")
             self._start(name, "server", keys, lines, {})
         for name in addresses:
             self.wait(f"{name} is ready", self.admin(name).is_ready)
 
-    def start_client(self, keys, name=CLIENT, **environment):
-        """Does not wait for a link. Only the client `CLIENT` has the forward."""
-        forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: echo}}]'
+    def start_client(self, keys, name=CLIENT, forwards="", **environment):
+        """Does not wait for a link. Only the client `CLIENT` has the forward to `echo`, and the further `forwards`."""
+        forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: echo}}, {forwards}]'
         self._start(name, "client", keys, [forward] if name == CLIENT else [], environment)
 
     def start_front(self, name, command, port):

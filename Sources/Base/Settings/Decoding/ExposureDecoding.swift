@@ -47,7 +47,7 @@ struct ExposureDecoder {
                 "the exposure is unreachable without a port; write remote_port: 20022 (or 0: the servers pick one)")
         }
         let (portProtocol, bind) = (entry.portProtocol(), entry.value("bind", .ipAddress))
-        let proxyProtocol = entry.proxyProtocol(over: portProtocol)
+        let (proxyProtocol, idleTimeout) = (entry.proxyProtocol(over: portProtocol), entry.idleTimeout(over: portProtocol))
         entry.finish()
         if let ports, ports.value == 0...0, portProtocol == .udp || bind != nil {
             report.problem(
@@ -62,6 +62,7 @@ struct ExposureDecoder {
                 name: Self.name(name.value, of: target, among: targets.value), target: target,
                 remotePort: ports.map { $0.value == 0...0 ? 0 : $0.value.lowerBound + index })
             (exposure.portProtocol, exposure.bind, exposure.proxyProtocol) = (portProtocol, bind, proxyProtocol)
+            exposure.idleTimeout = idleTimeout
             return exposure
         }
         record(added, name: name, ports: ports)

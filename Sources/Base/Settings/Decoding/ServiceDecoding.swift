@@ -37,15 +37,14 @@ extension ServerDecoder {
         service.hedgeDial = entry.value("hedge_dial", .boolean) ?? false
         service.portProtocol = entry.portProtocol()
         service.proxyProtocol = entry.proxyProtocol(over: service.portProtocol)
+        service.idleTimeout = entry.idleTimeout(over: service.portProtocol)
         for target in targets ?? [] { entry.check(target, carries: service.portProtocol) }
-        // A UDP socket connects whether or not anything listens, so passive checks would learn nothing.
-        if service.portProtocol == .udp { service.health.kind = .off }
         if let health = entry.section("health") {
             service.health = self.health(health)
-            if service.portProtocol == .udp, service.health.kind == .passive || !health.has("type") {
+            if service.portProtocol == .udp, !health.has("type") {
                 report.problem(
-                    health.line(of: "type"), health.keyPath("type"), "a UDP target can be checked only on its TCP port",
-                    "write type: tcp if it listens there too, or remove health")
+                    health.line(of: "type"), health.keyPath("type"), "the default, tcp, may not suit a UDP target",
+                    "write type: tcp if it listens there too, else type: passive")
             }
         }
         entry.finish()

@@ -43,10 +43,18 @@ extension Section {
 
     func proxyProtocol(over portProtocol: PortProtocol) -> ProxyProtocolVersion? {
         let version = found("proxy_protocol", .word(ProxyProtocolVersion.self, example: "v2", also: ["1": .v1, "2": .v2]))
-        if let version, portProtocol == .udp {
-            report.problem(version.line, version.path, "the PROXY header is sent on TCP only", "remove it or protocol: udp")
+        if let version, version.value == .v1, portProtocol == .udp {
+            report.problem(version.line, version.path, "version 1 has no header for UDP", "write proxy_protocol: v2")
         }
         return version?.value
+    }
+
+    func idleTimeout(over portProtocol: PortProtocol) -> Duration? {
+        let timeout = found("idle_timeout", .duration(.seconds(1)...Duration.seconds(24 * 3_600), example: "10m"))
+        if let timeout, portProtocol == .tcp {
+            report.problem(timeout.line, timeout.path, "only UDP flows end when idle", "remove it, or write protocol: udp")
+        }
+        return timeout?.value
     }
 
     func check(_ target: Found<TargetAddress>, carries portProtocol: PortProtocol) {

@@ -93,6 +93,8 @@ package struct ExposureSettings: Sendable, Equatable {
     package var bind: IPAddress?
     /// The header that tells the target the caller's address; nil: none.
     package var proxyProtocol: ProxyProtocolVersion?
+    /// When a UDP flow ends for lack of datagrams; nil: the default.
+    package var idleTimeout: Duration?
 
     package init(name: String, target: TargetAddress, remotePort: Int? = nil) {
         self.name = name

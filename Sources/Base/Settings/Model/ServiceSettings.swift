@@ -7,6 +7,8 @@ package struct ServiceSettings: Sendable, Equatable {
     package var portProtocol = PortProtocol.tcp
     /// The header that tells the targets the caller's address; nil: none.
     package var proxyProtocol: ProxyProtocolVersion?
+    /// When a UDP flow ends for lack of datagrams; nil: the default.
+    package var idleTimeout: Duration?
     package var health = HealthSettings()
     /// Whether an open that was accepted but is slow to connect may be hedged on another server.
     package var hedgeDial = false
@@ -23,7 +25,7 @@ package struct HealthSettings: Sendable, Equatable {
     package enum Kind: String, Sendable, CaseIterable {
         /// A connection, or a request over HTTP or HTTPS, at each interval.
         case tcp, http, https
-        /// Judged by the dials of real streams. Only a target that they found down is probed, by TCP, until it recovers.
+        /// Judged by the dials of real streams. Only a target that they found down is probed, until it recovers.
         case passive
         /// Every target counts as healthy.
         case off = "none"

@@ -22,7 +22,7 @@ final class ExposureRegistry: Sendable {
 
         init(_ settings: ExposureSettings) {
             self.settings = settings
-            self.target = DialTarget(settings.target, proxyProtocol: settings.proxyProtocol)
+            self.target = DialTarget(settings.target, proxyProtocol: settings.proxyProtocol, idleTimeout: settings.idleTimeout)
             self.health = HealthTracker(unhealthyAfter: 2)
         }
 

@@ -163,7 +163,11 @@ final class StreamDispatcher {
         request.driver.dial(target.dialled.forStream(request.open), timeout: rules.dialTimeout, for: request.id) { result in
             switch result {
             case .success(let socket) where services.offers(service):
-                services.record(.dial(failure: nil), of: target.address, service: service)
+                let record = { (failure: String?) in
+                    services.record(.dial(failure: failure), of: target.address, service: service)
+                }
+                // A UDP socket connects whether or not anything listens.
+                if let flow = socket as? Flow { flow.onTargetState = record } else { record(nil) }
                 socket.lease = lease
                 request.driver.serve(request.id, with: socket)
             // A reload has reset the streams of a service that it removed, but not this one, which was not open yet.

@@ -7,7 +7,7 @@ import Settings
 import Support
 import TunnelTransport
 
-/// Performs single health checks: TCP, HTTP or HTTPS. Each has a connection of its own, because one that was kept alive still
+/// Performs single health checks: TCP, UDP, HTTP or HTTPS. Each has a connection of its own, because one that was kept alive still
 /// answers after the target has closed its listener.
 ///
 /// HTTP is spoken without `HTTPClient`, which cannot send a PROXY header ahead of TLS.
@@ -28,6 +28,9 @@ struct HealthProbe: Sendable {
     func check(_ address: TargetAddress, of service: ServiceSettings) async -> String? {
         let (target, health) = (DialTarget(address, proxyProtocol: service.proxyProtocol), service.health)
         if health.kind == .off { return nil }
+        if health.kind == .passive, service.portProtocol == .udp {
+            return await UDPProbe.check(target, timeout: health.timeout, group: self.group)
+        }
         guard health.kind == .http || health.kind == .https else {
             return await TCPProbe.check(target, timeout: health.timeout, group: self.group)
         }

@@ -27,7 +27,8 @@ struct ServiceState: Sendable {
         self.settings = settings
         self.targets = settings.targets.map {
             Target(
-                address: $0, portProtocol: settings.portProtocol, dialled: DialTarget($0, proxyProtocol: settings.proxyProtocol),
+                address: $0, portProtocol: settings.portProtocol,
+                dialled: DialTarget($0, proxyProtocol: settings.proxyProtocol, idleTimeout: settings.idleTimeout),
                 tracker: HealthTracker(unhealthyAfter: settings.health.unhealthyAfter))
         }
     }

@@ -8,6 +8,8 @@ extension Session {
     static let flowsPerTurn = 512
     /// The queue limit while memory is low: room for the largest datagram and a few small ones.
     static let leastDatagramQueue = 96 << 10
+    /// For a flow whose target is beyond the other end. Only the end at the target knows its idle timeout, and resets the flow.
+    package static let longestFlowIdleTimeout = Duration.seconds(24 * 3_600)
 
     package var flowCount: Int { self.flows.count }
 
@@ -75,7 +77,8 @@ extension Session {
         if self.flows.count >= self.configuration.flows { self.evictFlows() }
         guard let slot = self.streams.slot(of: id) else { return }
         self.streams[slot].isFlow = true
-        self.flows.add(id, source: open.source, isOwn: self.isOwn(id), idleTimeout: self.configuration.flowIdleTimeout, now: now)
+        let idleTimeout = self.isOwn(id) ? Self.longestFlowIdleTimeout : self.configuration.flowIdleTimeout
+        self.flows.add(id, source: open.source, isOwn: self.isOwn(id), idleTimeout: idleTimeout, now: now)
     }
 
     mutating func expireFlows(now: Instant) { self.end(self.flows.expired(now: now), .idle) }

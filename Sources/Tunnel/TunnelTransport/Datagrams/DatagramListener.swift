@@ -9,9 +9,6 @@ package final class DatagramListener {
         let destination: SocketAddress
     }
 
-    /// Absorbs bursts while the loop is busy. The kernel caps it at `net.core.rmem_max`.
-    private static let receiveBuffer: CInt = 2 << 20
-
     package let localAddress: SocketAddress?
     private let socket: UDPSocket
     private let isTransparent: Bool
@@ -36,7 +33,6 @@ package final class DatagramListener {
         // Both, because an IPv6 socket also receives IPv4.
         try self.socket.set(SOL_IP, IP_RECVORIGDSTADDR)
         if address.protocol == .inet6 { try self.socket.set(SOL_IPV6, IPV6_RECVORIGDSTADDR) }
-        try self.socket.set(SOL_SOCKET, SO_RCVBUF, to: Self.receiveBuffer)
         if old == nil { try self.socket.bind(to: address, isTransparent: isTransparent) }
         self.localAddress = ListeningSocket.address(of: self.socket.descriptor)
         self.isTransparent = isTransparent
@@ -61,6 +57,7 @@ package final class DatagramListener {
         if let flow = self.flows[key] { return flow.send(datagram) }
         guard let flow = try? self.makeFlow(key) else { return self.environment.metrics.datagrams.dropped(.noFlow) }
         self.flows[key] = flow
+        flow.localAddress = destination.unmapped
         flow.whenClosed { self.flows[key] = nil }
         self.onFlow(flow, source.unmapped, destination.unmapped)
         flow.send(datagram)
@@ -68,7 +65,7 @@ package final class DatagramListener {
 
     private func makeFlow(_ key: Key) throws(IOError) -> Flow {
         guard self.isTransparent else { return Flow(environment: self.environment) { self.reply($0, key) } }
-        return try Flow.connect(to: key.source.unmapped, from: key.destination.unmapped, environment: self.environment) {
+        return try Flow.connect(to: [key.source.unmapped], from: key.destination.unmapped, environment: self.environment) {
             // In hash order, so a source loses flows in proportion to how many it has.
             for flow in Array(self.flows.values.prefix(1 + self.flows.count / 16)) { flow.close() }
         }

@@ -4,30 +4,106 @@ import TunnelWire
 
 /// Flows that have a connected socket of their own.
 extension Flow {
-    /// Connects a new socket to `remote`.
+    /// Connects a new socket to the first of `addresses` that has a route.
     ///
     /// - Parameters:
     ///   - source: an address to send from, which may be foreign. Needs CAP_NET_ADMIN.
+    ///   - header: sent in each datagram, before its payload.
     ///   - makeRoom: called to end some flows if they have used up their share of the file descriptors.
     static func connect(
-        to remote: SocketAddress, from source: SocketAddress?, environment: TransportEnvironment, makeRoom: () -> Void
+        to addresses: [SocketAddress], from source: SocketAddress?, header: ByteBuffer? = nil, environment: TransportEnvironment,
+        makeRoom: () -> Void
     ) throws(IOError) -> Flow {
-        let lease = try FlowSocketLease(makeRoom: makeRoom)
-        let socket = try UDPSocket(for: remote, environment: environment)
-        guard !DescriptorReserve.holds(socket.descriptor) else { throw DescriptorReserve.refusal }
-        if let source { try socket.bind(to: source, isTransparent: true) }
-        try socket.connect(to: remote)
-        weak var weakFlow: Flow?
-        // An ICMP error reports the loss of an earlier datagram. If the port is closed, the next flow may find another target.
-        let failed = { (code: CInt) in
-            environment.metrics.datagrams.dropped(.socket)
-            if code == ECONNREFUSED { weakFlow?.close() }
-        }
-        let flow = Flow(environment: environment) { if !DatagramMessages.send($0, on: socket.descriptor) { failed(errno) } }
-        weakFlow = flow
-        flow.whenClosed { withExtendedLifetime(lease) { socket.close() } }
-        try socket.read(onDatagram: { datagram, _ in flow.send(datagram) }, onError: failed)
+        let socket = FlowSocket(
+            to: addresses, from: source, header: header, lease: try FlowSocketLease(makeRoom: makeRoom), environment: environment)
+        try socket.connectNext()
+        let flow = Flow(environment: environment, output: socket.send)
+        socket.flow = flow
+        flow.whenClosed(socket.close)
         return flow
+    }
+}
+
+/// A flow's connected socket. UDP has no handshake that would tell which address of a name works, so until the target has
+/// answered, "port unreachable" moves the flow on to the next one.
+private final class FlowSocket {
+    /// Until `close`.
+    var flow: Flow?
+    private var socket: UDPSocket?
+    private var untried: ArraySlice<SocketAddress>
+    /// Kept while there is another address to send it to.
+    private var lastDatagram: ByteBuffer?
+    private var isAnswered = false
+    private let source: SocketAddress?
+    private let header: ByteBuffer?
+    private var lease: FlowSocketLease?
+    private let environment: TransportEnvironment
+
+    /// Flows may be many, so a larger datagram is not kept.
+    private static let largestKept = 2_048
+
+    init(
+        to addresses: [SocketAddress], from source: SocketAddress?, header: ByteBuffer?, lease: FlowSocketLease,
+        environment: TransportEnvironment
+    ) {
+        self.untried = addresses[...]
+        self.source = source
+        self.header = header
+        self.lease = lease
+        self.environment = environment
+    }
+
+    /// Throws the first address's error if none can be used.
+    func connectNext() throws(IOError) {
+        var failure: IOError?
+        self.socket.take()?.close()
+        while let address = self.untried.popFirst() {
+            do { return try self.connect(to: address) } catch { failure = failure ?? error }
+        }
+        throw failure ?? IOError(errnoCode: ECONNREFUSED, reason: "connect")
+    }
+
+    private func connect(to address: SocketAddress) throws(IOError) {
+        let socket = try UDPSocket(for: address, environment: self.environment)
+        guard !DescriptorReserve.holds(socket.descriptor) else { throw DescriptorReserve.refusal }
+        if let source = self.source { try socket.bind(to: source, isTransparent: true) }
+        try socket.connect(to: address)
+        try socket.read(onDatagram: { datagram, _ in self.received(datagram) }, onError: self.failed)
+        self.socket = socket
+    }
+
+    func close() {
+        self.socket.take()?.close()
+        (self.flow, self.lease) = (nil, nil)
+    }
+
+    func send(_ payload: ByteBuffer) {
+        guard let socket = self.socket else { return }
+        if !self.untried.isEmpty {
+            self.lastDatagram = payload.readableBytes <= Self.largestKept ? ByteBuffer(bytes: payload.readableBytesView) : nil
+        }
+        var datagram = self.header ?? payload
+        if self.header != nil { datagram.writeImmutableBuffer(payload) }
+        if !DatagramMessages.send(datagram, on: socket.descriptor) { self.failed(errno) }
+    }
+
+    private func received(_ datagram: ByteBuffer) {
+        if !self.isAnswered {
+            (self.isAnswered, self.untried, self.lastDatagram) = (true, [], nil)
+            self.flow?.onTargetState?(nil)
+        }
+        self.flow?.send(datagram)
+    }
+
+    /// An ICMP error reports the loss of an earlier datagram. If the port is closed, the next flow may find another target.
+    private func failed(_ code: CInt) {
+        if code == ECONNREFUSED, (try? self.connectNext()) != nil {
+            if let datagram = self.lastDatagram.take() { return self.send(datagram) }
+        } else if code == ECONNREFUSED {
+            self.flow?.onTargetState?(UDPProbe.closedPort)
+            self.flow?.close()
+        }
+        self.environment.metrics.datagrams.dropped(.socket)
     }
 }
 
@@ -38,15 +114,19 @@ enum DatagramDialer {
         _ target: DialTarget, environment: TransportEnvironment, makeRoom: @escaping () -> Void,
         completion: @escaping (Result<Flow, Refusal>) -> Void
     ) {
-        let lookup = NameResolver.ofTargets.addresses(host: target.host, port: target.port, on: environment.eventLoop)
-        lookup.assumeIsolated().whenComplete { addresses in
+        Self.addresses(of: target, on: environment.eventLoop).assumeIsolated().whenComplete { addresses in
             let flow = Result {
-                // UDP has no handshake that would tell which address works, and IPv4 is the likelier one.
-                let all = try addresses.get()
-                let address = all.first { $0.protocol == .inet } ?? all[0]
-                return try Flow.connect(to: address, from: target.source, environment: environment, makeRoom: makeRoom)
+                try Flow.connect(
+                    to: addresses.get(), from: target.source, header: target.header, environment: environment, makeRoom: makeRoom)
             }
             completion(flow.mapError { TargetDialer.refusal($0, target) })
+        }
+    }
+
+    /// In the order to try them. An address that drops datagrams silently goes unnoticed, and IPv4 is likelier to work.
+    static func addresses(of target: DialTarget, on eventLoop: any EventLoop) -> EventLoopFuture<[SocketAddress]> {
+        NameResolver.ofTargets.addresses(host: target.host, port: target.port, on: eventLoop).map { all in
+            all.filter { $0.protocol == .inet } + all.filter { $0.protocol != .inet }
         }
     }
 }

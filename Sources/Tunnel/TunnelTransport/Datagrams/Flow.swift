@@ -19,6 +19,9 @@ package final class Flow: LocalEnd {
     package var onEarlyEnd: (() -> Void)?
     /// Whether the flow may leave a failing session, so that its next datagram opens a new one. Nil at the answering end.
     package var mayMove: (() -> Bool)?
+    package internal(set) var localAddress: SocketAddress?
+    /// At a target's socket: called with nil at its first answer, and with the reason if its port is closed.
+    package var onTargetState: ((_ failure: String?) -> Void)?
     /// Whether it leads to a stream of another session in this process.
     let isRelay: Bool
 
@@ -70,6 +73,7 @@ package final class Flow: LocalEnd {
         guard !self.isClosed else { return }
         let (route, onClose) = (self.route.take(), self.onClose)
         (self.output, self.onClose, self.backlog, self.lease, self.mayMove) = (nil, [], nil, nil, nil)
+        self.onTargetState = nil
         for body in onClose { body() }
         if self.isAttached, let route { route.carrier.flowClosed(route.id) }
         self.onEarlyEnd.take()?()

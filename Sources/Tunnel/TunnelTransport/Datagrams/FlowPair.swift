@@ -41,7 +41,11 @@ extension Flow: FlowCarrier {
         to environment: NIOLoopBound<TransportEnvironment>, completion: @escaping @Sendable ((any LocalEnd)?) -> Void
     ) {
         guard !environment.eventLoop.inEventLoop else { return completion(self) }
-        let near = FlowPair.make(near: self.environment, far: environment, isRelay: false, onFar: completion)
+        let near = FlowPair.make(near: self.environment, far: environment, isRelay: false) {
+            [localAddress = self.localAddress] far in
+            far.localAddress = localAddress
+            completion(far)
+        }
         near.attach(to: self, as: 0)
         self.attach(to: near, as: 0)
     }

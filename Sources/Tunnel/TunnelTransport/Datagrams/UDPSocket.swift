@@ -6,6 +6,8 @@ import Synchronization
 final class UDPSocket {
     /// One wake-up reads at most this many datagrams, or about this many bytes, so that other sockets get their turn.
     private static let batch = (count: 64, bytes: 128 << 10)
+    /// Absorbs bursts while the loop is busy. The kernel caps it at `net.core.rmem_max`, and allocates only what is queued.
+    private static let receiveBuffer: CInt = 2 << 20
 
     /// -1 once closed.
     private(set) var descriptor: CInt
@@ -56,6 +58,7 @@ final class UDPSocket {
     func read(
         onDatagram: @escaping (ByteBuffer, DatagramMessages.Envelope) -> Void, onError: @escaping (CInt) -> Void = { _ in }
     ) throws(IOError) {
+        try self.set(SOL_SOCKET, SO_RCVBUF, to: Self.receiveBuffer)
         try? self.set(SOL_SOCKET, DatagramMessages.overflowOption)
         let poller = try self.environment.datagramPoller()
         try poller.add(self.descriptor) { [unowned poller] in

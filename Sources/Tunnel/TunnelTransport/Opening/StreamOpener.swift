@@ -24,7 +24,7 @@ package final class StreamOpener {
             self.end = end
             self.open = open
             self.open.transport = end.transport
-            if !open.destination.isAddress { self.open.dialled = (end as? StreamSocket)?.localAddress?.shortText }
+            if !open.destination.isAddress { self.open.dialled = end.localAddress?.shortText }
             self.onRefusal = onRefusal
         }
     }

@@ -33,6 +33,7 @@ extension SessionDriver: FlowCarrier {
     package func deliverEarly(_ id: StreamID, to flow: Flow) {
         guard let stream = self.locals[id] else { return }
         stream.flow = flow
+        if flow.isRelay { self.session.setIdleTimeout(Session.longestFlowIdleTimeout, ofFlow: id) }
         stream.backlog.take()?.drain(into: flow.deliver)
     }
 
@@ -44,7 +45,9 @@ extension SessionDriver: FlowCarrier {
     }
 
     func dialFlow(_ target: DialTarget, for id: StreamID, completion: @escaping (Result<any LocalEnd, Refusal>) -> Void) {
-        if target.port == Self.dns.port { self.session.setIdleTimeout(Self.dns.idleTimeout, ofFlow: id) }
+        if let timeout = target.idleTimeout ?? (target.port == Self.dns.port ? Self.dns.idleTimeout : nil) {
+            self.session.setIdleTimeout(timeout, ofFlow: id)
+        }
         DatagramDialer.dial(target, environment: self.environment, makeRoom: self.evictFlows) { completion($0.map { $0 }) }
     }
 

@@ -13,7 +13,9 @@ package struct DialTarget: Sendable, CustomStringConvertible {
     package var proxyProtocol: ProxyHeader.Version?
     /// The address to connect from, which may be foreign. Needs CAP_NET_ADMIN.
     package var source: SocketAddress?
-    /// What is sent before the stream's data.
+    /// When a flow to it ends for lack of datagrams; nil for the default.
+    package var idleTimeout: Duration?
+    /// What is sent before the stream's data, or before each datagram.
     private(set) var header: ByteBuffer?
 
     package init(host: String, port: Int) {
@@ -38,7 +40,7 @@ package struct DialTarget: Sendable, CustomStringConvertible {
         // Version 0.1.0 does not pass on what the caller dialled.
         let destination = open.dialled.flatMap(Self.address) ?? Self.address(caller?.protocol == .inet6 ? "[::]:0" : "0.0.0.0:0")
         var target = self
-        target.header = ProxyHeader(source: caller, destination: destination).encoded(version)
+        target.header = ProxyHeader(source: caller, destination: destination).encoded(version, for: open.transport)
         return target
     }
 
