@@ -71,6 +71,7 @@ import Testing
         ("proxy: \"ann:hunter2%0A@p\"", "not one line"), ("proxy: \"p\", proxy_password: hunter2", "needs a proxy with a user"),
         ("proxy: \"ann:hunter2@p\", proxy_password: hunter2", "given twice"), ("links: \"http://ann:hunter2@p\"", "<secret>"),
         ("proxy: \"ann@p\", proxy_password_file: /missing", "cannot read /missing"),
+        ("source_address: 0.0.0.0", "one IP address of this machine"), ("interface: \"eth0:1\"", "name of a network interface"),
     ])
     func aMistakeGetsOneLineWithoutThePassword(keys: String, message: String) {
         let lines = problems(Self.file(keys), readsFiles: true)

@@ -203,6 +203,29 @@ extension ResumePlan.Step {
         #expect(isSoon)
     }
 
+    @Test mutating func aChangedRouteIsReportedOnceAndNotLookedUpWithEveryHeartbeat() {
+        var (lookups, reports) = (0, [Int]())
+        self.plan.linked(now: .beginning)
+        for second in 1...60 {
+            let isNews = self.plan.checkRoute(now: Instant.beginning + .seconds(second)) {
+                lookups += 1
+                return second >= 39
+            }
+            if isNews { reports.append(second) }
+        }
+        let isSoon = self.delay(isAtMost: 2)
+        #expect(lookups == 15 && reports == [40] && self.plan.isOffRoute && isSoon)
+    }
+
+    @Test mutating func aRouteThatNoLinkSatisfiesIsTriedEveryTenMinutes() {
+        for _ in 0..<20 {
+            self.plan.linked(now: .beginning)
+            _ = self.plan.checkRoute(now: Instant.beginning + .seconds(5)) { true }
+        }
+        let isRare = self.delay(isAtMost: 600)
+        #expect(isRare)
+    }
+
     @Test mutating func anAddressThatAlwaysLeadsElsewhereIsTriedEveryTenMinutes() {
         for _ in 0..<100 { self.plan.attemptFailed(wasAnswered: true) }
         let isRare = self.delay(isAtMost: 600)

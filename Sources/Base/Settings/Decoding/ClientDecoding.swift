@@ -23,6 +23,8 @@ struct ClientDecoder {
         settings.tls = certificates.map(clientTLS)
         settings.token = token(settings)
         settings.proxy = section.proxySettings(context)
+        settings.sourceAddress = section.value("source_address", .sourceAddress)
+        settings.interface = section.value("interface", .interface)
         settings.websocketCAFile = section.filePath("websocket_ca_file", "/etc/gotunnel/front-ca.crt", context)?.value
         settings.websocketHeaders = section.webSocketHeaders(context)
         settings.kubernetes = section.section("kubernetes").map(kubernetes)
@@ -195,5 +197,19 @@ struct ClientDecoder {
             limits.finish()
         }
         section.checkBudget(settings.memoryBudget, holds: settings.replayBuffer)
+    }
+}
+
+extension Rule where Value == IPAddress {
+    fileprivate static let sourceAddress = Rule("one IP address of this machine", example: "\"192.0.2.7\"") { (text: String) in
+        IPAddress(text).map(\.unmapped).flatMap { $0.isAny ? nil : $0 }
+    }
+}
+
+extension Rule where Value == String {
+    /// As the kernel allows it. It need not exist yet: a modem's interface comes and goes.
+    fileprivate static let interface = Rule("the name of a network interface", example: "eth0") { (text: String) in
+        let isValid = text.utf8.allSatisfy { (0x21...0x7E).contains($0) && !"/:".utf8.contains($0) }
+        return isValid && (1...15).contains(text.utf8.count) ? text : nil
     }
 }

@@ -14,6 +14,8 @@ extension ClientSettings: KeyedSettings {
             Key("websocket_ca_file", \.websocketCAFile, .live),
             Key("websocket_headers", \.websocketHeaders, .live),
             Key("proxy", \.proxy, .live, or: "proxy_password", "proxy_password_file"),
+            Key("source_address", \.sourceAddress, .live),
+            Key("interface", \.interface, .live),
             Key("links", \.links, .live),
             Key("forwards", \.forwards, .live),
             Key("exposures", \.exposures, .live, or: "local_ports", "remote_port"),

@@ -14,6 +14,10 @@ package struct ClientSettings: Sendable, Equatable {
     package var serverName: String?
     /// How links leave this machine.
     package var proxy = ProxySettings.environment
+    /// The address that links come from; nil leaves it to the routing table.
+    package var sourceAddress: IPAddress?
+    /// The network interface that links leave by; nil leaves it to the routing table.
+    package var interface: String?
     /// CAs that the certificate of a WebSocket front or an HTTPS proxy may come from, besides the system's.
     package var websocketCAFile: String?
     package var websocketHeaders = WebSocketHeaders()

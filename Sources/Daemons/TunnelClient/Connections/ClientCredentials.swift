@@ -63,6 +63,7 @@ package enum ClientCredentials {
         func requestLink(_ settings: ClientSettings) -> RequestLink {
             var link = RequestLink(name: settings.name, credential: self.credential, tls: self.tls, pins: self.pins)
             link.serverName = settings.serverName
+            link.uplink = settings.uplink
             return link
         }
 
@@ -71,7 +72,8 @@ package enum ClientCredentials {
         ) -> LinkDialer {
             var dialer = LinkDialer(
                 eventLoop: eventLoop, tls: self.tls, party: party, credential: self.credential, pins: self.pins,
-                connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds), localAddress: localAddress)
+                connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds))
+            dialer.uplink = localAddress.map { Uplink(address: $0) } ?? settings.uplink
             dialer.serverName = settings.serverName
             dialer.proxy = self.proxy
             return dialer
@@ -106,5 +108,11 @@ package enum ClientCredentials {
         try StartupError.naming("client.tls") {
             try TLSContext.dialer(certificate: certificate, trust: trust, provider: settings.tlsProvider)
         }
+    }
+}
+
+extension ClientSettings {
+    fileprivate var uplink: Uplink {
+        Uplink(address: self.sourceAddress.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }, interface: self.interface)
     }
 }

@@ -98,7 +98,7 @@ final class ServerConnection {
     private var ticket: ResumeTicket?
     private var isDialing = false
     private var directPath = DirectPathPlan()
-    /// The next attempt to replace a forwarded link with a direct one.
+    /// The next attempt to replace a link that is forwarded or off its route.
     private var directAttempt: Scheduled<Void>?
     /// A new session is established, and the old one is being ended.
     private var isReplacing = false
@@ -332,9 +332,22 @@ final class ServerConnection {
 
     // MARK: The direct path
 
+    private var wantsAnotherLink: Bool { self.forwarding != nil || self.directPath.isOffRoute }
+
+    /// A connection keeps its source address, and with source routing its uplink, when a better route returns.
+    private func checkRoute(of session: SessionDriver) {
+        guard
+            self.directPath.checkRoute(
+                now: self.environment.now, isOffRoute: { session.isLinkOffRoute(of: self.dialer().uplink) })
+        else { return }
+        self.logger.notice(
+            "the route to the server has changed; trying the new one", metadata: ["server": "\(self.peer?.name ?? "")"])
+        self.planDirectAttempt()
+    }
+
     private func planDirectAttempt() {
         self.directAttempt?.cancel()
-        guard self.forwarding != nil, !self.isOver else { return }
+        guard self.wantsAnotherLink, !self.isOver else { return }
         var rng = SystemRandomNumberGenerator()
         let delay = TimeAmount(self.directPath.delay(using: &rng))
         self.directAttempt = self.environment.eventLoop.assumeIsolated().scheduleTask(in: delay) { [weak self] in
@@ -342,15 +355,18 @@ final class ServerConnection {
         }
     }
 
-    /// Dials without asking for the server, so that the link is not forwarded. The forwarded link carries the streams until the
-    /// right server has answered.
+    /// The old link carries the streams until the right server has answered. Unless the route is the reason, the dial does not
+    /// ask for the server, so that the link is not forwarded.
     private func dialDirect() {
-        guard !self.isOver, let driver = self.session, driver.isAttached else { return }
-        let target = ResumePlan.Target(kind: .own, endpoint: self.currentEndpoint)
+        guard !self.isOver, self.wantsAnotherLink, let driver = self.session, driver.isAttached else { return }
+        var target = ResumePlan.Target(kind: .own, endpoint: self.currentEndpoint)
+        if self.directPath.isOffRoute, case .detour(let other)? = self.forwarding {
+            target = .init(kind: .detour, endpoint: other)
+        }
         var hasTakenOver = false
-        var dialer = self.dialer(to: target.endpoint, for: nil)
+        var dialer = self.dialer(to: target.endpoint, for: self.directPath.isOffRoute ? self.peer?.name : nil)
         dialer.takeOver = {
-            guard !self.isOver, !self.isDialing, self.forwarding != nil, !driver.isEnded, driver.isAttached else { return nil }
+            guard !self.isOver, !self.isDialing, self.wantsAnotherLink, !driver.isEnded, driver.isAttached else { return nil }
             (hasTakenOver, self.isDialing) = (true, true)
             driver.detachLink()
             return driver.received
@@ -383,6 +399,7 @@ final class ServerConnection {
         self.plan.connected(now: self.environment.now)
         self.forwardsLinks = dialed.peer.forwardsLinks
         self.forwarding = !dialed.peer.isForwarded ? nil : endpoint == self.currentEndpoint ? .balanced : .detour(endpoint)
+        self.directPath.linked(now: self.environment.now)
         if self.forwarding == nil { self.directPath.linkedDirectly(now: self.environment.now) }
         self.planDirectAttempt()
         self.peer = ServerIdentity(dialed.peer)
@@ -425,6 +442,7 @@ extension ServerConnection: SessionDelegate {
 
     func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
         self.isSilent = heartbeat.isLate
+        self.checkRoute(of: session)
         self.owner?.connection(self, heartbeat: heartbeat)
     }
 
@@ -451,19 +469,5 @@ extension ServerConnection: SessionDelegate {
         self.logger.warning(
             "session ended; its streams were reset", metadata: ["server": "\(self.peer?.name ?? "")", "reason": "\(end)"])
         self.owner?.connection(self, ended: end, isReplaced: isReplaced)
-    }
-}
-
-extension HandshakeError {
-    fileprivate func resumeFailure(of server: ServerIdentity?) -> ResumePlan.Failure {
-        // A restarted server keeps its name, even if it has lost its disk.
-        if let other = self.otherServer, other.forwardsLinks, other.name != server?.name { return .otherServer }
-        return switch (self.failure, self.heard?.code) {
-        case (.resume, .notMe?): .otherInstance
-        case (.resume, _): .unknownSession
-        // Rejecting the host that answered says nothing about the server that has the session.
-        case (.authentication, _), (.forbidden, _), (.version, _): self.isRefusal ? .unknownSession : .other
-        default: self.isConnectionRefused ? .connectionRefused : .other
-        }
     }
 }

@@ -108,6 +108,7 @@ struct ServerProbe: Sendable {
             credential: .token(AuthenticationKey(Token.generate(using: &rng), for: .clientToken)), pins: CertificatePins([]),
             connectTimeout: TimeAmount(self.timeout), handshakeLimit: TimeAmount(self.timeout))
         dialer.proxy = self.policy
+        dialer.uplink = self.link?.uplink ?? Uplink()
         return dialer
     }
 }

@@ -23,6 +23,8 @@ package struct ConnectorRequest: Sendable {
     package var handshakeTimeout: TimeAmount
     /// The source address; nil lets the kernel choose.
     package var localAddress: SocketAddress?
+    /// A client's choice, which goes before `localAddress`.
+    package var uplink = Uplink()
     /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
     package var maxSegment: Int?
 
@@ -36,8 +38,19 @@ struct TCPConnector: LinkConnector {
         if let size = request.maxSegment {
             bootstrap = bootstrap.channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: size)
         }
-        if let localAddress = request.localAddress { bootstrap = bootstrap.bind(to: localAddress) }
-        return bootstrap.reach(host: request.host, port: request.port, on: request.eventLoop, by: .ofServers)
+        if let address = request.uplink.address ?? request.localAddress { bootstrap = bootstrap.bind(to: address) }
+        if request.uplink.interface != nil {
+            bootstrap = bootstrap.channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try request.uplink.bindInterface(of: channel.descriptor ?? -1) }
+            }
+        }
+        let channel = bootstrap.reach(host: request.host, port: request.port, on: request.eventLoop, by: .ofServers)
+        return channel.flatMapErrorThrowing { error in
+            guard let problem = request.uplink.problem(dialling: request.host) else { throw error }
+            var failure = HandshakeError(.disconnected, problem)
+            failure.isConnectFailure = true
+            throw failure
+        }
     }
 }
 

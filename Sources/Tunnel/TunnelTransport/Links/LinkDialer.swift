@@ -19,6 +19,7 @@ package struct LinkDialer {
     /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
     var maxSegment: Int?
     package var proxy = ProxyPolicy.direct
+    package var uplink = Uplink()
     /// Nil makes every dial like the first, and never retries with smaller packets.
     package var history: DialHistory?
     /// Adds a protocol between the connection, which may go through a proxy, and the link's TLS.
@@ -95,7 +96,7 @@ package struct LinkDialer {
             connectTimeout: timeout.map { min($0, self.connectTimeout) } ?? self.connectTimeout,
             // A proxy or front makes a connection of its own before it answers.
             handshakeTimeout: max(self.handshakeLimit, self.connectTimeout), localAddress: self.localAddress,
-            maxSegment: self.maxSegment)
+            uplink: self.uplink, maxSegment: self.maxSegment)
         func tryRoutes(names: DialerNames, completion: @escaping DialDriver.Completion) {
             let driver = DialDriver(request: request, proxy: self.proxy, proxyTLS: self.tls.proxyTLS, history: self.history) {
                 self.attempt($0, over: $1, setup, names: names, completion: $2)

@@ -84,6 +84,12 @@ final class LinkHandler: ChannelInboundHandler {
 
     var remoteAddress: SocketAddress? { self.context?.channel.linkOrigin.source }
 
+    /// Of the TCP connection, which may end at a proxy or front.
+    var socketAddresses: (local: SocketAddress, remote: SocketAddress)? {
+        guard let local = self.context?.localAddress, let remote = self.context?.remoteAddress else { return nil }
+        return (local, remote)
+    }
+
     /// Sets a socket option, if the connection is still open.
     func setOption(_ option: ChannelOptions.Types.SocketOption, _ value: Int) {
         try? self.context?.channel.syncOptions?.setOption(option, value: value)

@@ -34,6 +34,7 @@ package struct RequestLink: Sendable {
     /// The SNI, in place of the host that is dialled.
     package var serverName: String?
     package var proxy = ProxyPolicy.direct
+    package var uplink = Uplink()
     /// See ``LinkDialer/history``.
     package var history: DialHistory?
     /// For each of the TCP connection and the handshake.
@@ -96,7 +97,7 @@ package struct RequestLink: Sendable {
             connectTimeout: TimeAmount(self.connectTimeout), handshakeLimit: TimeAmount(self.connectTimeout), localAddress: nil,
             purpose: .request)
         (dialer.maxSegment, dialer.proxy, dialer.history) = (self.maxSegment, self.proxy, self.history)
-        dialer.front = self.front
+        (dialer.front, dialer.uplink) = (self.front, self.uplink)
         dialer.serverName = self.serverName
         var server: Hello?
         func vet(_ hello: Hello) -> Close? {

@@ -1,16 +1,21 @@
 import Support
 
-/// Decides when a session whose link is forwarded tries to reach its server directly again. Sans-IO.
+/// Decides when a session tries to replace a working link: one that is forwarded, or that is off the route to its server. Sans-IO.
 ///
 /// A dial that gets no connection costs nothing, and is repeated at the same pace. One that is answered costs a TLS handshake,
 /// and behind a single public address never succeeds, so it doubles the delay. So does a direct link that soon goes silent,
-/// because each such return stalls the streams for a heartbeat timeout.
+/// because each such return stalls the streams for a heartbeat timeout, and one whose route soon changes again.
 struct DirectPathPlan: Sendable {
     private static let first = Duration.seconds(2)
     private static let longest = Duration.seconds(600)
     /// A direct link that lasts this long shows that the path works.
     private static let lasting = Duration.seconds(30)
+    private static let routeCheckInterval = Duration.seconds(4)
 
+    /// A new connection would leave by another uplink than the link does.
+    private(set) var isOffRoute = false
+    private var linkedAt: Instant?
+    private var routeCheckedAt: Instant?
     private var ceiling = Self.first
     private var directSince: Instant?
 
@@ -20,6 +25,20 @@ struct DirectPathPlan: Sendable {
     }
 
     mutating func linkedDirectly(now: Instant) { self.directSince = now }
+
+    /// Call for every link, forwarded or not.
+    mutating func linked(now: Instant) { (self.isOffRoute, self.linkedAt, self.routeCheckedAt) = (false, now, now) }
+
+    /// Calls `isOffRoute` if a check is due. Returns whether the link has just been found off its route.
+    mutating func checkRoute(now: Instant, isOffRoute: () -> Bool) -> Bool {
+        guard let checkedAt = self.routeCheckedAt, now - checkedAt >= Self.routeCheckInterval else { return false }
+        let wasOffRoute = self.isOffRoute
+        (self.isOffRoute, self.routeCheckedAt) = (isOffRoute(), now)
+        guard self.isOffRoute, !wasOffRoute else { return false }
+        // A flapping line, or a multipath route, which gives each connection another source.
+        if let linkedAt = self.linkedAt, now - linkedAt < Self.lasting { self.slowDown() }
+        return true
+    }
 
     mutating func lost(now: Instant, isSilent: Bool) {
         guard let since = self.directSince else { return }
