@@ -43,6 +43,7 @@ import TunnelWire
     @Test func aSessionSendsNoFasterThanItsBandwidth() throws {
         var configuration = SessionConfiguration()
         configuration.bandwidth = 100_000
+        configuration.isLowLatency = false
         let start = Instant(nanoseconds: 0)
         var session = Session(side: .dialer, configuration: configuration, now: start)
         try session.attach(peerReceived: 0, now: start)

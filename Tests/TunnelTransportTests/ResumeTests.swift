@@ -133,6 +133,7 @@ extension Transport {
         @Test func aFullLinkCostsNoTurnsOfTheLoop() async throws {
             var options = TunnelBed.Options()
             options.client.replayBuffer = 64 << 20
+            options.client.isLowLatency = false
             // Makes the acknowledgement of OPENED fall due once nothing can be written any more.
             options.client.acknowledgementDelay = .seconds(1)
             options.client.heartbeatTimeout = .seconds(8)
@@ -168,6 +169,7 @@ extension Transport {
         /// An unwritable link is abandoned and no other follows: the session must still time out.
         @Test func aSessionWhoseFullLinkWasGivenUpEndsInTime() async throws {
             var options = TunnelBed.Options()
+            options.client.isLowLatency = false
             options.client.heartbeatTimeout = .milliseconds(500)
             options.client.resumeWindow = .milliseconds(300)
             options.server.heartbeatTimeout = .milliseconds(500)

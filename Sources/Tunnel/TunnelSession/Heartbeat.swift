@@ -116,14 +116,17 @@ struct Heartbeat: Sendable {
     /// Makes a PING due now.
     mutating func probe() { self.isPingOwed = true }
 
-    mutating func pongReceived(mark: UInt64, now: Instant) {
+    /// Returns when its PING was sent; nil if the mark is implausible.
+    @discardableResult
+    mutating func pongReceived(mark: UInt64, now: Instant) -> Instant? {
         // The peer controls all 64 bits of the mark.
         let (nanoseconds, overflow) = now.nanoseconds.subtractingReportingOverflow(Int64(bitPattern: mark))
         let sample = Duration.nanoseconds(nanoseconds)
-        guard !overflow, sample >= .zero, sample < .seconds(600) else { return }
+        guard !overflow, sample >= .zero, sample < .seconds(600) else { return nil }
         self.sample = sample
         self.answeredPing = Instant(nanoseconds: Int64(bitPattern: mark))
         self.roundTrip = self.roundTrip.map { ($0 * 7 + sample) / 8 } ?? sample
+        return self.answeredPing
     }
 
     func verdict(now: Instant) -> Verdict {

@@ -42,11 +42,14 @@ extension Session {
         case .reset: return try self.onReset(id, Reset(reading: &payload))
         case .datagram: return try self.onDatagram(id, payload, now: now)
         case .ack:
-            try self.replay.acknowledge(payload.readWire(UInt64.self, "count")) { pool?.give($0) }
+            let (count, before) = (try payload.readWire(UInt64.self, "count"), self.replay.acknowledged)
+            try self.replay.acknowledge(count) { pool?.give($0) }
+            if self.inFlight.acknowledged(count, before: before, sent: self.replay.sent, now: now) { self.heartbeat.probe() }
         case .ping:
             self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
-            self.heartbeat.pongReceived(mark: try payload.readWire(UInt64.self, "mark"), now: now)
+            let sentAt = self.heartbeat.pongReceived(mark: try payload.readWire(UInt64.self, "mark"), now: now)
+            if let sentAt { self.inFlight.pingAnswered(sentAt: sentAt, now: now) }
         case .heartbeat:
             if self.side == .acceptor { self.heartbeat.adopt(try HeartbeatTiming(reading: &payload)) }
         case .quickAck:

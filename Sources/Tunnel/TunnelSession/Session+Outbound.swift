@@ -15,9 +15,9 @@ extension Session {
         if self.replay.isReplaying { return self.replay.nextReplay() }
         if let frame = self.nextControl() {
             self.controlQueued -= frame.readableBytes
-            return self.sequence(frame, isControl: true)
+            return self.sequenceControl(frame)
         }
-        if let frame = self.nextCredit(now: now, pool: pool) { return self.sequence(frame, isControl: true) }
+        if let frame = self.nextCredit(now: now, pool: pool) { return self.sequenceControl(frame) }
         return self.nextPayload(now: now, pool: pool)
     }
 
@@ -48,8 +48,8 @@ extension Session {
         return replay.mustFinishFrame ? replay.nextReplay() : nil
     }
 
-    private mutating func sequence(_ frame: ByteBuffer, isControl: Bool) -> ByteBuffer {
-        self.replay.append(frame, isControl: isControl)
+    private mutating func sequenceControl(_ frame: ByteBuffer) -> ByteBuffer {
+        self.replay.append(frame, isControl: true)
         return frame
     }
 
@@ -112,6 +112,7 @@ extension Session {
     /// frame length.
     private mutating func nextData(now: Instant, pool: BufferPool?) -> ByteBuffer? {
         guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
+        guard !self.isPathFull() else { return nil }
         while let (id, isFresh) = self.nextInTurn() {
             guard let slot = self.streams.slot(of: id) else { continue }
             self.streams[slot].isScheduled = false
@@ -119,7 +120,9 @@ extension Session {
             let isBeginning = !self.streams[slot].isInTurn
             guard let frame = self.dataFrame(id, at: slot, isFresh: isFresh, pool: pool) else { continue }
             if isFresh { self.freshBytes += frame.readableBytes } else if isBeginning { self.freshBytes = 0 }
-            return self.sequence(frame, isControl: false)
+            self.replay.append(frame, isControl: false)
+            self.inFlight.sentData(sent: self.replay.sent, acknowledged: self.replay.acknowledged, now: now)
+            return frame
         }
         return nil
     }

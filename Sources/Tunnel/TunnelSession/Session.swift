@@ -16,6 +16,7 @@ package struct Session: Sendable {
 
     var decoder = FrameDecoder()
     var replay = ReplayLog()
+    var inFlight: InFlightLimit
     var acks: AckSchedule
     var heartbeat: Heartbeat
     var streams = StreamTable()
@@ -90,6 +91,7 @@ package struct Session: Sendable {
     package init(side: SessionSide, configuration: SessionConfiguration, now: Instant) {
         self.side = side
         self.configuration = configuration
+        self.inFlight = InFlightLimit(isEnforced: configuration.isLowLatency)
         self.acks = AckSchedule(bytes: configuration.acknowledgementBytes, delay: configuration.acknowledgementDelay)
         self.heartbeat = Heartbeat(configuration, side: side, now: now)
         self.nextStream = side == .dialer ? 1 : 2
@@ -126,6 +128,13 @@ package struct Session: Sendable {
     package mutating func heartbeatStatus(now: Instant) -> (roundTrip: Duration?, isLate: Bool, answeredPing: Instant?) {
         (self.roundTrip, self.isSuspect(now: now), self.answeredPing)
     }
+
+    /// Whether the path is so slow that frames should be short, however fast the link's socket takes them. Called for every pump,
+    /// and mutating for the same reason as `upkeep`.
+    package mutating func isPathNarrow() -> Bool { self.inFlight.isNarrow }
+
+    /// Whether DATA has to wait for an ACK. Called for every write, and mutating for the same reason as `upkeep`.
+    package mutating func isPathFull() -> Bool { !self.inFlight.allowsData(unacknowledged: self.replay.unacknowledged) }
 
     /// Bytes of sequenced frames received, which a resume reports to the peer.
     package var received: UInt64 { self.decoder.received }
@@ -207,6 +216,7 @@ package struct Session: Sendable {
         self.isAttached = true
         self.detachedAt = nil
         self.acks.linkAttached(self.received)
+        self.inFlight.linkAttached(now: now)
         self.heartbeat.linkAttached(now: now)
         if self.isWindowUnsent { self.sendResumeWindow() }
     }

@@ -42,7 +42,7 @@ package struct SessionConfiguration: Sendable {
     package var quantum = 16_384 - 8
     /// The rate limit for each direction, in bytes per second; 0 means no limit.
     package var bandwidth = 0
-    /// Whether the link is paced, so that small messages do not queue behind bulk at the bottleneck.
+    /// Whether the link is paced and its data in flight limited, so that small messages do not queue behind bulk on the way.
     package var isLowLatency = true
     /// The longest delay of an ACK.
     package var acknowledgementDelay: Duration = .milliseconds(20)

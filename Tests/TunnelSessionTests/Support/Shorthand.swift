@@ -56,6 +56,8 @@ extension Session {
         _ side: SessionSide, now: Instant = .start, _ change: (inout SessionConfiguration) -> Void = { _ in }
     ) throws(WireError) -> Session {
         var configuration = SessionConfiguration()
+        // Most tests send without acknowledging.
+        configuration.isLowLatency = false
         change(&configuration)
         var session = Session(side: side, configuration: configuration, now: now)
         try session.attach(peerReceived: 0, now: now)

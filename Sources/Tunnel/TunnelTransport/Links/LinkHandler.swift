@@ -112,7 +112,8 @@ final class LinkHandler: ChannelInboundHandler {
     }
 
     /// Flushes pending writes. `bytes` is the size of the frames written, used to measure the link's rate.
-    func flush(bytes: Int = 0, now: Instant? = nil) {
+    /// - Parameter isPathFull: the session holds data back, so the pacer has work to do even if the socket has room.
+    func flush(bytes: Int = 0, isPathFull: Bool = false, now: Instant? = nil) {
         self.writeJoined()
         self.context?.flush()
         guard let now else { return }
@@ -121,7 +122,7 @@ final class LinkHandler: ChannelInboundHandler {
         self.holdBack()
         let isFull = !self.isWritable
         self.apply(self.unsent.wrote(bytes, isFull: isFull, now: now))
-        if self.isPaced { self.pace(isFull: isFull, now: now) }
+        if self.isPaced { self.pace(isFull: isFull || isPathFull, now: now) }
     }
 
     private func pace(isFull: Bool, now: Instant) {

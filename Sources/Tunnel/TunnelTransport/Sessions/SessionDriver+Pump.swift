@@ -48,7 +48,7 @@ extension SessionDriver {
     /// copying. On a slow link it is one TLS record, competing sources read no more than that, and a frame is at most one write
     /// batch, because urgent data has to wait for the frame in progress.
     private func chooseTurn() {
-        guard let link = self.link, !link.isFast else {
+        guard let link = self.link, !link.isFast || self.session.isPathNarrow() else {
             self.environment.sizing.isCompeting = false
             self.session.turn = Limits.largestData
             self.session.longestFrame = Limits.largestData
@@ -69,7 +69,7 @@ extension SessionDriver {
         }
         guard written > 0 else { return false }
         self.environment.metrics.bytesOut.increment(by: Int64(written))
-        link.flush(bytes: written, now: now)
+        link.flush(bytes: written, isPathFull: self.session.isPathFull(), now: now)
         return written >= batch
     }
 

@@ -12,6 +12,8 @@ final class Pair {
     ///   - largestWindow: the maximum window of a stream, in bytes.
     init(streams: Int = 0, readBytes: Int = Limits.framePayload, largestWindow: Int? = nil) {
         var configuration = SessionConfiguration()
+        // The limit on data in flight would wait for a delayed ACK, and the clock is stopped. The path is measured all the same.
+        configuration.isLowLatency = false
         configuration.maximumStreamWindow = largestWindow ?? configuration.maximumStreamWindow
         self.dialer = End(.dialer, configuration: configuration, readBytes: readBytes)
         self.acceptor = End(.acceptor, configuration: configuration, readBytes: readBytes)

@@ -1,0 +1,128 @@
+import DequeModule
+import Support
+
+/// Bounds a session's unacknowledged bytes to what its ACKs show the path to carry in a target round trip. Sans-IO.
+///
+/// A proxy or front acknowledges TCP at once and queues the bytes itself, where no socket option sees them and no urgent frame can
+/// overtake them. The session's own ACKs come from the other end, so they cover every queue on the way.
+///
+/// The limit only rises while ACKs are on time. Late ones mean that the path has become slower, or that others have made it longer.
+/// As in BBR's ProbeRTT, DATA then pauses until the session's own queue is empty: that shows the rate, and a PING shows the rest.
+/// Lowering the limit without this would starve the session beside any traffic that fills a queue.
+struct InFlightLimit: Sendable {
+    /// The moment at which a frame was sent.
+    private struct Mark: Sendable {
+        /// The session's counts after that frame.
+        var sent: UInt64
+        var acknowledged: UInt64
+        var time: Instant
+    }
+
+    private enum Phase: Sendable {
+        /// Can transition to: draining.
+        case sending
+        /// DATA waits until `end` is acknowledged. Can transition to: pinging.
+        case draining(from: Mark, end: UInt64)
+        /// DATA follows a PING onto the empty path. `rate` is in bytes per second. Can transition to: sending.
+        case pinging(since: Instant, rate: Double)
+    }
+
+    /// In bytes, like the following. A second at 1 Mbit/s, and no less than a stream's first two windows.
+    static let initial = 128 << 10
+    /// Two TLS records: the other end can acknowledge only whole ones.
+    static let least = 32 << 10
+    private static let markSpacing: UInt64 = 16 << 10
+    /// Covers delayed ACKs, and a busy process at either end.
+    private static let leastAllowance = Duration.milliseconds(100)
+    /// How often the path is measured again while the limit holds data back.
+    private static let measuringInterval = Duration.seconds(10)
+
+    private(set) var bytes = Self.initial
+    /// The shortest round trip of this link.
+    private(set) var shortestRoundTrip: Duration?
+    /// The shortest since the path was last measured. It includes the queues of others.
+    private var baseRoundTrip: Duration?
+    private var measuredAt = Instant.distantPast
+    private var phase = Phase.sending
+    /// Unacknowledged, oldest first.
+    private var marks: Deque<Mark> = []
+    private let isEnforced: Bool
+
+    /// - Parameter isEnforced: false only measures the path.
+    init(isEnforced: Bool) { self.isEnforced = isEnforced }
+
+    /// Two more round trips let TCP repair a loss without running dry, and the limit grow faster than slow start. They are the
+    /// link's shortest, or two ends that each count the other's queue would drive each other up.
+    private var target: Duration {
+        (self.baseRoundTrip ?? .zero) + max(Self.leastAllowance, (self.shortestRoundTrip ?? .zero) * 2)
+    }
+
+    /// Whether a full frame would take much of the target round trip.
+    var isNarrow: Bool { self.bytes < Self.initial }
+
+    func allowsData(unacknowledged: UInt64) -> Bool {
+        if case .draining = self.phase { return false }
+        return unacknowledged < self.bytes || !self.isEnforced
+    }
+
+    /// Keeps the limit, because most links take the path of the one before.
+    mutating func linkAttached(now: Instant) {
+        (self.shortestRoundTrip, self.baseRoundTrip, self.measuredAt, self.phase) = (nil, nil, now, .sending)
+        self.marks.removeAll()
+    }
+
+    /// Call after each new DATA frame, with the session's counts.
+    mutating func sentData(sent: UInt64, acknowledged: UInt64, now: Instant) {
+        if let last = self.marks.last, sent - last.sent < Self.markSpacing { return }
+        self.marks.append(Mark(sent: sent, acknowledged: acknowledged, time: now))
+    }
+
+    /// Call for each ACK, which has raised the count from `before` to `count`. Returns whether to send a PING now.
+    mutating func acknowledged(_ count: UInt64, before: UInt64, sent: UInt64, now: Instant) -> Bool {
+        if case .sending = self.phase, let oldest = self.marks.first,
+            self.needsMeasuring(waited: now - oldest.time, unacknowledged: sent - before, now: now)
+        {
+            self.phase = .draining(from: oldest, end: sent)
+        }
+        var newest: Mark?
+        while let mark = self.marks.first, mark.sent <= count { newest = self.marks.popFirst() }
+        guard case .draining(let start, let end) = self.phase else {
+            if let newest { self.raise(delivered: Double(count - newest.acknowledged), in: now - newest.time) }
+            return false
+        }
+        guard count >= end else { return false }
+        let rate = Double(count - start.acknowledged) / (now - start.time).inSeconds
+        (self.phase, self.measuredAt) = (.pinging(since: now, rate: rate), now)
+        self.fit(to: rate)
+        return true
+    }
+
+    mutating func pingAnswered(sentAt: Instant, now: Instant) {
+        self.note(roundTrip: now - sentAt)
+        guard case .pinging(let since, let rate) = self.phase, sentAt >= since else { return }
+        (self.baseRoundTrip, self.phase) = (now - sentAt, .sending)
+        self.fit(to: rate)
+    }
+
+    private func needsMeasuring(waited: Duration, unacknowledged: UInt64, now: Instant) -> Bool {
+        // With less, the delay is not of this session's making, and the rate says nothing about the path.
+        guard self.isEnforced, unacknowledged >= Self.least, self.baseRoundTrip != nil else { return false }
+        let target = self.target
+        if waited > target * 2, self.bytes > Self.least { return true }
+        return unacknowledged >= self.bytes && waited > target * 0.75 && now - self.measuredAt >= Self.measuringInterval
+    }
+
+    private mutating func raise(delivered: Double, in roundTrip: Duration) {
+        self.note(roundTrip: roundTrip)
+        let (taken, target) = (roundTrip.inSeconds, self.target.inSeconds)
+        // A short burst may pass a shaper at any speed, so it justifies only four times as much.
+        if taken <= target { self.bytes = max(self.bytes, Int(delivered * target / max(taken, target / 4))) }
+    }
+
+    private mutating func note(roundTrip: Duration) {
+        self.shortestRoundTrip = min(self.shortestRoundTrip ?? roundTrip, roundTrip)
+        self.baseRoundTrip = min(self.baseRoundTrip ?? roundTrip, roundTrip)
+    }
+
+    private mutating func fit(to rate: Double) { self.bytes = max(Self.least, Int(rate * self.target.inSeconds)) }
+}

@@ -1,0 +1,49 @@
+import Support
+import Testing
+
+@testable import TunnelSession
+
+/// On simulated time.
+@Suite struct InFlightLimitTests {
+    @Test(arguments: [(1.0, 40, 450), (20, 2, 250), (20, 100, 400)])
+    func thePathIsFullAndItsQueueShort(megabits: Double, roundTrip: Int, longestWait: Int) throws {
+        var path = try QueuedPath(megabits: megabits, roundTrip: roundTrip)
+        #expect(try path.run(seconds: 3)[0].wait < .milliseconds(1_500))
+        let steady = try path.run(seconds: 20)[0]
+        #expect(steady.share > 0.95 && steady.wait < .milliseconds(longestWait), "\(steady)")
+    }
+
+    @Test func withoutLowLatencyTheQueueTakesAWholeWindow() throws {
+        var path = try QueuedPath(megabits: 20, roundTrip: 40) { $0.isLowLatency = false }
+        #expect(try path.run(seconds: 20)[0].wait > .seconds(1))
+    }
+
+    @Test func itFollowsThePathsRateDownAndUp() throws {
+        var path = try QueuedPath(megabits: 20, roundTrip: 40)
+        try path.run(seconds: 3)
+        path.directions[0].rate /= 20
+        try path.run(seconds: 5)
+        let slow = try path.run(seconds: 5)[0]
+        #expect(slow.share > 0.9 && slow.wait < .milliseconds(450), "\(slow)")
+        path.directions[0].rate *= 20
+        try path.run(seconds: 1)
+        #expect(try path.run(seconds: 3)[0].share > 0.9)
+    }
+
+    /// As when other traffic fills a queue. The smaller delay makes ACKs late, but not overdue.
+    @Test(arguments: [150, 600]) func aDelayThatOthersCauseDoesNotStarveIt(milliseconds: Int) throws {
+        var path = try QueuedPath(megabits: 20, roundTrip: 40)
+        try path.run(seconds: 2)
+        path.directions[1].delay += .milliseconds(milliseconds)
+        try path.run(seconds: 15)
+        #expect(try path.run(seconds: 10)[0].share > 0.8)
+    }
+
+    @Test func twoBusyEndsDoNotDriveEachOthersQueuesUp() throws {
+        var path = try QueuedPath(megabits: 5, roundTrip: 40)
+        path.directions[1].isBusy = true
+        try path.run(seconds: 40)
+        let results = try path.run(seconds: 20)
+        #expect(results.allSatisfy { $0.share > 0.7 && $0.wait < .seconds(1) }, "\(results)")
+    }
+}
