@@ -100,7 +100,7 @@ import Testing
         #expect(settings.admin == AdminSettings(socket: "/tmp/gotunnel-1000/server.sock"))
         #expect(settings.services.isEmpty && settings.cluster == nil && settings.egress == nil && settings.tls == nil)
         #expect(settings.log == LogSettings() && settings.log.level == .info && settings.log.format == .auto)
-        #expect(settings.drainTimeout == .seconds(30) && settings.dialTimeout == .seconds(3) && settings.replayBuffer == 16 << 20)
+        #expect(settings.drainTimeout == .seconds(30) && settings.dialTimeout == .seconds(3) && settings.replayBuffer == nil)
         #expect(settings.isLowLatency)
         #expect(
             settings.limits.clients == 10_000 && settings.limits.memoryBudget == 512 << 20 && settings.limits.handshakes == 512)

@@ -28,6 +28,11 @@ import TunnelWire
         #expect(!self.window.isDue)
     }
 
+    @Test func aLargeWindowIsGrantedByTheMebibyte() {
+        var window = CreditWindow(window: 8 << 20, remaining: 0, outstanding: 8 << 20)
+        #expect([window.take((1 << 20) - 1), window.take(1)] == [false, true])
+    }
+
     @Test mutating func whatIsNotTakenIsNotGivenAgain() {
         _ = self.window.receive(65_536)
         _ = self.window.take(40_000)

@@ -41,7 +41,7 @@ struct ServerRules: Sendable {
         self.bind = BindPolicy(settings.exposures, cluster: cluster.allowBind)
         self.dialTimeout = settings.dialTimeout
         self.session = SessionConfiguration()
-        self.session.replayBuffer = settings.replayBuffer
+        self.session.setReplayBuffer(settings.replayBuffer)
         self.session.isLowLatency = settings.isLowLatency
         self.session.streams = settings.limits.streamsPerClient
         self.session.flows = settings.limits.flowsPerClient

@@ -7,6 +7,16 @@ import TunnelWire
 /// not the path, is the limit. One round trip would be too strict, because a window-limited sender gets credit slightly less
 /// often than that. A stream never buffers more than `window` unconsumed bytes.
 struct CreditWindow: Sendable {
+    /// Further room for a window that is the limit even at the path's shortest round trip, which no queue has inflated.
+    struct LongPath {
+        var shortestRoundTrip: Duration
+        /// In bytes.
+        var room: Int
+    }
+
+    /// Bytes that are consumed and not yet granted again are lost to the path, so a large window is not granted by halves.
+    private static let largestGrant = 1 << 20
+
     private(set) var window = Limits.initialCredit
     /// Bytes that the peer may still send.
     private(set) var remaining = Limits.initialCredit
@@ -14,7 +24,9 @@ struct CreditWindow: Sendable {
     private(set) var outstanding = 0
     /// Bytes consumed since the last grant.
     private var taken = 0
-    private var lastGrant: Instant?
+    /// When growth was last considered, and the bytes granted again since.
+    private var lastReview: Instant?
+    private var takenSinceReview = 0
 
     /// The window's size beyond the initial credit.
     var growth: Int { self.window - Limits.initialCredit }
@@ -35,16 +47,19 @@ struct CreditWindow: Sendable {
         return self.isDue
     }
 
-    /// Half the window has been consumed since the last grant.
-    var isDue: Bool { self.taken >= self.window / 2 }
+    var isDue: Bool { self.taken >= min(self.window / 2, Self.largestGrant) }
 
     /// The credit to grant now, in bytes. The window may grow by up to `room`, to at most `maximum`.
-    mutating func grant(now: Instant, roundTrip: Duration?, maximum: Int, room: Int) -> UInt32 {
-        if let last = self.lastGrant, now - last <= (roundTrip ?? .milliseconds(100)) * 2 {
-            let larger = min(self.window * 2, maximum, self.window + room)
-            if larger > self.window { self.window = larger }
+    mutating func grant(now: Instant, roundTrip: Duration?, maximum: Int, room: Int, longPath: LongPath? = nil) -> UInt32 {
+        self.takenSinceReview += self.taken
+        if self.takenSinceReview >= self.window / 2 {
+            if let elapsed = self.lastReview.map({ now - $0 }) {
+                var growth = elapsed <= (roundTrip ?? .milliseconds(100)) * 2 ? min(maximum - self.window, room) : 0
+                if let longPath, elapsed <= longPath.shortestRoundTrip * 2 { growth = max(growth, longPath.room) }
+                self.window += max(0, min(self.window, growth))
+            }
+            (self.lastReview, self.takenSinceReview) = (now, 0)
         }
-        self.lastGrant = now
         self.taken = 0
         let credit = max(0, self.window - self.outstanding - self.remaining)
         self.remaining += credit

@@ -60,6 +60,9 @@ struct InFlightLimit: Sendable {
     /// Whether a full frame would take much of the target round trip.
     var isNarrow: Bool { self.bytes < Self.initial }
 
+    /// The part of the limit that is due to the length of the path.
+    var pathBytes: Int { Int(Double(self.bytes) * 3 * (self.shortestRoundTrip ?? .zero).inSeconds / self.target.inSeconds) }
+
     func allowsData(unacknowledged: UInt64) -> Bool {
         if case .draining = self.phase { return false }
         return unacknowledged < self.bytes || !self.isEnforced

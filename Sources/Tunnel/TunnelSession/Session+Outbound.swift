@@ -99,7 +99,10 @@ extension Session {
             let credit = self.streams[slot].incoming.grant(
                 now: now, roundTrip: self.roundTrip, maximum: self.configuration.maximumStreamWindow,
                 // Only half of the remaining room, because streams that have gone idle keep their windows.
-                room: isExhausted ? 0 : max(0, (self.configuration.windowGrowth - self.windowGrowth - before) / 2))
+                room: isExhausted ? 0 : max(0, (self.configuration.windowGrowth - self.windowGrowth - before) / 2),
+                longPath: self.inFlight.shortestRoundTrip.map {
+                    .init(shortestRoundTrip: $0, room: (self.longPathMemory - self.windowGrowth) / 2)
+                })
             self.windowGrowth += self.streams[slot].incoming.growth - before
             self.creditRate?.spend(Int(credit))
             if credit > 0 { return StreamFrames.credit(credit, stream: id, in: pool.buffer(capacity: StreamFrames.creditLength)) }
@@ -111,7 +114,7 @@ extension Session {
     /// first, as in RFC 8290 (4.1 and 4.2), so that a keystroke does not wait for bulk data. A lone stream is limited only by the
     /// frame length.
     private mutating func nextData(now: Instant, pool: BufferPool?) -> ByteBuffer? {
-        guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
+        guard self.hasReplayRoom, self.sendRate?.isOpen(now: now) ?? true else { return nil }
         guard !self.isPathFull() else { return nil }
         while let (id, isFresh) = self.nextInTurn() {
             guard let slot = self.streams.slot(of: id) else { continue }

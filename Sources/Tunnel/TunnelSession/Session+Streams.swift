@@ -160,7 +160,12 @@ extension Session {
 
     var scheduledStreams: Int { self.fresh.count + self.ring.count }
 
-    private var hasRoom: Bool { self.isAttached && self.replay.footprint < self.configuration.replayBuffer }
+    private var hasRoom: Bool { self.isAttached && self.hasReplayRoom }
+
+    var hasReplayRoom: Bool {
+        self.replay.footprint < self.configuration.replayBuffer
+            || self.configuration.growsReplayBuffer && self.replay.footprint < min(self.longPathMemory, self.inFlight.pathBytes)
+    }
 
     /// With the budget exhausted, a session still reads while it holds less than two full buffers, because other sessions may
     /// hold their memory indefinitely.

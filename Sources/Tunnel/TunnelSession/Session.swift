@@ -83,6 +83,9 @@ package struct Session: Sendable {
     package var longestFrame = Limits.largestData
     /// The process's memory pressure. The driver sets it before any other call.
     package var pressure = MemoryPressure.none
+    /// What the replay buffer, and the growth of all windows, may each reach if the path is long enough to need it, in bytes. The
+    /// driver sets it from the memory budget.
+    package var longPathMemory = 0
     /// How many links have carried the session after the first.
     package internal(set) var resumes = 0
     /// Bytes replayed, over all resumes.

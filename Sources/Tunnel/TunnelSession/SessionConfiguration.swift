@@ -12,6 +12,8 @@ package enum SessionSide: Sendable {
 package struct SessionConfiguration: Sendable {
     /// The limit on sent but unacknowledged data.
     package var replayBuffer = 16 << 20
+    /// Whether a long path may exceed it, up to ``Session/longPathMemory``.
+    package var growsReplayBuffer = false
     /// The limit on concurrent streams, opened by either end.
     package var streams = 16_384
     /// The limit on concurrent flows, which do not count as streams. At the limit, old flows make room.
@@ -22,9 +24,9 @@ package struct SessionConfiguration: Sendable {
     package var datagramQueue = 512 << 10
     /// A datagram that has waited this long for the link is dropped.
     package var datagramLifetime: Duration = .seconds(1)
-    /// What one stream's window may grow to.
+    /// What one stream's window may grow to, unless the path is long.
     package var maximumStreamWindow = 8 << 20
-    /// What all windows together may grow beyond the guaranteed 64 KiB each.
+    /// What all windows together may grow beyond the guaranteed 64 KiB each, unless the path is long.
     package var windowGrowth = 16 << 20
     /// The limit on unacknowledged control frames (CREDIT, FIN, RESET …); exceeding it ends the session.
     package var controlBytes = 1 << 20
@@ -53,6 +55,11 @@ package struct SessionConfiguration: Sendable {
     #endif
 
     package init() {}
+
+    /// - Parameter bytes: nil keeps the default, and lets it grow.
+    package mutating func setReplayBuffer(_ bytes: Int?) {
+        (self.replayBuffer, self.growsReplayBuffer) = (bytes ?? self.replayBuffer, bytes == nil)
+    }
 
     /// The received bytes after which an ACK is sent without delay.
     package var acknowledgementBytes: UInt64 { UInt64(max(1, min(256 << 10, self.replayBuffer / 8))) }

@@ -187,7 +187,7 @@ struct ClientDecoder {
 
     private func decodeBounds(into settings: inout ClientSettings) {
         settings.dialTimeout = section.dialTimeout(else: settings.dialTimeout)
-        settings.replayBuffer = section.replayBuffer(else: settings.replayBuffer)
+        settings.replayBuffer = section.replayBuffer()
         settings.isLowLatency = section.value("low_latency", .boolean) ?? settings.isLowLatency
         settings.congestionControl = section.congestionControl()
         settings.resumeWindow = section.resumeWindow()

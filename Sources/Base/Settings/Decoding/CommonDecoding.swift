@@ -28,6 +28,7 @@ enum Bounds {
     static let tokens = 10_000
     static let dial = Duration.milliseconds(10)...Duration.seconds(300)
     static let replayBuffer = (128 << 10)...(1 << 30)
+    static let usualReplayBuffer = 16 << 20
     static let memoryBudget = (1 << 20)...(1 << 40)
 }
 
@@ -107,8 +108,7 @@ extension Section {
         return window
     }
 
-    /// `replay_buffer`, else its default.
-    func replayBuffer(else normal: Int) -> Int { value("replay_buffer", .size(Bounds.replayBuffer, example: "16MiB")) ?? normal }
+    func replayBuffer() -> Int? { value("replay_buffer", .size(Bounds.replayBuffer, example: "16MiB")) }
 
     /// `dial_timeout`, else its default.
     func dialTimeout(else normal: Duration) -> Duration { value("dial_timeout", .duration(Bounds.dial, example: "3s")) ?? normal }
@@ -117,7 +117,8 @@ extension Section {
     func congestionControl() -> String { value("congestion_control", .congestionControl) ?? "auto" }
 
     /// Reports a memory budget that cannot hold one session's replay buffer.
-    func checkBudget(_ budget: Int, holds replayBuffer: Int) {
+    func checkBudget(_ budget: Int, holds replayBuffer: Int?) {
+        let replayBuffer = replayBuffer ?? Bounds.usualReplayBuffer
         guard budget < replayBuffer else { return }
         let key = has("limits") ? "limits" : "replay_buffer"
         report.problem(

@@ -56,7 +56,7 @@ struct ServerDecoder {
         settings.drainTimeout =
             section.value("drain_timeout", .duration(.zero...Duration.seconds(86_400), example: "30s")) ?? settings.drainTimeout
         settings.dialTimeout = section.dialTimeout(else: settings.dialTimeout)
-        settings.replayBuffer = section.replayBuffer(else: settings.replayBuffer)
+        settings.replayBuffer = section.replayBuffer()
         settings.isLowLatency = section.value("low_latency", .boolean) ?? settings.isLowLatency
         settings.congestionControl = section.congestionControl()
         settings.resumeWindow = section.resumeWindow()

@@ -50,8 +50,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var admin: AdminSettings
     /// The longest a dial to a server or a target may take. Default 3 s.
     package var dialTimeout = Duration.seconds(3)
-    /// Bytes kept for one session until acknowledged. Default 16 MiB.
-    package var replayBuffer = 16 << 20
+    /// Bytes kept for one session until acknowledged. Nil: 16 MiB, and more on a long path.
+    package var replayBuffer: Int?
     /// Whether outgoing links are paced to keep queues short, at some cost in throughput. Default true.
     package var isLowLatency = true
     /// For links: `auto`, `system`, or the name of an algorithm.

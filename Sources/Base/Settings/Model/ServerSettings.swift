@@ -37,8 +37,8 @@ package struct ServerSettings: Sendable, Equatable {
     package var drainTimeout = Duration.seconds(30)
     /// The longest a dial to a target may take. Default 3 s.
     package var dialTimeout = Duration.seconds(3)
-    /// Bytes kept for one session until acknowledged. Default 16 MiB.
-    package var replayBuffer = 16 << 20
+    /// Bytes kept for one session until acknowledged. Nil: 16 MiB, and more on a long path.
+    package var replayBuffer: Int?
     /// Whether outgoing links are paced to keep queues short, at some cost in throughput. Default true.
     package var isLowLatency = true
     /// For links: `auto`, `system`, or the name of an algorithm.

@@ -301,7 +301,7 @@ final class ServerLinks {
 extension ClientSettings {
     var sessionConfiguration: SessionConfiguration {
         var configuration = SessionConfiguration()
-        configuration.replayBuffer = self.replayBuffer
+        configuration.setReplayBuffer(self.replayBuffer)
         configuration.isLowLatency = self.isLowLatency
         configuration.announcesHeartbeat =
             (self.heartbeatInterval, self.heartbeatTimeout) != (configuration.heartbeatInterval, configuration.heartbeatTimeout)

@@ -34,6 +34,7 @@ extension SessionDriver {
         self.isPumping = true
         self.unpumpedDatagramBytes = 0
         self.session.pressure = self.environment.budget.pressure
+        self.session.longPathMemory = self.environment.budget.longPathMemory
         let now = self.environment.now
         self.chooseTurn()
         if let link = self.link {

@@ -23,6 +23,13 @@ package final class MemoryBudget: Sendable {
         if change != 0 { self.used.wrappingAdd(change, ordering: .relaxed) }
     }
 
+    /// See ``Session/longPathMemory``. A session that uses both shares holds an eighth of the budget, which a server tolerates.
+    /// The cap keeps credit below the protocol's limit.
+    var longPathMemory: Int {
+        let limit = self.limit
+        return self.held < limit / 2 ? min(limit / 16, 1 << 30) : 0
+    }
+
     package var pressure: MemoryPressure {
         let (held, limit) = (self.held, self.limit)
         if held >= limit { return .exhausted }
