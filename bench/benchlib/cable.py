@@ -32,7 +32,8 @@ class Cable:
     far: tuple[str, ...]
 
 
-def lay(site: Site, loss_percent: float, queue_bytes: int = QUEUE_BYTES, round_trip_ms: int = ROUND_TRIP_MS) -> Cable:
+def lay(site: Site, loss_percent: float, queue_bytes: int = QUEUE_BYTES, round_trip_ms: int = ROUND_TRIP_MS,
+        mbit: int = MBIT) -> Cable:
     """Makes the namespaces, which go when the site does, and starts the cable."""
     _keep_processors_awake(site)
     names = [f"{PREFIX}{os.getpid()}-{end}" for end in ("near", "far")]
@@ -42,7 +43,7 @@ def lay(site: Site, loss_percent: float, queue_bytes: int = QUEUE_BYTES, round_t
         _ip("-n", name, "link", "set", "lo", "up")
     near, far = [("ip", "netns", "exec", name) for name in names]
     ends = [f"/run/netns/{name}:{address}" for name, address in zip(names, (NEAR, FAR))]
-    site.children.start("cable", [compile_program("link", site.directory), *ends, MBIT, round_trip_ms / 2, queue_bytes,
+    site.children.start("cable", [compile_program("link", site.directory), *ends, mbit, round_trip_ms / 2, queue_bytes,
                                   loss_percent, SEED])
     wait_until("the cable is laid", lambda: "ready" in site.children.log_tail("cable"), site.children)
     for name, end, address in zip(names, (near, far), (NEAR, FAR)):

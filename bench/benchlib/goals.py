@@ -50,6 +50,8 @@ def _goals() -> tuple[Goal, ...]:
         Goal("p99 beside bulk, 1 % loss, to plain TCP", "lossy_beside_p99", 1.2, 1.2),
         Goal("bulk up, 1 % loss, to plain TCP", "lossy_up", 0.95, 0.85, at_least=True),
         Goal("bulk down, 1 % loss, to plain TCP", "lossy_down", 0.95, 0.85, at_least=True),
+        Goal("ms p99 to connect beside bulk, behind Squid", "proxied_p99", 3000, 3000, of_ratio=False),
+        Goal("bulk down, long path, to plain TCP", "long_mbit", 0.9, 0.7, at_least=True),
         *(Goal(f"bulk {way}, OpenSSL to BoringSSL", f"tls_{way}1_gbit", 0.85, 0.85, at_least=True) for way in ("up", "down")),
     )
 
