@@ -6,7 +6,7 @@ import Testing
 @Suite struct KeyTableTests {
     private static let common = """
         name: other, allow_weak_token: true, state_dir: /s, log_level: debug, log_format: json, admin: {addr: "127.0.0.1:1"},
-        dial_timeout: 9s, replay_buffer: 4MiB, low_latency: false, congestion_control: system, resume_window: 7s
+        dial_timeout: 9s, replay_buffer: 4MiB, low_latency: false, congestion_control: system, resume_window: [7s, 9s]
         """
     private static let rules = "cluster: c, deny_names: [x], deny_serials: [\"0a\"], provider: \(otherProvider)"
     private static let otherProvider = TLSProviderName.allCases.first { $0 != .default }?.rawValue ?? ""
@@ -33,7 +33,7 @@ import Testing
     @Test func everyPropertyOfAServerHasAKey() throws {
         let new = try server(
             """
-            server: {\(Self.common), token: \(otherToken), addr: "0.0.0.0:17001", advertise: ["a:1"],
+            server: {\(Self.common), token_file: /t, addr: "0.0.0.0:17001", advertise: ["a:1"],
               proxy_protocol_from: [10.0.0.0/8], tls: {client_ca: /ca, \(Self.rules)}, clients: {},
               cluster: {peers: ["b:1"], secret: \(strongToken)}, services: {a: {targets: ["b:1"]}},
               exposures: {bind: 127.0.0.2, allow_bind: [127.0.0.3], ports: [2000]}, kubernetes: {kubeconfig: /k},
