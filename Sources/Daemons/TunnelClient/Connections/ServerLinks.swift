@@ -127,6 +127,7 @@ final class ServerLinks {
         self.directory.replaceConfigured(settings.servers)
         self.plan.setLinks(settings.links)
         self.entriesChanged()
+        if history?.forgetRefusedPassword() == true { self.hurry() }
         for connection in self.connections {
             self.reviewUse(of: connection)
             self.sendClaims(to: connection)
@@ -300,7 +301,7 @@ final class ServerLinks {
 extension ClientSettings {
     var sessionConfiguration: SessionConfiguration {
         var configuration = SessionConfiguration()
-        configuration.replayBuffer = self.replayBuffer
+        configuration.setReplayBuffer(self.replayBuffer)
         configuration.isLowLatency = self.isLowLatency
         configuration.announcesHeartbeat =
             (self.heartbeatInterval, self.heartbeatTimeout) != (configuration.heartbeatInterval, configuration.heartbeatTimeout)

@@ -34,6 +34,7 @@ extension SessionDriver {
         self.isPumping = true
         self.unpumpedDatagramBytes = 0
         self.session.pressure = self.environment.budget.pressure
+        self.session.longPathMemory = self.environment.budget.longPathMemory
         let now = self.environment.now
         self.chooseTurn()
         if let link = self.link {
@@ -48,7 +49,7 @@ extension SessionDriver {
     /// copying. On a slow link it is one TLS record, competing sources read no more than that, and a frame is at most one write
     /// batch, because urgent data has to wait for the frame in progress.
     private func chooseTurn() {
-        guard let link = self.link, !link.isFast else {
+        guard let link = self.link, !link.isFast || self.session.isPathNarrow() else {
             self.environment.sizing.isCompeting = false
             self.session.turn = Limits.largestData
             self.session.longestFrame = Limits.largestData
@@ -69,7 +70,7 @@ extension SessionDriver {
         }
         guard written > 0 else { return false }
         self.environment.metrics.bytesOut.increment(by: Int64(written))
-        link.flush(bytes: written, now: now)
+        link.flush(bytes: written, isPathFull: self.session.isPathFull(), now: now)
         return written >= batch
     }
 
