@@ -15,9 +15,9 @@ extension Session {
         if self.replay.isReplaying { return self.replay.nextReplay() }
         if let frame = self.nextControl() {
             self.controlQueued -= frame.readableBytes
-            return self.sequence(frame, isControl: true)
+            return self.sequenceControl(frame)
         }
-        if let frame = self.nextCredit(now: now, pool: pool) { return self.sequence(frame, isControl: true) }
+        if let frame = self.nextCredit(now: now, pool: pool) { return self.sequenceControl(frame) }
         return self.nextPayload(now: now, pool: pool)
     }
 
@@ -48,8 +48,8 @@ extension Session {
         return replay.mustFinishFrame ? replay.nextReplay() : nil
     }
 
-    private mutating func sequence(_ frame: ByteBuffer, isControl: Bool) -> ByteBuffer {
-        self.replay.append(frame, isControl: isControl)
+    private mutating func sequenceControl(_ frame: ByteBuffer) -> ByteBuffer {
+        self.replay.append(frame, isControl: true)
         return frame
     }
 
@@ -99,7 +99,10 @@ extension Session {
             let credit = self.streams[slot].incoming.grant(
                 now: now, roundTrip: self.roundTrip, maximum: self.configuration.maximumStreamWindow,
                 // Only half of the remaining room, because streams that have gone idle keep their windows.
-                room: isExhausted ? 0 : max(0, (self.configuration.windowGrowth - self.windowGrowth - before) / 2))
+                room: isExhausted ? 0 : max(0, (self.configuration.windowGrowth - self.windowGrowth - before) / 2),
+                longPath: self.inFlight.shortestRoundTrip.map {
+                    .init(shortestRoundTrip: $0, room: (self.longPathMemory - self.windowGrowth) / 2)
+                })
             self.windowGrowth += self.streams[slot].incoming.growth - before
             self.creditRate?.spend(Int(credit))
             if credit > 0 { return StreamFrames.credit(credit, stream: id, in: pool.buffer(capacity: StreamFrames.creditLength)) }
@@ -111,7 +114,8 @@ extension Session {
     /// first, as in RFC 8290 (4.1 and 4.2), so that a keystroke does not wait for bulk data. A lone stream is limited only by the
     /// frame length.
     private mutating func nextData(now: Instant, pool: BufferPool?) -> ByteBuffer? {
-        guard self.replay.footprint < self.configuration.replayBuffer, self.sendRate?.isOpen(now: now) ?? true else { return nil }
+        guard self.hasReplayRoom, self.sendRate?.isOpen(now: now) ?? true else { return nil }
+        guard !self.isPathFull() else { return nil }
         while let (id, isFresh) = self.nextInTurn() {
             guard let slot = self.streams.slot(of: id) else { continue }
             self.streams[slot].isScheduled = false
@@ -119,7 +123,9 @@ extension Session {
             let isBeginning = !self.streams[slot].isInTurn
             guard let frame = self.dataFrame(id, at: slot, isFresh: isFresh, pool: pool) else { continue }
             if isFresh { self.freshBytes += frame.readableBytes } else if isBeginning { self.freshBytes = 0 }
-            return self.sequence(frame, isControl: false)
+            self.replay.append(frame, isControl: false)
+            self.inFlight.sentData(sent: self.replay.sent, acknowledged: self.replay.acknowledged, now: now)
+            return frame
         }
         return nil
     }

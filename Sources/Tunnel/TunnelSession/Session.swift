@@ -16,6 +16,7 @@ package struct Session: Sendable {
 
     var decoder = FrameDecoder()
     var replay = ReplayLog()
+    var inFlight: InFlightLimit
     var acks: AckSchedule
     var heartbeat: Heartbeat
     var streams = StreamTable()
@@ -83,6 +84,9 @@ package struct Session: Sendable {
     package var longestFrame = Limits.largestData
     /// The process's memory pressure. The driver sets it before any other call.
     package var pressure = MemoryPressure.none
+    /// What the replay buffer, and the growth of all windows, may each reach if the path is long enough to need it, in bytes. The
+    /// driver sets it from the memory budget.
+    package var longPathMemory = 0
     /// How many links have carried the session after the first.
     package internal(set) var resumes = 0
     /// Bytes replayed, over all resumes.
@@ -91,6 +95,7 @@ package struct Session: Sendable {
     package init(side: SessionSide, configuration: SessionConfiguration, now: Instant) {
         self.side = side
         self.configuration = configuration
+        self.inFlight = InFlightLimit(isEnforced: configuration.isLowLatency)
         self.acks = AckSchedule(bytes: configuration.acknowledgementBytes, delay: configuration.acknowledgementDelay)
         self.heartbeat = Heartbeat(configuration, side: side, now: now)
         self.nextStream = side == .dialer ? 1 : 2
@@ -127,6 +132,13 @@ package struct Session: Sendable {
     package mutating func heartbeatStatus(now: Instant) -> (roundTrip: Duration?, isLate: Bool, answeredPing: Instant?) {
         (self.roundTrip, self.isSuspect(now: now), self.answeredPing)
     }
+
+    /// Whether the path is so slow that frames should be short, however fast the link's socket takes them. Called for every pump,
+    /// and mutating for the same reason as `upkeep`.
+    package mutating func isPathNarrow() -> Bool { self.inFlight.isNarrow }
+
+    /// Whether DATA has to wait for an ACK. Called for every write, and mutating for the same reason as `upkeep`.
+    package mutating func isPathFull() -> Bool { !self.inFlight.allowsData(unacknowledged: self.replay.unacknowledged) }
 
     /// Bytes of sequenced frames received, which a resume reports to the peer.
     package var received: UInt64 { self.decoder.received }
@@ -208,6 +220,7 @@ package struct Session: Sendable {
         self.isAttached = true
         self.detachedAt = nil
         self.acks.linkAttached(self.received)
+        self.inFlight.linkAttached(now: now)
         self.heartbeat.linkAttached(now: now)
         if self.isWindowUnsent { self.sendResumeWindow() }
     }

@@ -12,11 +12,13 @@ package enum SessionSide: Sendable {
 package struct SessionConfiguration: Sendable {
     /// The limit on sent but unacknowledged data.
     package var replayBuffer = 16 << 20
+    /// Whether a long path may exceed it, up to ``Session/longPathMemory``.
+    package var growsReplayBuffer = false
     /// The limit on concurrent streams, opened by either end.
     package var streams = 16_384
     /// The limit on concurrent flows, which do not count as streams. At the limit, old flows make room.
     package var flows = 65_536
-    /// A flow ends when it has carried nothing for this long: the least that RFC 4787 allows a NAT.
+    /// The answerer ends a flow that has carried nothing for this long: the least that RFC 4787 allows a NAT.
     package var flowIdleTimeout: Duration = .seconds(120)
     /// The limit on datagrams that wait for the link, over all flows.
     package var datagramQueue = 512 << 10
@@ -24,9 +26,9 @@ package struct SessionConfiguration: Sendable {
     package var packetQueue = 4 << 20
     /// A datagram or packet that has waited this long for the link is dropped.
     package var datagramLifetime: Duration = .seconds(1)
-    /// What one stream's window may grow to.
+    /// What one stream's window may grow to, unless the path is long.
     package var maximumStreamWindow = 8 << 20
-    /// What all windows together may grow beyond the guaranteed 64 KiB each.
+    /// What all windows together may grow beyond the guaranteed 64 KiB each, unless the path is long.
     package var windowGrowth = 16 << 20
     /// The limit on unacknowledged control frames (CREDIT, FIN, RESET …); exceeding it ends the session.
     package var controlBytes = 1 << 20
@@ -44,7 +46,7 @@ package struct SessionConfiguration: Sendable {
     package var quantum = 16_384 - 8
     /// The rate limit for each direction, in bytes per second; 0 means no limit.
     package var bandwidth = 0
-    /// Whether the link is paced, so that small messages do not queue behind bulk at the bottleneck.
+    /// Whether the link is paced and its data in flight limited, so that small messages do not queue behind bulk on the way.
     package var isLowLatency = true
     /// The longest delay of an ACK.
     package var acknowledgementDelay: Duration = .milliseconds(20)
@@ -55,6 +57,11 @@ package struct SessionConfiguration: Sendable {
     #endif
 
     package init() {}
+
+    /// - Parameter bytes: nil keeps the default, and lets it grow.
+    package mutating func setReplayBuffer(_ bytes: Int?) {
+        (self.replayBuffer, self.growsReplayBuffer) = (bytes ?? self.replayBuffer, bytes == nil)
+    }
 
     /// The received bytes after which an ACK is sent without delay.
     package var acknowledgementBytes: UInt64 { UInt64(max(1, min(256 << 10, self.replayBuffer / 8))) }

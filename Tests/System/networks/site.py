@@ -5,6 +5,7 @@ import random
 import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from pathlib import Path
 from threading import Event
 
 from tunnelkit.admin import AdminSocket, make_token, output_of
@@ -86,22 +87,22 @@ class Site:
         self.children.log_path(name).write_text("")
         self.children.start(name, [self.programs / f"gotunnel-{role}", "--config", configuration], env=os.environ | environment)
 
-    def start_servers(self, keys="", count=1):
-        """`keys` is the start of each configuration file, such as an example."""
+    def start_servers(self, keys="", count=1, services=""):
+        """`keys` is the start of each configuration file, such as an example. `services` are entries besides `echo`."""
         addresses = {name: f"{host}:17000" for name, host in list(SERVERS.items())[:count]}
         secret = make_token(self.programs, self.directory / "cluster-secret")
         for name, address in addresses.items():
             lines = [f'addr: "{address}"', "drain_timeout: 0s", f"exposures: {{bind: {SERVERS[name]}}}",
-                     f'services: {{echo: {{targets: ["{LOOPBACK}:{self.echo.port}"]}}}}']
+                     f'services: {{echo: {{targets: ["{LOOPBACK}:{self.echo.port}"]}}, {services}}}']
             if count > 1:
                 lines.append(f"cluster: {{peers: {list(addresses.values())}, secret_file: {secret}}}")
             self._start(name, "server", keys, lines, {})
         for name in addresses:
             self.wait(f"{name} is ready", self.admin(name).is_ready)
 
-    def start_client(self, keys, name=CLIENT, **environment):
-        """Does not wait for a link. Only the client `CLIENT` has the forward."""
-        forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: echo}}]'
+    def start_client(self, keys, name=CLIENT, forwards="", **environment):
+        """Does not wait for a link. Only the client `CLIENT` has the forward to `echo`, and the further `forwards`."""
+        forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: echo}}, {forwards}]'
         self._start(name, "client", keys, [forward] if name == CLIENT else [], environment)
 
     def start_front(self, name, command, port):
@@ -121,6 +122,17 @@ class Site:
             f"daemon off; master_process off; pid {self.directory}/nginx.pid; error_log stderr; events {{}}\n"
             f"http {{ access_log off; {temporary}\n{server}}}\n")
         self.start_front("nginx", ["nginx", "-e", "stderr", "-c", path], 443)
+
+    def start_squid(self, rules, port=3128):
+        """`rules` has at least a port and `http_access`. Squid runs as a user of its own, who may read `/run/squid`."""
+        (home := Path("/run/squid")).mkdir(exist_ok=True)
+        home.chmod(0o777)
+        (path := home / "squid.conf").write_text(
+            "pid_filename none\ncache deny all\ncache_mem 0\npinger_enable off\nvisible_hostname proxy\nnetdb_filename none\n"
+            f"dns_nameservers {LOOPBACK}\ncache_log {home}/cache.log\naccess_log none\nshutdown_lifetime 0 seconds\n{rules}\n")
+        # It leaves shared memory behind when it is killed.
+        command = f"mount -t tmpfs tmpfs /dev/shm && exec squid -N -d 1 -f {path}"
+        self.start_front("squid", ["unshare", "--mount", "sh", "-c", command], port)
 
     def connect(self):
         """Waits for the client's link, and returns a connection through it that has carried data."""

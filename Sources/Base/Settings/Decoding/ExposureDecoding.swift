@@ -42,7 +42,7 @@ struct ExposureDecoder {
         }
         let ports = entry.found("remote_port", Self.remotePorts(count: targets?.value.count ?? 1))
         let (portProtocol, bind) = (entry.portProtocol(), entry.value("bind", .ipAddress))
-        let proxyProtocol = entry.proxyProtocol(over: portProtocol)
+        let (proxyProtocol, idleTimeout) = (entry.proxyProtocol(over: portProtocol), entry.idleTimeout(over: portProtocol))
         entry.finish()
         if let ports, ports.value == 0...0, portProtocol == .udp || bind != nil {
             report.problem(
@@ -57,6 +57,7 @@ struct ExposureDecoder {
                 name: Self.name(name.value, of: target, among: targets.value), target: target,
                 remotePort: ports.map { $0.value == 0...0 ? 0 : $0.value.lowerBound + index })
             (exposure.portProtocol, exposure.bind, exposure.proxyProtocol) = (portProtocol, bind, proxyProtocol)
+            exposure.idleTimeout = idleTimeout
             return exposure
         }
         record(added, name: name, ports: ports)

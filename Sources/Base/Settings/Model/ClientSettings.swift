@@ -14,8 +14,13 @@ package struct ClientSettings: Sendable, Equatable {
     package var serverName: String?
     /// How links leave this machine.
     package var proxy = ProxySettings.environment
-    /// CAs that a WebSocket front's certificate may come from, besides the system's.
+    /// The address that links come from; nil leaves it to the routing table.
+    package var sourceAddress: IPAddress?
+    /// The network interface that links leave by; nil leaves it to the routing table.
+    package var interface: String?
+    /// CAs that the certificate of a WebSocket front or an HTTPS proxy may come from, besides the system's.
     package var websocketCAFile: String?
+    package var websocketHeaders = WebSocketHeaders()
     /// How many servers to hold a session with, 1 to 8. Default 2, and 3 on a Kubernetes node.
     package var links = 2
     /// Listeners here that open streams to services.
@@ -45,8 +50,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var admin: AdminSettings
     /// The longest a dial to a server or a target may take. Default 3 s.
     package var dialTimeout = Duration.seconds(3)
-    /// Bytes kept for one session until acknowledged. Default 16 MiB.
-    package var replayBuffer = 16 << 20
+    /// Bytes kept for one session until acknowledged. Nil: 16 MiB, and more on a long path.
+    package var replayBuffer: Int?
     /// Whether outgoing links are paced to keep queues short, at some cost in throughput. Default true.
     package var isLowLatency = true
     /// For links: `auto`, `system`, or the name of an algorithm.
@@ -92,6 +97,8 @@ package struct ExposureSettings: Sendable, Equatable {
     package var bind: IPAddress?
     /// The header that tells the target the caller's address; nil: none.
     package var proxyProtocol: ProxyProtocolVersion?
+    /// When a UDP flow ends for lack of datagrams; nil: the default.
+    package var idleTimeout: Duration?
 
     package init(name: String, target: TargetAddress, remotePort: Int? = nil) {
         self.name = name

@@ -23,6 +23,7 @@ package enum ClientCredentials {
         private let pins: CertificatePins
         private let proxy: ProxyPolicy
         private let frontCAs: FrontAuthorities
+        private let frontHeaders: WebSocketHeaders.Resolved
 
         package init(_ settings: ClientSettings, _ configEnvironment: ConfigEnvironment) throws {
             self.pins = CertificatePins(try settings.serverPins.map { try CertificateFingerprint($0.description) })
@@ -34,10 +35,16 @@ package enum ClientCredentials {
             self.frontCAs = try StartupError.naming("client.websocket_ca_file") {
                 try settings.websocketCAFile.map(FrontAuthorities.init(file:)) ?? FrontAuthorities()
             }
+            self.frontHeaders = try StartupError.naming("client.websocket_headers") {
+                try settings.websocketHeaders.resolved(in: configEnvironment)
+            }
         }
 
         /// From the next dial on.
-        func trustFronts() { self.frontCAs.install() }
+        func applyToFronts() {
+            self.frontCAs.install()
+            self.frontHeaders.install()
+        }
 
         /// The configuration keys whose files have other contents than those that `old` was loaded from.
         func changedKeys(since old: Proof) -> [String] {
@@ -49,12 +56,14 @@ package enum ClientCredentials {
             if self.trust?.version.authorities != old.trust?.version.authorities { keys.append("client.tls.ca") }
             if self.proxy != old.proxy { keys.append("client.proxy") }
             if self.frontCAs != old.frontCAs { keys.append("client.websocket_ca_file") }
+            if self.frontHeaders != old.frontHeaders { keys.append("client.websocket_headers") }
             return keys
         }
 
         func requestLink(_ settings: ClientSettings) -> RequestLink {
             var link = RequestLink(name: settings.name, credential: self.credential, tls: self.tls, pins: self.pins)
             link.serverName = settings.serverName
+            link.uplink = settings.uplink
             return link
         }
 
@@ -63,7 +72,8 @@ package enum ClientCredentials {
         ) -> LinkDialer {
             var dialer = LinkDialer(
                 eventLoop: eventLoop, tls: self.tls, party: party, credential: self.credential, pins: self.pins,
-                connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds), localAddress: localAddress)
+                connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds))
+            dialer.uplink = localAddress.map { Uplink(address: $0) } ?? settings.uplink
             dialer.serverName = settings.serverName
             dialer.proxy = self.proxy
             return dialer
@@ -98,5 +108,11 @@ package enum ClientCredentials {
         try StartupError.naming("client.tls") {
             try TLSContext.dialer(certificate: certificate, trust: trust, provider: settings.tlsProvider)
         }
+    }
+}
+
+extension ClientSettings {
+    fileprivate var uplink: Uplink {
+        Uplink(address: self.sourceAddress.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }, interface: self.interface)
     }
 }
