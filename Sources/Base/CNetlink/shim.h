@@ -11,6 +11,7 @@ int setns(int descriptor, int type);
 
 // Swift imports neither ioctl(2), which is variadic, nor the macros that make its request numbers. Both return 0 or -1.
 #include <linux/if_tun.h>
+#include <linux/ioctl.h>
 int ioctl(int descriptor, unsigned long request, ...);
 
 // `request` is a struct ifreq.

@@ -24,6 +24,7 @@ extension SessionEvent {
         case .refused(let id, let refusal): "refused \(id) \(refusal.code)"
         case .data(let id, let bytes): "data \(id) \(bytes.readableBytes)"
         case .datagram(let id, let bytes): "datagram \(id) \(bytes.readableBytes)"
+        case .packet(let packet): "packet \(packet.payload.readableBytes)"
         case .finished(let id): "finished \(id)"
         case .reset(let id, let code): "reset \(id) \(code)"
         case .control(.goAway(let message)): message.isCalledOff ? "come back" : "go away"
@@ -40,6 +41,7 @@ func label(_ frame: ByteBuffer) -> String {
         .open: "OPEN", .accepted: "ACCEPTED", .opened: "OPENED", .refused: "REFUSED", .data: "DATA", .credit: "CREDIT",
         .fin: "FIN", .reset: "RESET", .register: "REGISTER", .goAway: "GOAWAY", .resumeWindow: "RESUME_WINDOW", .ack: "ACK",
         .ping: "PING", .pong: "PONG", .quickAck: "QUICK_ACK", .heartbeat: "HEARTBEAT", .datagram: "DATAGRAM",
+        .packet: "PACKET",
     ]
     let name = header.type.flatMap { names[$0] } ?? "\(header.code)"
     if header.type == .data || header.type == .datagram { return "\(name) \(header.stream) \(header.length)" }
