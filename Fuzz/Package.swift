@@ -72,6 +72,7 @@ let package = Package(
         fuzzTarget("HandoffFuzz", checks: "SessionChecks"),
         fuzzTarget("ConfigFuzz", checks: "SettingsChecks"),
         fuzzTarget("EgressFuzz", checks: "WireChecks"),
+        fuzzTarget("PacketFuzz", checks: "WireChecks"),
         fuzzTarget("InvitationFuzz", checks: "EnrolmentChecks"),
         fuzzTarget("ImportFuzz", checks: "ImportChecks"),
         fuzzTarget("KubernetesFuzz", checks: "KubernetesChecks"),

@@ -13,6 +13,15 @@ import Testing
         #expect(steady.share > 0.95 && steady.wait < .milliseconds(longestWait), "\(steady)")
     }
 
+    @Test(arguments: [(1.0, 40, 500), (20, 100, 450)], [false, true])
+    func aFloodOfPacketsKeepsTheQueueShortToo(line: (megabits: Double, roundTrip: Int, wait: Int), hasStream: Bool) throws {
+        var path = try QueuedPath(megabits: line.megabits, roundTrip: line.roundTrip)
+        (path.directions[0].isFlooded, path.directions[0].isBusy) = (true, hasStream)
+        #expect(try path.run(seconds: 3)[0].wait < .milliseconds(1_500))
+        let steady = try path.run(seconds: 20)[0]
+        #expect(steady.share > 0.93 && steady.wait < .milliseconds(line.wait), "\(steady)")
+    }
+
     @Test func withoutLowLatencyTheQueueTakesAWholeWindow() throws {
         var path = try QueuedPath(megabits: 20, roundTrip: 40) { $0.isLowLatency = false }
         #expect(try path.run(seconds: 20)[0].wait > .seconds(1))

@@ -5,7 +5,7 @@ import Testing
 @Suite struct FuzzReplayTests {
     @Test(arguments: [
         "FrameDecoderFuzz", "HandshakeMessagesFuzz", "ControlMessagesFuzz", "ClusterMessagesFuzz", "LinkPrefaceFuzz",
-        "ProxyHandshakeFuzz",
+        "ProxyHandshakeFuzz", "PacketFuzz",
     ])
     func replay(target: String) throws {
         let check =
@@ -15,6 +15,7 @@ import Testing
             case "ClusterMessagesFuzz": ClusterChecks.message
             case "LinkPrefaceFuzz": LinkPrefaceCheck.run
             case "ProxyHandshakeFuzz": ProxyHandshakeCheck.run
+            case "PacketFuzz": PacketCheck.run
             default: MessageChecks.control
             }
         let seeds = try Self.inputs("corpus", target)

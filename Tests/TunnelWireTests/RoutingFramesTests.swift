@@ -12,6 +12,13 @@ import TunnelWire
                 .node(NodeInfo(apiserver: [PeerAddress(host: "a", port: 443)], podCIDRs: ["b"])), 0x99,
                 "0001 01 61 01bb 0001 01 62"
             ),
+            (.routes(RouteClaims(isNode: true, carriesPackets: true)), 0x98, "03 0000"),
+            (
+                .nodeNetwork(
+                    NodeNetworkInfo(
+                        address: 1, problem: "a", isComplete: true, ranges: [.init(network: 2, length: 3)], hosts: [4], own: [5])),
+                0xB1, "00000001 01 0161 0001 00000002 03 0001 00000004 0001 00000005"
+            ),
             (.dead(DeadServers(["c2"])), 0x9A, "0001 02 6332"),
             (.elsewhere(HealthyElsewhere(["s"])), 0x9B, "0001 01 73"),
             (.backup(Backup(reason: "b")), 0x9C, "01 01 62"),

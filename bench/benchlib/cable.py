@@ -36,16 +36,35 @@ def lay(site: Site, loss_percent: float, queue_bytes: int = QUEUE_BYTES, round_t
         mbit: int = MBIT) -> Cable:
     """Makes the namespaces, which go when the site does, and starts the cable."""
     _keep_processors_awake(site)
+    names = _make_namespaces(site)
+    ends = [f"/run/netns/{name}:{address}" for name, address in zip(names, (NEAR, FAR))]
+    site.children.start("cable", [compile_program("link", site.directory), *ends, mbit, round_trip_ms / 2, queue_bytes,
+                                  loss_percent, SEED])
+    wait_until("the cable is laid", lambda: "ready" in site.children.log_tail("cable"), site.children)
+    return _add_routes(site, names)
+
+
+def lay_veth(site: Site) -> Cable:
+    """The same without delay, loss or a limit."""
+    near, far = names = _make_namespaces(site)
+    _ip("-n", near, "link", "add", "cable", "type", "veth", "peer", "name", "cable", "netns", far)
+    for name, address in zip(names, (NEAR, FAR)):
+        _ip("-n", name, "address", "add", f"{address}/24", "dev", "cable")
+        _ip("-n", name, "link", "set", "cable", "up")
+    return _add_routes(site, names)
+
+
+def _make_namespaces(site: Site) -> list[str]:
     names = [f"{PREFIX}{os.getpid()}-{end}" for end in ("near", "far")]
     for name in names:
         site.afterwards.callback(_remove, name)
         _ip("netns", "add", name)
         _ip("-n", name, "link", "set", "lo", "up")
+    return names
+
+
+def _add_routes(site: Site, names: list[str]) -> Cable:
     near, far = [("ip", "netns", "exec", name) for name in names]
-    ends = [f"/run/netns/{name}:{address}" for name, address in zip(names, (NEAR, FAR))]
-    site.children.start("cable", [compile_program("link", site.directory), *ends, mbit, round_trip_ms / 2, queue_bytes,
-                                  loss_percent, SEED])
-    wait_until("the cable is laid", lambda: "ready" in site.children.log_tail("cable"), site.children)
     for name, end, address in zip(names, (near, far), (NEAR, FAR)):
         # By the route, because a namespace may not choose among all algorithms for itself.
         _ip("-n", name, "route", "replace", "10.77.0.0/24", "dev", "cable", "src", address, "congctl",

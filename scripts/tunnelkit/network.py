@@ -47,9 +47,9 @@ def is_listening(port: int, host: str = LOOPBACK) -> bool:
     return True
 
 
-def make_certificate(directory: Path, name: str) -> tuple[Path, Path]:
-    """Makes a self-signed ECDSA P-256 certificate for 127.0.0.1 to 127.0.0.3. Returns the paths of certificate and key."""
-    addresses = ",".join(f"IP:127.0.0.{number}" for number in (1, 2, 3))
+def make_certificate(directory: Path, name: str, *more: str) -> tuple[Path, Path]:
+    """Makes a self-signed ECDSA P-256 certificate for 127.0.0.1 to 127.0.0.3 and `more`. Returns the paths of certificate and key."""
+    addresses = ",".join(f"IP:{address}" for address in ("127.0.0.1", "127.0.0.2", "127.0.0.3", *more))
     certificate, key = directory / f"{name}.crt", directory / f"{name}.key"
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",

@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 24) {
+        switch Self.choose(input, of: 25) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -43,6 +43,8 @@ package enum MessageChecks {
             Self.roundTrip(
                 PodsUpdate.self, input, texts: { $0.routes.map(\.site) }, hosts: { $0.routes.map(\.node) + $0.withdrawn })
                 ?? Self.controlMessage(.pods, input)
+        case 24:
+            Self.roundTrip(NodeNetworkInfo.self, input, texts: { [$0.problem] }) ?? Self.controlMessage(.nodeNetwork, input)
         case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }

@@ -67,7 +67,8 @@ extension EnrolmentTransaction {
             return old.address
         }
         // Servers count down from the top, so that those of a new cluster leave room for the workers of an import.
-        guard let address = self.unusedAddress(in: range, fromTop: isServer, isAvoided) ?? self.reclaimAddress(in: range, isAvoided)
+        guard
+            let address = self.unusedAddress(in: range, fromTop: isServer, isAvoided) ?? self.reclaimAddress(in: range, isAvoided)
         else {
             throw EnrolmentError(
                 .refused,
@@ -119,7 +120,9 @@ extension EnrolmentTransaction {
     private mutating func reclaimAddress(in range: CIDR, _ isAvoided: (IPAddress) -> Bool) -> IPAddress? {
         let latest = self.now.milliseconds - NodeAddressRecord.quarantineDays * 86_400_000
         let released = { (record: NodeAddressRecord) in record.released?.milliseconds ?? .max }
-        let free = self.records.nodeAddresses.filter { released($1) <= latest && range.contains($1.address) && !isAvoided($1.address) }
+        let free = self.records.nodeAddresses.filter {
+            released($1) <= latest && range.contains($1.address) && !isAvoided($1.address)
+        }
         guard let (holder, record) = free.min(by: { released($0.value) < released($1.value) }) else { return nil }
         self.write(holder.key, nil)
         return record.address

@@ -111,7 +111,8 @@ package final class GotunnelClient: Service {
         self.nodeDevice = loaded.settings.kubernetes.flatMap { node in
             guard node.nodeNetwork.isEnabled else { return nil }
             return NodeDevice(
-                node.nodeNetwork, intercept: node.intercept, side: .worker(linkPorts: []), stateDirectory: loaded.settings.stateDirectory,
+                node.nodeNetwork, intercept: node.intercept, side: .worker(linkPorts: []),
+                stateDirectory: loaded.settings.stateDirectory,
                 logger: logger)
         }
         self.links = links

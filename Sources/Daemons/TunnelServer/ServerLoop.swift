@@ -66,7 +66,8 @@ final class ServerLoop {
             ClientSession.Dependencies(
                 access: shared.access, services: shared.services, servers: shared.servers, routing: shared.routing,
                 directory: directory,
-                ports: self.ports, routes: self.routes, logger: logger, serve: { dispatcher.serve($0, of: $1, $2, forClient: $3) },
+                ports: self.ports, routes: self.routes, logger: logger,
+                serve: { dispatcher.serve($0, of: $1, $2, forClient: $3) },
                 forward: { packets?.forward($0, from: .worker($1)) }))
         self.relay = RelayService(
             loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, proof: shared.proof,
@@ -86,7 +87,8 @@ final class ServerLoop {
         self.index = index
         self.shared = shared
         if let nodes = shared.routing.nodes, let device = shared.nodeDevice {
-            self.packets = PacketSwitch(loop: index, nodes: nodes, device: device, routing: shared.routing, sessions: self.sessions, peers: peers)
+            self.packets = PacketSwitch(
+                loop: index, nodes: nodes, device: device, routing: shared.routing, sessions: self.sessions, peers: peers)
             packets = self.packets
             self.relay.onPacket = { packets?.forward($0, from: .peer) }
         }

@@ -43,14 +43,18 @@ extension Session {
         case .datagram: return try self.onDatagram(id, payload, now: now)
         case .packet: return self.onPacket(payload, now: now)
         case .ack:
-            let (count, before) = (try payload.readWire(UInt64.self, "count"), self.replay.acknowledged)
+            let (count, before) = (try payload.readWire(UInt64.self, "count"), self.deliveredBytes)
             try self.replay.acknowledge(count) { pool?.give($0) }
-            if self.inFlight.acknowledged(count, before: before, sent: self.replay.sent, now: now) { self.heartbeat.probe() }
+            self.noteDelivery(since: before, now: now)
         case .ping:
             self.pongMark = try payload.readWire(UInt64.self, "mark")
         case .pong:
-            let sentAt = self.heartbeat.pongReceived(mark: try payload.readWire(UInt64.self, "mark"), now: now)
-            if let sentAt { self.inFlight.pingAnswered(sentAt: sentAt, now: now) }
+            let (mark, before) = (try payload.readWire(UInt64.self, "mark"), self.deliveredBytes)
+            if let sentAt = self.heartbeat.pongReceived(mark: mark, now: now) {
+                self.inFlight.pingAnswered(sentAt: sentAt, now: now)
+            }
+            self.unsequenced.pongReceived(mark: mark)
+            if self.deliveredBytes > before { self.noteDelivery(since: before, now: now) }
         case .heartbeat:
             if self.side == .acceptor { self.heartbeat.adopt(try HeartbeatTiming(reading: &payload)) }
         case .quickAck:

@@ -18,7 +18,7 @@ extension Session {
             return self.sequenceControl(frame)
         }
         if let frame = self.nextCredit(now: now, pool: pool) { return self.sequenceControl(frame) }
-        return self.nextPayload(now: now, pool: pool)
+        return self.isPathFull() ? nil : self.nextPayload(now: now, pool: pool)
     }
 
     /// Datagrams go first, but get at most one turn ahead of DATA, so a flood takes half of the link while streams have data.
@@ -65,7 +65,7 @@ extension Session {
         if self.heartbeat.isPingDue(now: now, hasStreams: !self.streams.isEmpty) {
             if let timing = self.heartbeat.takeAnnouncement() { return timing.frame() }
             self.heartbeat.pingSent(now: now)
-            return self.linkFrame(.ping, UInt64(bitPattern: now.nanoseconds))
+            return self.linkFrame(.ping, self.markForPing(now: now))
         }
         return nil
     }
@@ -115,7 +115,6 @@ extension Session {
     /// frame length.
     private mutating func nextData(now: Instant, pool: BufferPool?) -> ByteBuffer? {
         guard self.hasReplayRoom, self.sendRate?.isOpen(now: now) ?? true else { return nil }
-        guard !self.isPathFull() else { return nil }
         while let (id, isFresh) = self.nextInTurn() {
             guard let slot = self.streams.slot(of: id) else { continue }
             self.streams[slot].isScheduled = false
@@ -124,7 +123,7 @@ extension Session {
             guard let frame = self.dataFrame(id, at: slot, isFresh: isFresh, pool: pool) else { continue }
             if isFresh { self.freshBytes += frame.readableBytes } else if isBeginning { self.freshBytes = 0 }
             self.replay.append(frame, isControl: false)
-            self.inFlight.sentData(sent: self.replay.sent, acknowledged: self.replay.acknowledged, now: now)
+            self.noteSentData(now: now)
             return frame
         }
         return nil

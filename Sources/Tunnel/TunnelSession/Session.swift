@@ -17,6 +17,7 @@ package struct Session: Sendable {
     var decoder = FrameDecoder()
     var replay = ReplayLog()
     var inFlight: InFlightLimit
+    var unsequenced = DeliveryTally()
     var acks: AckSchedule
     var heartbeat: Heartbeat
     var streams = StreamTable()
@@ -137,9 +138,6 @@ package struct Session: Sendable {
     /// and mutating for the same reason as `upkeep`.
     package mutating func isPathNarrow() -> Bool { self.inFlight.isNarrow }
 
-    /// Whether DATA has to wait for an ACK. Called for every write, and mutating for the same reason as `upkeep`.
-    package mutating func isPathFull() -> Bool { !self.inFlight.allowsData(unacknowledged: self.replay.unacknowledged) }
-
     /// Bytes of sequenced frames received, which a resume reports to the peer.
     package var received: UInt64 { self.decoder.received }
 
@@ -221,6 +219,7 @@ package struct Session: Sendable {
         self.detachedAt = nil
         self.acks.linkAttached(self.received)
         self.inFlight.linkAttached(now: now)
+        self.unsequenced.linkAttached()
         self.heartbeat.linkAttached(now: now)
         if self.isWindowUnsent { self.sendResumeWindow() }
     }

@@ -52,10 +52,13 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         let problem = try buffer.readWireText("problem")
         var (ranges, lists): ([Range], [[NodeAddress]]) = ([], [[], []])
         for _ in 0..<(try buffer.readWire(UInt16.self, "range count")) {
-            ranges.append(Range(network: try buffer.readWire(UInt32.self, "range"), length: try buffer.readWire(UInt8.self, "length")))
+            ranges.append(
+                Range(network: try buffer.readWire(UInt32.self, "range"), length: try buffer.readWire(UInt8.self, "length")))
         }
         for index in lists.indices {
-            for _ in 0..<(try buffer.readWire(UInt16.self, "host count")) { lists[index].append(try buffer.readWire(UInt32.self, "host")) }
+            for _ in 0..<(try buffer.readWire(UInt16.self, "host count")) {
+                lists[index].append(try buffer.readWire(UInt32.self, "host"))
+            }
         }
         self.init(
             address: address == 0 ? nil : address, problem: problem, isComplete: flags & 1 != 0, ranges: ranges, hosts: lists[0],

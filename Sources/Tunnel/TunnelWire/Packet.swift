@@ -23,7 +23,9 @@ package struct Packet: Sendable, Equatable {
 
     /// Nil for anything but IPv4 without options, and for offloads that could change what a filter has seen.
     package init?(_ payload: ByteBuffer) {
-        guard payload.readableBytes <= Limits.framePayload, let fields = payload.withUnsafeReadableBytes(Self.parse) else { return nil }
+        guard payload.readableBytes <= Limits.framePayload, let fields = payload.withUnsafeReadableBytes(Self.parse) else {
+            return nil
+        }
         (self.source, self.destination, self.flow) = fields
         self.payload = payload
     }
@@ -68,7 +70,8 @@ package struct Packet: Sendable, Equatable {
             let isSegmentable = segmentation == 1 && field(4) >= Self.smallestSegment
             return start == Self.ipHeaderLength && offset == 16 && (segmentation == 0 || isSegmentable)
         // Further in, it is the checksum of an overlay's inner packet.
-        case Self.udp: return segmentation == 0 && (start == Self.ipHeaderLength && offset == 6 || start >= Self.ipHeaderLength + 8)
+        case Self.udp:
+            return segmentation == 0 && (start == Self.ipHeaderLength && offset == 6 || start >= Self.ipHeaderLength + 8)
         case Self.ipip: return segmentation == 0 && start >= 2 * Self.ipHeaderLength
         default: return false
         }

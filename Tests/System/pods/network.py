@@ -1,16 +1,11 @@
-"""The hosts and their pods, and connections between them."""
-
-import socket
-import threading
-from contextlib import suppress
+"""The hosts and their pods."""
 
 from tunnelkit.admin import output_of
 
-from support import TIMEOUT
-from support.namespaces import network_namespace
+from support.hosts import PORT, assert_answers, run, serve
 
 HOSTS = {"c1": 1, "c2": 2, "c3": 3, "w1": 4, "w2": 5}
-PORT, NODE_PORT, KUBELET_PORT = 53, 30053, 10250
+NODE_PORT, KUBELET_PORT = 30053, 10250
 CLUSTER_IP = "10.96.0.10"
 
 
@@ -24,11 +19,6 @@ def pod(host, number=2):
 
 def pod6(host, number=2):
     return f"fd00:{HOSTS[host]}::{number}"
-
-
-def run(place, *commands):
-    with network_namespace(place):
-        return "".join(output_of(command.split()) for command in commands)
 
 
 def make_network():
@@ -62,60 +52,6 @@ def make_pods():
         run("w1", f"nft add chain ip proxy {hook} {{ type nat hook {hook} priority -100 ; }}",
             f"nft add rule ip proxy {hook} ip daddr {CLUSTER_IP} dnat to {pod('c1')}",
             f"nft add rule ip proxy {hook} meta l4proto {{ tcp, udp }} th dport {NODE_PORT} dnat to {pod('w2')}:{PORT}")
-
-
-def serve(place, port):
-    """Answers each connection and datagram with its own name and the caller's address. A connection is echoed after that."""
-    def banner(caller):
-        return f"{place} {caller.removeprefix('::ffff:')}".encode()
-
-    def echo(connection, caller):
-        with suppress(OSError), connection:
-            connection.sendall(banner(caller))
-            while data := connection.recv(65_536):
-                connection.sendall(data)
-
-    def accept():
-        while True:
-            connection, caller = listener.accept()
-            threading.Thread(target=echo, args=(connection, caller[0]), daemon=True).start()
-
-    def answer():
-        while True:
-            caller = datagrams.recvfrom(65_536)[1]
-            datagrams.sendto(banner(caller[0]), caller)
-
-    with network_namespace(place):
-        listener = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True)
-        datagrams = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
-    datagrams.bind(("::", port))
-    for loop in (accept, answer):
-        threading.Thread(target=loop, daemon=True).start()
-
-
-def connect(place, host, port=PORT, kind=socket.SOCK_STREAM, timeout=TIMEOUT):
-    with network_namespace(place):
-        connection = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind)
-    connection.settimeout(timeout)
-    connection.connect((host, port))
-    return connection
-
-
-def ask(place, host, port=PORT, kind=socket.SOCK_STREAM, timeout=TIMEOUT):
-    """Who answers, and whom it sees; or the error."""
-    try:
-        with connect(place, host, port, kind, timeout) as connection:
-            if kind == socket.SOCK_DGRAM:
-                # Larger than the MTU.
-                connection.send(bytes(3_000))
-            return connection.recv(100).decode()
-    except OSError as error:
-        return type(error).__name__
-
-
-def assert_answers(place, host, answer, port=PORT):
-    for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-        assert ask(place, host, port, kind) == answer, f"{kind.name} from {place} to {host}"
 
 
 def assert_pod_reaches_pod(source, target):

@@ -7,8 +7,9 @@ from tunnelkit.processes import wait_until
 
 from support import TIMEOUT
 from support.namespaces import network_namespace
+from support.hosts import ask, run
 
-from .network import HOSTS, address, ask, pod, run
+from .network import HOSTS, address, pod
 
 SERVERS, CLIENTS = ("c1", "c2"), ("w1", "w2")
 

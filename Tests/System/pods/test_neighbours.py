@@ -7,8 +7,9 @@ import pytest
 
 from support import TIMEOUT
 from support.namespaces import network_namespace
+from support.hosts import ask, run
 
-from .network import KUBELET_PORT, address, ask, assert_pod_reaches_pod, pod, run
+from .network import KUBELET_PORT, address, assert_pod_reaches_pod, pod
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("site")]
 

@@ -9,21 +9,9 @@ from tunnelkit.admin import output_of
 from tunnelkit.kubeapi import NODES
 
 from support.traffic import assert_same_bytes
+from support.hosts import PORT, ask, assert_answers, connect, run
 
-from .network import (
-    CLUSTER_IP,
-    HOSTS,
-    KUBELET_PORT,
-    NODE_PORT,
-    PORT,
-    address,
-    ask,
-    assert_answers,
-    assert_pod_reaches_pod,
-    connect,
-    pod,
-    run,
-)
+from .network import CLUSTER_IP, HOSTS, KUBELET_PORT, NODE_PORT, address, assert_pod_reaches_pod, pod
 from .site import CLIENTS, SERVERS
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("site")]

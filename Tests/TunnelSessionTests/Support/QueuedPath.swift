@@ -13,6 +13,8 @@ struct QueuedPath {
         var delay: Duration
         /// Whether its sender always has data.
         var isBusy = false
+        /// Whether its sender has more packets than the path can take.
+        var isFlooded = false
         fileprivate var freeAt = Instant.start
         fileprivate var frames: Deque<(arrival: Instant, frame: ByteBuffer)> = []
         fileprivate var delivered = 0
@@ -58,6 +60,11 @@ struct QueuedPath {
 
     private mutating func send(from side: Int) {
         self.sessions[side].longestFrame = self.sessions[side].isPathNarrow() ? 16_376 : Limits.largestData
+        if self.directions[side].isFlooded {
+            for _ in 0...Int(self.directions[side].rate) / 300_000 {
+                self.sessions[side].sendPacket(.udp(length: 1_400), now: self.now)
+            }
+        }
         while true {
             if self.directions[side].isBusy, self.sessions[side].streams[self.stream]?.outbound.isEmpty == true {
                 self.sessions[side].send(self.stream, Self.block)
@@ -76,6 +83,7 @@ struct QueuedPath {
             self.directions[side].frames.removeFirst()
             self.sessions[1 - side].feed(frame, now: self.now)
             while let event = try self.sessions[1 - side].nextEvent(now: self.now) {
+                if case .packet(let packet) = event { self.directions[side].delivered += packet.payload.readableBytes }
                 guard case .data(let id, let bytes) = event else { continue }
                 self.directions[side].delivered += bytes.readableBytes
                 self.sessions[1 - side].consumed(id, bytes.readableBytes)

@@ -88,7 +88,8 @@ extension NodeNetworkSettings {
 }
 
 extension Rule where Value == CIDR {
-    fileprivate static let nodeCIDR = Rule("an IPv4 range from /8 to /29", example: "\"198.19.0.0/16\"", reading: NodeNetworkSettings.cidr)
+    fileprivate static let nodeCIDR = Rule(
+        "an IPv4 range from /8 to /29", example: "\"198.19.0.0/16\"", reading: NodeNetworkSettings.cidr)
 }
 
 extension ConfigNode {

@@ -17,7 +17,9 @@ final class ClientPackets {
 
     /// Called when a session has ended, or a server has sent NODE_NETWORK.
     func update(_ connections: [ServerConnection]) {
-        let reports = connections.compactMap { connection in connection.nodeNetwork.flatMap { info in connection.session.map { ($0, info) } } }
+        let reports = connections.compactMap { connection in
+            connection.nodeNetwork.flatMap { info in connection.session.map { ($0, info) } }
+        }
         if let assignment = NodeReports.merge(reports.map(\.1), into: self.device.assignment) {
             self.device.set(assignment)
             self.address = assignment.address.ipv4

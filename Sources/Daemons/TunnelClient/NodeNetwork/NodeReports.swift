@@ -17,7 +17,7 @@ enum NodeReports {
         // A server whose apiserver is down knows only the other servers.
         let remembered = agreeing.contains(where: \.isComplete) ? [] : current?.hosts.compactMap(\.ipv4) ?? []
         let hosts = Set(agreeing.flatMap(\.hosts) + remembered).sorted().map(IPAddress.init(ipv4:)).filter(\.isRoutable)
-        let ranges = Set(agreeing.flatMap(\.ranges)).filter { $0.length >= Self.shortestPrefix }
+        let ranges = Set(agreeing.flatMap(\.ranges)).filter { (Self.shortestPrefix...32).contains($0.length) }
             .sorted { ($0.network, $0.length) < ($1.network, $1.length) }
             .map { CIDR(around: IPAddress(ipv4: $0.network), length: Int($0.length)) }.filter(\.network.isRoutable)
         return NodeAssignment(address: IPAddress(ipv4: address), ranges: ranges, hosts: hosts)

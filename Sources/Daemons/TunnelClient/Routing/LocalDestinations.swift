@@ -52,6 +52,7 @@ struct LocalDestinations {
 extension ClientSettings {
     var routeClaims: RouteClaims {
         RouteClaims(
-            isNode: self.kubernetes != nil, carriesPackets: self.kubernetes?.nodeNetwork.isEnabled == true, destinations: self.addresses.map(\.description) + self.routes.map(\.description))
+            isNode: self.kubernetes != nil, carriesPackets: self.kubernetes?.nodeNetwork.isEnabled == true,
+            destinations: self.addresses.map(\.description) + self.routes.map(\.description))
     }
 }

@@ -87,7 +87,8 @@ struct ServerAdmin: AdminSource {
             }
         }
         return RouteRows.of(self.shared.routing, direct: self.shared.rules.current.direct) + refused.joined()
-            + (self.shared.podInterception?.rows ?? []) + (self.shared.routing.pods?.refusedRows ?? []) + ServerNodeNetwork.rows(self.shared)
+            + (self.shared.podInterception?.rows ?? []) + (self.shared.routing.pods?.refusedRows ?? [])
+            + ServerNodeNetwork.rows(self.shared)
     }
 
     func openTest(target text: String) async throws -> ActionResult {

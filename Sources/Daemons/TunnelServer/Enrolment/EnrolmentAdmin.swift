@@ -103,7 +103,10 @@ struct EnrolmentAdmin: AdminEnrolment {
             isComplete = dryRun || part.isComplete && !part.isWorker && part.invitations == 0
         }
         guard isWorker || invitations > 0 else {
-            if hadAddress { return ActionResult(messages: ["\(name) is not enrolled; its node address \(dryRun ? "would be" : "is") released"]) }
+            if hadAddress {
+                return ActionResult(messages: ["\(name) is not enrolled; its node address \(dryRun ? "would be" : "is") released"]
+                )
+            }
             throw AdminError.notFound(
                 "\(name) is neither an enrolled worker nor an open invitation (see gotunnelctl enrolment list); "
                     + "remove a hand-written token or certificate from the servers' configuration")

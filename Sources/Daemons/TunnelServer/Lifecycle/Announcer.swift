@@ -1,7 +1,7 @@
-import TunnelWire
 import ClusterAPI
 import Settings
 import Synchronization
+import TunnelWire
 
 /// Tells clients and other servers when this server, its services or the list of servers change. Callable from any thread.
 final class Announcer: Sendable {

@@ -120,7 +120,9 @@ package final class GotunnelServer: Service {
     /// Serves until a graceful shutdown begins, then drains and stops.
     package func run() async throws {
         try await self.start()
-        let nodeNetwork = await ServerNodeNetwork(shared: self.shared, loops: self.loops, writer: self.enrolment.writer, announcer: self.announcer).start()
+        let nodeNetwork = await ServerNodeNetwork(
+            shared: self.shared, loops: self.loops, writer: self.enrolment.writer, announcer: self.announcer
+        ).start()
         defer { nodeNetwork?.cancel() }
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }

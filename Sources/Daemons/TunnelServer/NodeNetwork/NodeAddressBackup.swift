@@ -21,7 +21,8 @@ struct NodeAddressBackup {
     init(_ addresses: [String: String]) throws {
         self.entries = try addresses.sorted { $0.key < $1.key }.map { name, text in
             guard Names.processName(name) == name, let address = IPAddress(text), !address.isIPv6, address.isRoutable else {
-                throw AdminError(400, "the node address of \(PrintableText.clean(name, limit: 80)) is invalid; nothing was imported")
+                throw AdminError(
+                    400, "the node address of \(PrintableText.clean(name, limit: 80)) is invalid; nothing was imported")
             }
             return (name, address)
         }
@@ -34,7 +35,8 @@ struct NodeAddressBackup {
         for start in stride(from: 0, to: self.entries.count, by: batch) {
             conflicts += try await writer.administer { [entries] transaction throws(EnrolmentError) in
                 var names: [String] = []
-                for (name, address) in entries[start...].prefix(batch) where try !transaction.restoreAddress(address, ofWorker: name) {
+                for (name, address) in entries[start...].prefix(batch)
+                where try !transaction.restoreAddress(address, ofWorker: name) {
                     names.append(name)
                 }
                 return names

@@ -26,7 +26,10 @@ final class NodeDirectory: Sendable {
     func info(for worker: String) -> NodeNetworkInfo {
         var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
         let (problem, isNew) = self.state.withLock { state in
-            (state.problem ?? (address == nil ? state.refusals[worker] ?? "" : nil), address == nil && state.wanted.insert(worker).inserted)
+            (
+                state.problem ?? (address == nil ? state.refusals[worker] ?? "" : nil),
+                address == nil && state.wanted.insert(worker).inserted
+            )
         }
         if isNew { self.changes.continuation.yield() }
         if let problem { return NodeNetworkInfo(problem: problem) }

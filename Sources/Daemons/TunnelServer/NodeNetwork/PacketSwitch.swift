@@ -21,7 +21,9 @@ final class PacketSwitch {
     private let sessions: SessionTable
     private let peers: PeerPool
 
-    init(loop index: Int, nodes: NodeDirectory, device: NodeDevice, routing: RoutingTable, sessions: SessionTable, peers: PeerPool) {
+    init(
+        loop index: Int, nodes: NodeDirectory, device: NodeDevice, routing: RoutingTable, sessions: SessionTable, peers: PeerPool
+    ) {
         (self.index, self.nodes, self.device) = (index, nodes, device)
         (self.routing, self.sessions, self.peers) = (routing, sessions, peers)
     }
@@ -37,8 +39,15 @@ final class PacketSwitch {
             guard let peer else { return PacketMetrics.shared.dropped(.noRoute) }
             peer.send(packet)
         case .worker(let name, let mayRelay):
-            let (home, delivery) = (Placement.loop(key: Placement.key(client: name), count: max(1, self.inboxes.count)), Delivery(worker: name, mayRelay: mayRelay))
-            if home == self.index || self.inboxes.isEmpty { self.deliver(packet, delivery) } else { self.inboxes[home].post(packet, delivery) }
+            let (home, delivery) = (
+                Placement.loop(key: Placement.key(client: name), count: max(1, self.inboxes.count)),
+                Delivery(worker: name, mayRelay: mayRelay)
+            )
+            if home == self.index || self.inboxes.isEmpty {
+                self.deliver(packet, delivery)
+            } else {
+                self.inboxes[home].post(packet, delivery)
+            }
         }
     }
 
@@ -46,7 +55,8 @@ final class PacketSwitch {
     func deliver(_ packet: Packet, _ delivery: Delivery) {
         let now = self.sessions.environment.now
         var best = self.sessions.session(named: delivery.worker).flatMap { session in
-            session.routing.nodeAddress == nil ? nil : (driver: session.driver, path: session.driver.path(for: packet, isDirect: true, now: now))
+            session.routing.nodeAddress == nil
+                ? nil : (driver: session.driver, path: session.driver.path(for: packet, isDirect: true, now: now))
         }
         if delivery.mayRelay, best?.path.isReady != true {
             for driver in self.routing.packetCarriers(of: delivery.worker).compactMap(self.peers.driver) {

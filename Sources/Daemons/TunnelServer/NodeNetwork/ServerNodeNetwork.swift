@@ -20,7 +20,9 @@ struct ServerNodeNetwork: Sendable {
     /// Returns once the device has its stored address. The task runs until it is cancelled.
     func start() async -> Task<Void, Never>? {
         let settings = self.shared.settings.current
-        guard let nodes = self.shared.routing.nodes, let device = self.shared.nodeDevice, let range = settings.kubernetes?.nodeCIDR else {
+        guard let nodes = self.shared.routing.nodes, let device = self.shared.nodeDevice,
+            let range = settings.kubernetes?.nodeCIDR
+        else {
             NodeDevice.removeLeftovers(stateDirectory: settings.stateDirectory, logger: self.shared.logger)
             return nil
         }
@@ -31,7 +33,9 @@ struct ServerNodeNetwork: Sendable {
         let first = self.loops.all[0]
         // The table comes first, or the device would drop what its fallback route could have delivered.
         self.refresh(nodes, device, range: range, refusals: [:])
-        let keeper = await device.start(on: first.eventLoop) { first.value.packets?.forward($0, from: .device) } onChange: {
+        let keeper = await device.start(on: first.eventLoop) {
+            first.value.packets?.forward($0, from: .device)
+        } onChange: {
             nodes.changes.continuation.yield()
         }
         nodes.changes.continuation.yield()
@@ -76,7 +80,9 @@ struct ServerNodeNetwork: Sendable {
         do {
             let address = try await self.writer.commit { transaction throws(EnrolmentError) in
                 try transaction.assignAddress(to: holder, in: range) { address in
-                    watcher?.withView { $0.nodes(withAddress: .address(address)).contains { AddressHolder.worker($0.name) != holder } } == true
+                    watcher?.withView {
+                        $0.nodes(withAddress: .address(address)).contains { AddressHolder.worker($0.name) != holder }
+                    } == true
                 }
             }
             self.shared.logger.info("node address is assigned", metadata: ["name": "\(holder)", "address": "\(address)"])
@@ -101,7 +107,9 @@ struct ServerNodeNetwork: Sendable {
         let routing = self.shared.routing
         var input = NodeTable.Input(name: self.shared.name, range: range, addresses: self.shared.enrolment.records.nodeAddresses)
         for (member, record) in self.shared.directory.otherServers where member.state != .dead {
-            if let host = record?.nodeHost { input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name) }
+            if let host = record?.nodeHost {
+                input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name)
+            }
         }
         input.nodes = routing.watcher?.withView { $0.nodes.isLoaded ? Array($0.nodes.objects.values) : nil }
         input.tunnelled = routing.tunnelledNodes
@@ -110,7 +118,9 @@ struct ServerNodeNetwork: Sendable {
         if var assignment = table.assignment, range.contains(assignment.address) {
             // A new process knows neither the Nodes nor its peers at first, and may not live to learn them.
             if let earlier = device.assignment {
-                if input.nodes == nil { assignment.hosts = Set(assignment.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 } }
+                if input.nodes == nil {
+                    assignment.hosts = Set(assignment.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 }
+                }
                 if assignment.fallbacks.isEmpty { assignment.fallbacks = earlier.fallbacks.filter(assignment.hosts.contains) }
             }
             device.set(assignment)
@@ -126,7 +136,9 @@ struct ServerNodeNetwork: Sendable {
     private func internalIP(among input: NodeTable.Input, or earlier: IPAddress?) -> IPAddress? {
         guard let nodes = input.nodes, let host = try? HostNetworks.readForeign() else { return earlier }
         let own = Set(host.addresses.map(\.address))
-        let candidates = nodes.filter { $0.internalIPv4.map(own.contains) == true && ($0.isControlPlane || !input.tunnelled.contains($0.name)) }
+        let candidates = nodes.filter {
+            $0.internalIPv4.map(own.contains) == true && ($0.isControlPlane || !input.tunnelled.contains($0.name))
+        }
         return (candidates.first { $0.name == input.name } ?? candidates.min { $0.isOlder(than: $1) })?.internalIPv4
     }
 

@@ -76,7 +76,10 @@ struct ClaimPolicy: Sendable {
                 allowed.append(destination)
             }
         }
-        return (RouteClaims(isNode: claims.isNode && isBoundToName, carriesPackets: claims.carriesPackets, destinations: allowed), refused)
+        return (
+            RouteClaims(isNode: claims.isNode && isBoundToName, carriesPackets: claims.carriesPackets, destinations: allowed),
+            refused
+        )
     }
 
     private func refusal(of client: String, key: String, unless allows: (ClientPolicy) -> Bool) -> String? {

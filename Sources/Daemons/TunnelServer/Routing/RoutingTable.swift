@@ -31,7 +31,10 @@ final class RoutingTable: Sendable {
     private let logger: Logger
     private let refusalLog = OncePer(interval: .seconds(60))
 
-    init(watcher: KubernetesWatcher? = nil, tunnelled: Set<String> = [], pods: PodTable? = nil, nodes: NodeDirectory? = nil, logger: Logger) {
+    init(
+        watcher: KubernetesWatcher? = nil, tunnelled: Set<String> = [], pods: PodTable? = nil, nodes: NodeDirectory? = nil,
+        logger: Logger
+    ) {
         self.nodes = nodes
         self.pods = pods
         self.watcher = watcher

@@ -1,6 +1,6 @@
-import Settings
 import Addresses
 import CNetlink
+import Settings
 
 /// What this machine needs to stay reachable, and what is therefore never diverted.
 package struct HostNetworks: Sendable, Equatable {

@@ -47,7 +47,8 @@ package struct Interface: Sendable {
         guard !self.isUp || !wrong.isEmpty else { return }
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         func set(_ family: CInt, _ attribute: NetlinkAttribute) -> NetlinkMessage {
-            Self.message(RTM_SETLINK, index: self.index, [.init(IFLA_AF_SPEC, nesting: [.init(Int(family), nesting: [attribute])])])
+            Self.message(
+                RTM_SETLINK, index: self.index, [.init(IFLA_AF_SPEC, nesting: [.init(Int(family), nesting: [attribute])])])
         }
         // Without a link-local address it sends no IPv6. This fails if the kernel has none.
         _ = try socket.request(set(AF_INET6, .init(IFLA_INET6_ADDR_GEN_MODE, [UInt8(IN6_ADDR_GEN_MODE_NONE.rawValue)])))
@@ -67,7 +68,8 @@ package struct Interface: Sendable {
     }
 
     func delete() throws(InterceptError) {
-        try NetlinkSocket(NETLINK_ROUTE).change(Self.message(RTM_DELLINK, index: self.index, []), to: "delete \(self.name)", unless: ENODEV)
+        try NetlinkSocket(NETLINK_ROUTE).change(
+            Self.message(RTM_DELLINK, index: self.index, []), to: "delete \(self.name)", unless: ENODEV)
     }
 
     private static func message(_ type: Int, index: UInt32, _ attributes: [NetlinkAttribute]) -> NetlinkMessage {

@@ -31,7 +31,9 @@ struct NetlinkAttribute: Equatable {
     /// The attributes must not exceed 64 KiB.
     init(_ type: Int, nesting attributes: [NetlinkAttribute]) { self.init(type | Int(NLA_F_NESTED), attributes.flatMap(\.bytes)) }
 
-    init(_ type: some RawRepresentable<UInt32>, nesting attributes: [NetlinkAttribute]) { self.init(Int(type.rawValue), nesting: attributes) }
+    init(_ type: some RawRepresentable<UInt32>, nesting attributes: [NetlinkAttribute]) {
+        self.init(Int(type.rawValue), nesting: attributes)
+    }
 }
 
 /// The attributes of a received message, by type.

@@ -38,7 +38,9 @@ struct RoutingRule: Hashable {
         }
         if self.mask != 0 { attributes += [.init(FRA_FWMARK, .host(self.mark)), .init(FRA_FWMASK, .host(self.mask))] }
         if let source { attributes.append(.init(FRA_SRC, source.network.bytes)) }
-        if let port = self.destinationPort { attributes.append(.init(FRA_DPORT_RANGE, .host(UInt16(port)) + .host(UInt16(port)))) }
+        if let port = self.destinationPort {
+            attributes.append(.init(FRA_DPORT_RANGE, .host(UInt16(port)) + .host(UInt16(port))))
+        }
         if self.isForForwarding { attributes.append(.init(FRA_IIFNAME, .text("lo"))) }
         if type == RTM_NEWRULE { attributes.append(.init(FRA_PROTOCOL, [UInt8(RTPROT_KERNEL)])) }
         let header: [UInt8] = [self.family.code, 0, UInt8(self.source?.length ?? 0), 0, 0, 0, 0, UInt8(action)]

@@ -91,6 +91,7 @@ enum Statement: Equatable {
     case source(in: Ruleset.NamedSet)
     case destinationPort(ClosedRange<Int>)
     case inputInterface(String)
+    case inputInterfaceIndex(UInt32)
     case outputInterface(String)
     /// It belongs to a connection that has had a reply, or is an ICMP error about one.
     case established

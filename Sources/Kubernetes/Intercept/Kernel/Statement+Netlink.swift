@@ -13,6 +13,7 @@ extension Statement {
                     ? [.equals(.port(ports.lowerBound))]
                     : [.equals(.port(ports.lowerBound), NFT_CMP_GTE), .equals(.port(ports.upperBound), NFT_CMP_LTE)])
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
+        case .inputInterfaceIndex(let index): [.meta(NFT_META_IIF), .equals(.host(index))]
         case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
         case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
@@ -48,7 +49,9 @@ extension Statement {
         }
     }
 
-    private static func interfaceName(_ name: String) -> [UInt8] { Array((Array(name.utf8) + [UInt8](repeating: 0, count: 16)).prefix(16)) }
+    private static func interfaceName(_ name: String) -> [UInt8] {
+        Array((Array(name.utf8) + [UInt8](repeating: 0, count: 16)).prefix(16))
+    }
 
     private static func hasAny(of bits: [UInt8]) -> [NetlinkAttribute] {
         let zero = [UInt8](repeating: 0, count: bits.count)

@@ -44,7 +44,8 @@ package struct NodeAssignmentFile: Sendable {
         else { return nil }
         let addresses = { (texts: [String]) in texts.compactMap { IPAddress($0) }.filter { !$0.isIPv6 } }
         var assignment = NodeAssignment(
-            address: address, ranges: document.ranges.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 }, hosts: addresses(document.hosts))
+            address: address, ranges: document.ranges.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 },
+            hosts: addresses(document.hosts))
         assignment.internalIP = addresses([document.internalIP ?? ""]).first
         assignment.fallbacks = addresses(document.fallbacks)
         return assignment
@@ -52,7 +53,8 @@ package struct NodeAssignmentFile: Sendable {
 
     func save(_ assignment: NodeAssignment) throws {
         let document = Document(
-            address: "\(assignment.address)", ranges: assignment.ranges.map(\.description), hosts: assignment.hosts.map(\.description),
+            address: "\(assignment.address)", ranges: assignment.ranges.map(\.description),
+            hosts: assignment.hosts.map(\.description),
             internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description))
         try StateFile.write(Array(try JSONEncoder().encode(document)), to: self.path, mode: 0o600)
     }

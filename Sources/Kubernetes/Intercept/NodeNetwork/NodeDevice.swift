@@ -41,7 +41,9 @@ package final class NodeDevice: Sendable {
     private let changes = try? RoutingChanges()
     private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-    package init(_ settings: NodeNetworkSettings, intercept: InterceptSettings, side: NodePlan.Side, stateDirectory: String, logger: Logger) {
+    package init(
+        _ settings: NodeNetworkSettings, intercept: InterceptSettings, side: NodePlan.Side, stateDirectory: String, logger: Logger
+    ) {
         (self.settings, self.intercept, self.logger) = (settings, intercept, logger)
         self.file = NodeAssignmentFile(directory: stateDirectory)
         let stored = self.file.load()
@@ -69,7 +71,9 @@ package final class NodeDevice: Sendable {
     package func set(_ side: NodePlan.Side) { self.update(\.side, to: side) }
 
     /// - Parameter isRefused: waiting will not help.
-    package func explainAbsence(_ reason: String, isRefused: Bool) { self.state.withLock { ($0.absence, $0.isRefused) = (reason, isRefused) } }
+    package func explainAbsence(_ reason: String, isRefused: Bool) {
+        self.state.withLock { ($0.absence, $0.isRefused) = (reason, isRefused) }
+    }
 
     private func update<Value: Equatable & Sendable>(_ field: WritableKeyPath<State, Value> & Sendable, to value: Value) {
         let hasChanged = self.state.withLock { exchange(&$0[keyPath: field], with: value) != value }
@@ -90,6 +94,12 @@ package final class NodeDevice: Sendable {
 
     package func observe(_ registry: MetricsRegistry) {
         let gauge = registry.gauge("gotunnel_node_network_up", help: "1 if this machine has its node address, routes and filter.")
+        _ = registry.counter(
+            "gotunnel_packets_total", help: "Packets written to the node network's device (in) and read from it (out).",
+            labels: [("direction", "in")])
+        _ = registry.counter(
+            "gotunnel_packets_dropped_total", help: "Packets of the node network dropped, by reason.",
+            labels: [("reason", "queue_full")])
         registry.onScrape { gauge.set(self.isUp ? 1 : 0) }
     }
 
@@ -110,7 +120,8 @@ package final class NodeDevice: Sendable {
         }
     }
 
-    private func check(on eventLoop: any EventLoop, _ handler: @escaping @Sendable (Packet) -> Void, _ onChange: () -> Void) async {
+    private func check(on eventLoop: any EventLoop, _ handler: @escaping @Sendable (Packet) -> Void, _ onChange: () -> Void) async
+    {
         let before = self.state.withLock { $0 }
         guard let assignment = before.assignment else { return }
         var opened: CInt?

@@ -36,7 +36,9 @@ package struct NodeKernel: Sendable {
 
     private static func set(_ wanted: [RoutingRule]) throws(InterceptError) {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
-        let found = try RoutingRule.all(.ipv4).filter { $0.isProtected && (NodePlan.exemptionPriority...NodePlan.endPriority).contains($0.priority) }
+        let found = try RoutingRule.all(.ipv4).filter {
+            $0.isProtected && (NodePlan.exemptionPriority...NodePlan.endPriority).contains($0.priority)
+        }
         for rule in found where !wanted.contains(rule) {
             try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
         }
@@ -53,7 +55,8 @@ package struct NodeKernel: Sendable {
             found.formUnion(try Route.all(in: table, .ipv4) { [NodePlan.metric, NodePlan.fallbackMetric].contains($0.metric) })
         }
         for route in wanted where !found.contains(route) {
-            try socket.change(route.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE), to: "add a route to \(route.destination)")
+            try socket.change(
+                route.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE), to: "add a route to \(route.destination)")
         }
         // One that was replaced no longer matches.
         for route in found.subtracting(wanted) {

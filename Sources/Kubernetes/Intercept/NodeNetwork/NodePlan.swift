@@ -27,7 +27,9 @@ package struct NodePlan: Sendable {
     }
 
     /// Why the machine cannot have its address; nil if it can.
-    package var problem: String? { Self.overlap(of: CIDR(self.assignment.address), with: self.host).map { "the node address \($0)" } }
+    package var problem: String? {
+        Self.overlap(of: CIDR(self.assignment.address), with: self.host).map { "the node address \($0)" }
+    }
 
     /// Nil if the range is clear of the host's networks.
     package static func overlap(of range: CIDR, with host: HostNetworks) -> String? {
@@ -61,6 +63,12 @@ package struct NodePlan: Sendable {
         self.host.addresses.filter { $0.subnet.contains(address) }.map(\.interface).min()
     }
 
+    /// The interfaces that lead to a router, and so to other machines rather than to pods.
+    var uplinks: [UInt32] {
+        let routers = self.host.gateways.subtracting(self.host.addresses.map(\.address))
+        return Set(routers.compactMap(self.interface(onLinkWith:))).sorted()
+    }
+
     /// The controller that carries a server's packets while its device has no carrier.
     var fallback: (gateway: IPAddress, interface: UInt32)? {
         self.assignment.fallbacks.lazy.filter { !self.isHostsOwn($0) }
@@ -77,15 +85,21 @@ package struct NodePlan: Sendable {
 
     func routes(through interface: UInt32) -> [Route] {
         let (ranges, source) = (self.ranges, self.source)
-        var routes = ranges.map { Route(destination: $0, table: Route.mainTable, metric: Self.metric, interface: interface, source: source) }
+        var routes = ranges.map {
+            Route(destination: $0, table: Route.mainTable, metric: Self.metric, interface: interface, source: source)
+        }
         if let (gateway, lan) = self.fallback {
             routes += ranges.map {
-                Route(destination: $0, table: Route.mainTable, metric: Self.fallbackMetric, interface: lan, gateways: [gateway], source: source)
+                Route(
+                    destination: $0, table: Route.mainTable, metric: Self.fallbackMetric, interface: lan, gateways: [gateway],
+                    source: source)
             }
         }
         return routes
             + self.routedHosts.map {
-                Route(destination: CIDR($0), table: Self.table(self.intercept), metric: Self.metric, interface: interface, source: source)
+                Route(
+                    destination: CIDR($0), table: Self.table(self.intercept), metric: Self.metric, interface: interface,
+                    source: source)
             }
     }
 
@@ -111,7 +125,8 @@ package struct NodePlan: Sendable {
     /// A reason in a row that is `ok` is a side effect that the operator should know.
     var rows: [RouteRow] {
         func row(_ destination: some CustomStringConvertible, via: String?, _ reason: String? = nil) -> RouteRow {
-            RouteRow(destination: "\(destination)", kind: .nodeNetwork, via: via, state: via == nil ? .refused : .ok, reason: reason)
+            RouteRow(
+                destination: "\(destination)", kind: .nodeNetwork, via: via, state: via == nil ? .refused : .ok, reason: reason)
         }
         let isExposed = self.fallback == nil && !self.assignment.fallbacks.isEmpty
         let exposure = "no other controller is on this machine's subnet, so it reaches no worker while its server is down"
@@ -120,7 +135,9 @@ package struct NodePlan: Sendable {
             let routed = range.subtracting(Array(self.host.ranges))
             rows += routed.isEmpty ? [] : [row(range, via: "tunnel")]
             rows += range.subtracting(routed).map {
-                row($0, via: nil, "this machine's own network takes precedence, so the Nodes in it are out of reach; choose another node_cidr")
+                row(
+                    $0, via: nil,
+                    "this machine's own network takes precedence, so the Nodes in it are out of reach; choose another node_cidr")
             }
         }
         guard self.side != .server else { return rows }
@@ -129,7 +146,8 @@ package struct NodePlan: Sendable {
                 guard !self.isHostsOwn(host) else {
                     return row(host, via: nil, "it is this machine's own address or gateway, so that Node is out of reach")
                 }
-                let hidden = "it is also in this machine's LAN: new connections to it reach the Node, not a neighbour with that address"
+                let hidden =
+                    "it is also in this machine's LAN: new connections to it reach the Node, not a neighbour with that address"
                 return row(host, via: "tunnel", self.interface(onLinkWith: host) == nil ? nil : hidden)
             }
     }

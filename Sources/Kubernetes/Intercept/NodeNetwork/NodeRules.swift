@@ -45,6 +45,12 @@ struct NodeRules {
             // later, and replaces the mark for the apiserver.
             let toService: Ruleset.Rule = [.destinationNAT, .destination(in: hosts), .setMark(self.plan.mark)]
             chains.append(.init("output", .route, .output, priority: -95, [toService]))
+            // A neighbour that routes through this machine would be masqueraded as the worker. It may only use Services.
+            let neighbours = self.plan.uplinks.map { [Statement.outputInterface(device), .inputInterfaceIndex($0), .drop] }
+            chains.append(
+                .init(
+                    "forward", .filter, .forward, priority: 0,
+                    [[.established, .return], [.destinationNAT, .return]] + neighbours))
         }
         return Ruleset(table: Self.table, sets: [own, hosts] + (isServer ? [nodes] : []), chains: chains)
     }

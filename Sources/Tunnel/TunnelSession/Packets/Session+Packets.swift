@@ -67,14 +67,16 @@ extension Session {
 
     /// The next DATAGRAM or PACKET, in turns.
     mutating func nextUnreliable(now: Instant) -> ByteBuffer? {
-        guard !self.packets.queue.isEmpty else { return self.nextDatagram(now: now) }
-        self.packets.wentLast.toggle()
-        return self.packets.wentLast
+        self.packets.wentLast = !self.packets.wentLast && !self.packets.queue.isEmpty
+        let frame =
+            self.packets.wentLast
             ? self.nextPacket(now: now) ?? self.nextDatagram(now: now) : self.nextDatagram(now: now) ?? self.nextPacket(now: now)
+        if let frame { self.noteSentUnsequenced(bytes: frame.readableBytes) }
+        return frame
     }
 
     private mutating func nextPacket(now: Instant) -> ByteBuffer? {
-        guard self.sendRate?.isOpen(now: now) ?? true else { return nil }
+        guard !self.packets.queue.isEmpty, self.sendRate?.isOpen(now: now) ?? true else { return nil }
         while let next = self.packets.queue.popFirst() {
             guard now - next.since > self.configuration.datagramLifetime else {
                 self.sendRate?.spend(next.frame.readableBytes)

@@ -82,7 +82,9 @@ extension SessionDriver {
         self.chargedBytes = upkeep.heldBytes
         self.count(streams: max(0, self.locals.count - upkeep.flows), flows: upkeep.flows, replay: upkeep.replayBytes)
         if let counts = self.session.takeDatagramCounts() { self.environment.metrics.datagrams.add(counts) }
-        if let drops = self.session.takePacketDrops() { for (reason, count) in drops { PacketMetrics.shared.dropped(reason, count) } }
+        if let drops = self.session.takePacketDrops() {
+            for (reason, count) in drops { PacketMetrics.shared.dropped(reason, count) }
+        }
         self.dropAnsweredOpenings()
         self.planTimer(upkeep.nextTimer)
     }

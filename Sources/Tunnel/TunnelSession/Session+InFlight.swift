@@ -1,0 +1,34 @@
+import Support
+
+/// Applies one `InFlightLimit` to all that fills a queue: sequenced frames, datagrams and packets.
+extension Session {
+    var sentBytes: UInt64 { self.replay.sent + self.unsequenced.sent }
+    var deliveredBytes: UInt64 { self.replay.acknowledged + self.unsequenced.confirmed }
+
+    /// Whether DATA, datagrams and packets have to wait. Called for every write, and mutating for the same reason as `upkeep`.
+    package mutating func isPathFull() -> Bool { !self.inFlight.allowsData(unacknowledged: self.sentBytes - self.deliveredBytes) }
+
+    /// Call after an ACK or PONG, with `deliveredBytes` as it was.
+    mutating func noteDelivery(since before: UInt64, now: Instant) {
+        if self.inFlight.acknowledged(self.deliveredBytes, before: before, sent: self.sentBytes, now: now) {
+            self.heartbeat.probe()
+        }
+    }
+
+    mutating func noteSentData(now: Instant) {
+        self.inFlight.sentData(sent: self.sentBytes, acknowledged: self.deliveredBytes, now: now)
+    }
+
+    mutating func noteSentUnsequenced(bytes: Int) {
+        guard self.configuration.isLowLatency else { return }
+        self.unsequenced.add(bytes)
+        if self.unsequenced.uncovered >= self.inFlight.confirmationSpacing { self.heartbeat.probe() }
+    }
+
+    mutating func markForPing(now: Instant) -> UInt64 {
+        let time = UInt64(bitPattern: now.nanoseconds)
+        guard self.unsequenced.uncovered > 0 else { return time }
+        defer { self.noteSentData(now: now) }
+        return self.unsequenced.cover(at: time)
+    }
+}

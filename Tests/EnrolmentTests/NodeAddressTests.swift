@@ -1,0 +1,64 @@
+import Addresses
+import ClusterAPI
+import Support
+import Testing
+
+@testable import Enrolment
+
+@Suite struct NodeAddressTests {
+    private var records = Records()
+    private var day: Int64 = 1
+
+    @discardableResult
+    private mutating func commit<Value>(_ operation: (inout EnrolmentTransaction) throws -> Value) rethrows -> Value {
+        var transaction = EnrolmentTransaction(self.records, voters: [], now: Timestamp(milliseconds: self.day * 86_400_000))
+        defer { for write in transaction.writes { self.records[write.key] = write.value } }
+        return try operation(&transaction)
+    }
+
+    /// The address, or the refusal up to its remedy.
+    private mutating func assign(_ holder: String, in range: String = "10.0.0.0/29", avoiding avoided: String = "") -> String {
+        do {
+            let range = try #require(CIDR(range))
+            return "\(try self.commit { try $0.assignAddress(to: AddressHolder(holder), in: range) { "\($0)" == avoided } })"
+        } catch {
+            return String("\(error)".prefix { $0 != ":" })
+        }
+    }
+
+    @Test mutating func workersCountUpAndServersDownAndEachKeepsItsOwn() {
+        let holders = ["w1", "@w1", "w2", "@c2", "w1", "@c2"]
+        #expect(holders.map { self.assign($0) } == [1, 6, 2, 5, 1, 5].map { "10.0.0.\($0)" })
+        #expect(self.assign("w3", avoiding: "10.0.0.3") == "10.0.0.4")
+        #expect(self.assign("w4") == "10.0.0.3")
+        #expect(self.assign("w5") == "node_cidr 10.0.0.0/29 is full")
+    }
+
+    @Test mutating func aNewRangeMovesServersButNoWorker() {
+        _ = (self.assign("w1"), self.assign("@c1"))
+        #expect(["w1", "@c1", "w2"].map { self.assign($0, in: "10.1.0.0/24") } == ["10.0.0.1", "10.1.0.254", "10.1.0.1"])
+    }
+
+    @Test mutating func aReleasedAddressGoesToAnotherOnlyLateAndOnlyIfNoneIsFree() {
+        for number in 1...5 { _ = self.assign("w\(number)") }
+        for name in ["w2", "w1", "w3"] {
+            self.commit { $0.releaseAddress(ofWorker: name) }
+            self.day += 1
+        }
+        #expect(self.assign("w3") == "10.0.0.3")
+        self.day = 30
+        #expect([self.assign("a"), self.assign("b")] == ["10.0.0.6", "node_cidr 10.0.0.0/29 is full"])
+        self.day = 100
+        #expect(["b", "c", "w2"].map { self.assign($0) } == ["10.0.0.2", "10.0.0.1", "node_cidr 10.0.0.0/29 is full"])
+    }
+
+    @Test mutating func aBackupNeverTakesAnAddressAway() throws {
+        _ = self.assign("w1")
+        let restored = try [("w1", "10.0.0.1"), ("w1", "10.0.0.2"), ("w2", "10.0.0.1"), ("w2", "10.0.0.2")].map { name, text in
+            let address = try #require(IPAddress(text))
+            return try self.commit { try $0.restoreAddress(address, ofWorker: name) }
+        }
+        #expect(restored == [true, false, false, true])
+        #expect(self.assign("w3") == "10.0.0.3")
+    }
+}

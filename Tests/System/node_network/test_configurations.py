@@ -1,0 +1,120 @@
+"""Machines that differ, and situations in which there can be no node network."""
+
+import pytest
+from tunnelkit.network import make_certificate
+
+from support.hosts import run
+from support.namespaces import network_namespace
+
+from .network import LAN, SERVERS, WORKERS, kernel_state
+from .transfer import Transfer
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "tinyproxy", "nginx")]
+
+
+def test_machines_without_it_take_no_part(hosts):
+    before = {host: kernel_state(host) for host in ("c3", "w2")}
+    for host in (*SERVERS, *WORKERS):
+        hosts.start(host, f"node_network: {host not in before}".lower())
+    for server in ("c1", "c2"):
+        hosts.wait_for_path("w1", server)
+    with Transfer("c2", hosts.address("w1")) as transfer:
+        transfer.progress()
+    assert hosts.rows("w2") == hosts.rows("c3") == []
+    assert kernel_state("c3") == before["c3"]
+    assert "gotunnel0" not in kernel_state("w2")
+
+
+def test_turning_it_off_removes_everything(hosts):
+    for host in (*SERVERS, "w1"):
+        hosts.start(host, "node_network: false")
+    hosts.wait("w1 is linked", lambda: hosts.linked("w1"))
+    hosts.children.stop("w1")
+    before = {host: kernel_state(host) for host in ("c1", "w1")}
+    hosts.start("w1")
+    hosts.wait("w1 says why it has no address", lambda: "node_network is off on c" in hosts.reasons("w1"))
+    for server in SERVERS:
+        hosts.restart(server)
+    hosts.wait_for_path("c1", "w1")
+    for host in before:
+        hosts.restart(host, "node_network: false")
+        hosts.children.stop(host)
+        assert kernel_state(host) == before[host]
+
+
+def test_a_full_range(hosts):
+    # Six addresses: three for the servers, and two that other Nodes have.
+    for number in (1, 2):
+        hosts.put_node(f"other{number}", f"198.19.0.{number}")
+    for server in SERVERS:
+        hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
+    hosts.start("w1")
+    hosts.wait_for_path("c1", "w1")
+    assert hosts.address("w1") == "198.19.0.3"
+    hosts.start("w2")
+    hosts.wait("w2 is refused", lambda: "node_cidr 198.19.0.0/29 is full: widen" in hosts.reasons("w2"))
+    for server in SERVERS:
+        hosts.restart(server, "node_network: true, node_cidr: 198.19.0.0/24")
+    hosts.wait_for_path("w1", "w2")
+    assert hosts.address("w1") == "198.19.0.3"
+
+
+def test_a_range_that_overlaps_the_controllers_network(hosts):
+    for server in SERVERS:
+        hosts.start(server, "node_network: true, node_cidr: 192.0.0.0/16")
+    hosts.start("w1")
+    line = "node_cidr 192.0.0.0/16 overlaps this machine's network 192.0.2.0/24; choose another node_cidr"
+    for host in ("c1", "w1"):
+        hosts.wait(f"{host} says so", lambda host=host: line in hosts.reasons(host))
+        assert "gotunnel0" not in kernel_state(host)
+
+
+def test_a_range_that_overlaps_a_workers_network(hosts):
+    for server in SERVERS:
+        hosts.start(server, "node_network: true, node_cidr: 192.168.1.0/24")
+    hosts.start("w1")
+    hosts.wait("w1 says so", lambda: "overlaps this machine's network 192.168.1.0/24" in hosts.reasons("w1"))
+    assert "gotunnel0" not in kernel_state("w1")
+    assert hosts.linked("w1")
+
+
+def test_a_missing_tun_device(hosts):
+    for server in SERVERS:
+        hosts.start(server)
+    hosts.start("w1", launcher=["unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs /dev/net && exec "$@"', "sh"])
+    hosts.wait("w1 says so", lambda: "cannot open /dev/net/tun: No such file or directory; run modprobe tun" in hosts.reasons("w1"))
+    assert hosts.children.log_path("w1").read_text().count("/dev/net/tun") == 1
+
+
+def test_through_a_proxy_and_a_websocket_front_on_a_node(hosts):
+    """Both have an InternalIP, so the links would enter the device if their ports were not exempt."""
+    here, front = hosts.directory, LAN["n1"]
+    certificate, key = make_certificate(here, "front", front)
+    (here / "tinyproxy.conf").write_text("Port 3128\n")
+    temporary = "".join(f"{kind}_temp_path {here}/nginx;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    (here / "nginx.conf").write_text(f"""
+        daemon off; master_process off; pid {here}/nginx.pid; events {{}}
+        http {{ access_log off; {temporary} server {{
+            listen 443 ssl; ssl_certificate {certificate}; ssl_certificate_key {key};
+            location / {{
+                proxy_pass http://{LAN["c1"]}:17000; proxy_http_version 1.1;
+                proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
+        }} }} }}""")
+    with network_namespace("n1"):
+        hosts.children.start("proxy", ["tinyproxy", "-d", "-c", here / "tinyproxy.conf"])
+        hosts.children.start("front", ["nginx", "-e", "stderr", "-c", here / "nginx.conf"])
+    for server in SERVERS:
+        hosts.start(server)
+    # Only those two lead to the servers.
+    for worker in WORKERS:
+        run(f"{worker}-nat", *(f"ip route add unreachable {LAN[server]}" for server in SERVERS))
+    keys = {"w1": f"proxy: http://{front}:3128", "w2": f"websocket_ca_file: {certificate}"}
+    servers = {"w1": None, "w2": [f"wss://{front}/"]}
+    for worker in WORKERS:
+        hosts.start(worker, "node_network: true", keys[worker], servers=servers[worker])
+    hosts.wait_for_path("w1", "w2")
+    with Transfer("w1", hosts.address("w2")) as transfer:
+        for worker in WORKERS:
+            hosts.wait(f"{worker} routes the front", lambda worker=worker: "gotunnel0" in run(worker, f"ip route get {front}"))
+            hosts.restart(worker, "node_network: true", keys[worker], servers=servers[worker])
+            transfer.progress()

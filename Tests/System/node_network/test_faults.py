@@ -1,0 +1,151 @@
+"""Connections outlive servers, clients and other programs' changes."""
+
+import os
+import signal
+import socket
+import threading
+import time
+from contextlib import contextmanager, suppress
+
+import pytest
+from tunnelkit.processes import anonymous_memory_bytes
+
+from support.hosts import ask, connect, run
+
+from .network import CLOSED_PORT, KUBELET_PORT, LAN, ORDINARY, SERVERS, kernel_state
+from .transfer import Transfer
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "tc")]
+
+
+@contextmanager
+def cut(host):
+    """Silently: its interface keeps its carrier."""
+    run("lan", f"ip link set {host} nomaster")
+    try:
+        yield
+    finally:
+        run("lan", f"ip link set {host} master switch")
+
+
+def test_a_transfer_survives_each_server(site, report):
+    with Transfer("w1", site.address("w2")) as transfer:
+        for server in SERVERS:
+            site.children.kill(server)
+            report(f"kill -9 of {server}: paused for {transfer.progress():.2f} s")
+            site.start(server)
+            site.wait_until_whole()
+            transfer.progress()
+
+
+def test_a_transfer_survives_the_loss_of_each_controller(site, report):
+    with Transfer("w1", site.address("w2")) as transfer:
+        for server in SERVERS:
+            with cut(server):
+                report(f"silent cut of {server}: paused for {transfer.progress():.2f} s")
+            site.wait_until_whole()
+            transfer.progress()
+
+
+def test_a_controller_reaches_workers_while_its_servers_are_down(site, report):
+    with Transfer("c1", site.address("w1")) as outbound, Transfer("w1", LAN["c1"]) as inbound:
+        # The second is the one that stands in for the first.
+        for server in ("c1", "c2"):
+            site.children.kill(server)
+            report(f"kill -9 of {server}: paused for {max(outbound.progress(), inbound.progress()):.2f} s")
+            site.wait_for_path("c1", "w2")
+            site.wait_for_path("w2", "c1")
+        for server in ("c1", "c2"):
+            site.start(server)
+        site.wait_until_whole()
+        outbound.progress()
+        inbound.progress()
+
+
+def test_an_ordinary_node_reaches_workers_through_any_controller(site):
+    for server in SERVERS:
+        run(ORDINARY, f"ip route replace 198.19.0.0/16 via {LAN[server]}")
+        for worker in ("w1", "w2"):
+            site.wait_for_path(ORDINARY, worker)
+            with Transfer(worker, LAN[ORDINARY]) as transfer:
+                transfer.progress()
+
+
+def test_a_transfer_survives_its_client(site):
+    address = site.address("w1")
+    with Transfer("c1", address) as transfer:
+        site.children.kill("w1")
+        site.start("w1")
+        transfer.progress()
+        site.restart("w1")
+        transfer.progress()
+    assert site.address("w1") == address
+
+
+@pytest.mark.parametrize("host", ["w1", "c1"])
+def test_a_transfer_survives_a_live_upgrade(site, host, report):
+    with Transfer("c1", site.address("w1")) as transfer:
+        site.ctl(host, "upgrade")
+        report(f"paused for {transfer.progress():.2f} s")
+        site.wait(f"{host} has its device again", lambda: "LOWER_UP" in run(host, "ip link show gotunnel0"))
+        transfer.progress()
+
+
+def test_the_address_is_there_at_boot_without_any_server(site):
+    address = site.address("w1")
+    site.children.kill("w1")
+    run("w1", "ip link delete gotunnel0", "nft delete table inet gotunnel_nodes")
+    with cut("c1"), cut("c2"), cut("c3"):
+        site.start("w1")
+        site.wait("w1 has its address", lambda: site.node_address("w1") == address)
+        assert "no linked server carries packets" in site.reasons("w1")
+        assert ask("w1", address, KUBELET_PORT) == f"w1 {address}"
+
+
+@pytest.mark.parametrize("host", ["w1", "c1"])
+@pytest.mark.parametrize("damage", [
+    "ip link delete gotunnel0", "ip link set gotunnel0 down", "ip address flush gotunnel0", "ip route flush dev gotunnel0 table all",
+    "nft delete table inet gotunnel_nodes"])
+def test_what_another_program_removes_comes_back(site, host, damage):
+    def state():
+        return sorted(kernel_state(host).splitlines())
+
+    before = state()
+    run(host, damage)
+    site.wait("all is as before", lambda: state() == before)
+    site.wait_for_path("c1", "w1")
+
+
+def test_a_flood_is_bounded_and_other_flows_pass(site, report):
+    def flood():
+        with connect("w1", site.address("w2"), CLOSED_PORT, socket.SOCK_DGRAM) as sender:
+            while is_flooding:
+                with suppress(OSError):
+                    for _ in range(100):
+                        sender.send(bytes(1_400))
+                time.sleep(0.005)
+
+    client = site.children.process("w1")
+    run("w1-nat", "tc qdisc add dev wan root tbf rate 10mbit burst 32k latency 50ms")
+    before, is_flooding, flooder = anonymous_memory_bytes(client), True, threading.Thread(target=flood, daemon=True)
+    with Transfer("w1", LAN["c1"], count=2) as transfer:
+        flooder.start()
+        try:
+            # More than the memory that the client may gain.
+            site.wait("w1 drops packets", lambda: site.dropped(["w1"], "queue_full") + site.dropped(["w1"], "stale") > 40_000)
+            report(f"the longest round trip of 8 kB beside the flood was {transfer.progress():.2f} s")
+            assert anonymous_memory_bytes(client) - before < 32 << 20
+        finally:
+            is_flooding = False
+            flooder.join()
+            run("w1-nat", "tc qdisc delete dev wan root")
+
+
+def test_a_stopped_server_is_left(site):
+    server = site.children.process(site.linked("w1")[0])
+    with Transfer("w1", site.address("w2")) as transfer:
+        os.kill(server.pid, signal.SIGSTOP)
+        try:
+            transfer.progress()
+        finally:
+            os.kill(server.pid, signal.SIGCONT)

@@ -1,0 +1,34 @@
+import Addresses
+import Intercept
+import Testing
+import TunnelWire
+
+@testable import TunnelClient
+
+@Suite struct NodeReportsTests {
+    private static let (first, second, host): (NodeAddress, NodeAddress, NodeAddress) = (0xC613_0001, 0xC613_0002, 0x0A00_0001)
+    private let current = NodeAssignment(address: IPAddress(ipv4: Self.first), ranges: [], hosts: [IPAddress(ipv4: Self.host)])
+
+    @Test func theAddressChangesOnlyWhenNoServerConfirmsIt() {
+        let (old, new) = (NodeNetworkInfo(address: Self.first), NodeNetworkInfo(address: Self.second))
+        #expect(NodeReports.merge([new, old], into: self.current)?.address.ipv4 == Self.first)
+        #expect(NodeReports.merge([NodeNetworkInfo(), new], into: self.current)?.address.ipv4 == Self.second)
+        #expect(NodeReports.merge([NodeNetworkInfo(problem: "off")], into: self.current) == nil)
+    }
+
+    @Test(arguments: [false, true]) func hostsAreForgottenOnlyWhenAServerKnowsTheNodes(isComplete: Bool) {
+        let info = NodeNetworkInfo(address: Self.first, isComplete: isComplete, hosts: [Self.host + 1])
+        #expect(
+            NodeReports.merge([info], into: self.current)?.hosts.map(\.ipv4) == (isComplete ? [] : [Self.host]) + [Self.host + 1])
+    }
+
+    @Test func aServerCannotTakeTheDefaultRouteOrLoopback() {
+        let ranges: [(NodeAddress, UInt8)] = [(0, 0), (0x8000_0000, 1), (0x7F00_0000, 8), (Self.first, 16), (Self.second, 200)]
+        let info = NodeNetworkInfo(
+            address: Self.first, isComplete: true, ranges: ranges.map { .init(network: $0, length: $1) }, hosts: [0x7F00_0001, 0])
+        let merged = NodeReports.merge([info], into: nil)
+        #expect(merged?.ranges.map(\.description) == ["198.19.0.0/16"])
+        #expect(merged?.hosts == [])
+        #expect(NodeReports.merge([NodeNetworkInfo(address: 0x7F00_0001)], into: nil) == nil)
+    }
+}

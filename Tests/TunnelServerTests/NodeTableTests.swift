@@ -1,0 +1,91 @@
+import Addresses
+import Kubernetes
+import NIOCore
+import Support
+import Testing
+import TunnelWire
+
+@testable import Enrolment
+@testable import TunnelServer
+
+/// As c2 sees it.
+@Suite struct NodeTableTests {
+    private var input: NodeTable.Input
+
+    private static func address(_ text: String) throws -> IPAddress { try #require(IPAddress(text)) }
+
+    private static func node(_ name: String, _ text: String, isControlPlane: Bool = false) throws -> Node {
+        Node(name: name, isControlPlane: isControlPlane, addresses: [.address(try Self.address(text))])
+    }
+
+    init() throws {
+        let assigned = ["w1": "198.19.0.1", "w2": "198.19.0.2", "@c1": "198.19.9.1", "@c2": "198.19.9.2", "old": "10.9.0.1"]
+        self.input = NodeTable.Input(name: "c2", range: try #require(CIDR("198.19.0.0/16")), addresses: [:])
+        for (holder, text) in assigned {
+            self.input.addresses[AddressHolder(holder)] = NodeAddressRecord(address: try Self.address(text))
+        }
+        self.input.addresses[.worker("gone")] = NodeAddressRecord(
+            address: try Self.address("198.19.0.3"), released: Timestamp(milliseconds: 1))
+        self.input.peers = ["c1": try Self.address("10.0.0.1"), "c3": try Self.address("10.0.0.3")]
+        self.input.internalIP = try Self.address("10.0.0.2")
+        self.input.nodes = [try Self.node("n1", "10.0.0.4")]
+    }
+
+    private func route(_ source: String, _ destination: String, from origin: NodeTable.Origin) throws -> NodeTable.Decision {
+        var payload = ByteBuffer(repeating: 0, count: Packet.offloadHeaderLength)
+        payload.writeMultipleIntegers(UInt32(0x4500_0014), UInt64(0))
+        payload.writeBytes(try Self.address(source).bytes + Self.address(destination).bytes)
+        return NodeTable(self.input).route(try #require(Packet(payload)), from: origin)
+    }
+
+    private func fromWorker(to destination: String) throws -> NodeTable.Decision {
+        try self.route("198.19.0.1", destination, from: .worker(0xC613_0001))
+    }
+
+    @Test func aWorkerReachesNodesAndNothingElse() throws {
+        let expected: [String: NodeTable.Decision] = [
+            "198.19.0.2": .worker("w2", mayRelay: true), "10.9.0.1": .worker("old", mayRelay: true), "198.19.9.2": .device,
+            "10.0.0.2": .device, "10.0.0.4": .device, "10.0.0.1": .server("c1", orDevice: true),
+            "198.19.9.1": .server("c1", orDevice: false), "10.0.0.5": .drop(.forbidden), "198.19.0.3": .drop(.forbidden),
+            "127.0.0.1": .drop(.forbidden),
+        ]
+        for (destination, decision) in expected { #expect(try self.fromWorker(to: destination) == decision, "\(destination)") }
+    }
+
+    @Test(arguments: ["198.19.0.2", "10.0.0.1", "10.244.0.5"])
+    func aWorkerHasOnlyItsOwnSource(source: String) throws {
+        #expect(try self.route(source, "10.0.0.2", from: .worker(0xC613_0001)) == .drop(.forbidden))
+    }
+
+    @Test func nothingLoops() throws {
+        #expect(try self.route("10.0.0.1", "198.19.0.2", from: .peer) == .worker("w2", mayRelay: false))
+        for destination in ["10.0.0.3", "198.19.9.1", "10.0.0.4"] {
+            #expect(try self.route("198.19.0.1", destination, from: .peer) == .drop(.noRoute))
+        }
+        for destination in ["198.19.9.2", "10.0.0.1", "198.19.7.7"] {
+            #expect(try self.route("10.0.0.2", destination, from: .device) == .drop(.noRoute))
+        }
+    }
+
+    @Test func aPeerThatMissedARevocationIsNotFollowed() throws {
+        #expect(try self.route("198.19.0.3", "10.0.0.2", from: .peer) == .drop(.forbidden))
+    }
+
+    @Test mutating func whatAKubeletReportsOpensNothing() throws {
+        self.input.tunnelled = ["w9"]
+        self.input.nodes = try [
+            ("w2", "10.0.0.7"), ("gone", "10.0.0.8"), ("w9", "10.0.0.9"), ("n1", "198.19.0.2"), ("n2", "127.0.0.1"),
+        ]
+        .map { try Self.node($0, $1) }
+        for destination in ["10.0.0.7", "10.0.0.8", "10.0.0.9", "127.0.0.1"] {
+            #expect(try self.fromWorker(to: destination) == .drop(.forbidden))
+        }
+        #expect(try self.fromWorker(to: "198.19.0.2") == .worker("w2", mayRelay: true))
+    }
+
+    @Test func fallbacksFormARingAndAnEarlierRangeStaysRouted() throws {
+        let assignment = try #require(NodeTable(self.input).assignment)
+        #expect(assignment.fallbacks.map(\.description) == ["10.0.0.3", "10.0.0.1"])
+        #expect(assignment.ranges.map(\.description) == ["198.19.0.0/16", "10.9.0.1/32"])
+    }
+}
