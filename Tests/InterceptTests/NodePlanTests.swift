@@ -51,6 +51,9 @@ import Testing
         let routes = self.plan(.server).routes(through: 9)
         #expect(routes.map(\.gateways) == [[], [neighbour]])
         #expect(routes.allSatisfy { $0.source == own } && routes[0].metric < routes[1].metric)
+        // Once it is installed, the route makes that controller one of the host's gateways.
+        self.host.gateways.insert(neighbour)
+        #expect(self.plan(.server).routes(through: 9) == routes)
         self.assignment.fallbacks = [remote]
         #expect(self.plan(.server).routes(through: 9).count == 1)
         #expect(self.plan(.server).rows[0].reason?.contains("no other controller is on this machine's subnet") == true)

@@ -74,11 +74,12 @@ extension Packet {
     @Test func packetsThatALinkLostDoNotFillTheNextOne() throws {
         var session = try Session.attached(.dialer) { $0.isLowLatency = true }
         for _ in 0..<200 { session.sendPacket(.udp(length: 1_400), now: .start) }
-        let first = session.labels().count { $0 == "PACKET" }
-        #expect((90...110).contains(first))
-        session.detach(now: .start)
-        try session.attach(peerReceived: 0, now: .start)
-        #expect(session.labels().count { $0 == "PACKET" } == 200 - first)
+        for _ in 0..<2 {
+            // The initial limit of 128 KiB.
+            #expect((90...99).contains(session.labels().count { $0 == "PACKET" }))
+            session.detach(now: .start)
+            try session.attach(peerReceived: 0, now: .start)
+        }
     }
 
     @Test func aPongConfirmsOnlyWhatWentBeforeItsPing() {

@@ -61,7 +61,7 @@ struct InFlightLimit: Sendable {
     var isNarrow: Bool { self.bytes < Self.initial }
 
     /// After how many bytes without an ACK of their own a PING has to follow.
-    var confirmationSpacing: Int { max(Int(Self.markSpacing), min(self.bytes / 8, 1 << 20)) }
+    var confirmationSpacing: Int { min(self.bytes / 8, 1 << 20) }
 
     /// The part of the limit that is due to the length of the path.
     var pathBytes: Int { Int(Double(self.bytes) * 3 * (self.shortestRoundTrip ?? .zero).inSeconds / self.target.inSeconds) }

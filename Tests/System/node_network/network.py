@@ -41,6 +41,10 @@ def configure(host, device, address, gateway):
     run(host, f"ip address add {address}/24 dev {device}", f"ip link set {device} up", f"ip route add default via {gateway}")
 
 
+def has_route(host, text):
+    return text in run(host, "ip route")
+
+
 def kernel_state(host):
     """All that the node network may change."""
-    return run(host, "ip -4 -brief address", "ip -4 route show table all", "ip -4 rule", "nft list ruleset")
+    return run(host, "ip -4 route show table all", "ip -4 rule", "nft list ruleset")

@@ -1,5 +1,7 @@
 """The daemons on the hosts."""
 
+from functools import partial
+
 from tunnelkit import kubeapi
 from tunnelkit.admin import AdminSocket, make_token
 from tunnelkit.network import make_certificate
@@ -10,7 +12,7 @@ from support.hosts import ask
 from support.namespaces import network_namespace
 from support.processes import run
 
-from .network import KUBELET_PORT, LAN, SERVERS, WORKERS
+from .network import KUBELET_PORT, LAN, SERVERS, WORKERS, has_route
 
 
 class Site:
@@ -81,12 +83,14 @@ class Site:
         self.wait(f"{source} gets '{answer}'", lambda: ask(source, address or self.address(target), KUBELET_PORT, timeout=1) == answer)
 
     def wait_until_whole(self):
-        """Every path works, and every server carries packets for every worker that is linked to it."""
+        """Every path works, and so would the next best."""
         for worker in WORKERS:
             for host in (*SERVERS, *WORKERS):
                 self.wait_for_path(host, worker)
                 self.wait_for_path(worker, host)
-            self.wait(f"{worker} has a standby link", lambda worker=worker: len(self.linked(worker)) >= 2)
+            self.wait(f"{worker} has all its links", lambda worker=worker: len(self.linked(worker)) == len(SERVERS))
+        for server, successor in zip(SERVERS, (*SERVERS[1:], SERVERS[0]), strict=True):
+            self.wait(f"{server} falls back to {successor}", partial(has_route, server, f"198.19.0.0/16 via {LAN[successor]}"))
 
     def linked(self, worker):
         return [link["server"] for link in (self.admin(worker).get_json("/v1/status") or {}).get("links", []) if link["state"] in ("active", "standby")]

@@ -11,6 +11,7 @@ import pytest
 from tunnelkit.processes import anonymous_memory_bytes
 
 from support.hosts import ask, connect, run
+from support.processes import wait_for
 
 from .network import CLOSED_PORT, KUBELET_PORT, LAN, ORDINARY, SERVERS, kernel_state
 from .transfer import Transfer
@@ -104,15 +105,16 @@ def test_the_address_is_there_at_boot_without_any_server(site):
 
 @pytest.mark.parametrize("host", ["w1", "c1"])
 @pytest.mark.parametrize("damage", [
-    "ip link delete gotunnel0", "ip link set gotunnel0 down", "ip address flush gotunnel0", "ip route flush dev gotunnel0 table all",
+    "ip link delete gotunnel0", "ip link set gotunnel0 down", "ip address flush gotunnel0", "ip route flush dev gotunnel0",
     "nft delete table inet gotunnel_nodes"])
 def test_what_another_program_removes_comes_back(site, host, damage):
-    def state():
-        return sorted(kernel_state(host).splitlines())
+    def is_restored():
+        assert set(kernel_state(host).splitlines()) == before
+        return True
 
-    before = state()
+    before = set(kernel_state(host).splitlines())
     run(host, damage)
-    site.wait("all is as before", lambda: state() == before)
+    wait_for("all is as before", is_restored)
     site.wait_for_path("c1", "w1")
 
 

@@ -55,9 +55,9 @@ package struct NodePlan: Sendable {
 
     private func isInRanges(_ address: IPAddress) -> Bool { self.assignment.ranges.contains { $0.contains(address) } }
 
-    private func isHostsOwn(_ address: IPAddress) -> Bool {
-        self.host.gateways.contains(address) || self.host.addresses.contains { $0.address == address }
-    }
+    private func isOwnAddress(_ address: IPAddress) -> Bool { self.host.addresses.contains { $0.address == address } }
+
+    private func isHostsOwn(_ address: IPAddress) -> Bool { self.host.gateways.contains(address) || self.isOwnAddress(address) }
 
     private func interface(onLinkWith address: IPAddress) -> UInt32? {
         self.host.addresses.filter { $0.subnet.contains(address) }.map(\.interface).min()
@@ -71,7 +71,7 @@ package struct NodePlan: Sendable {
 
     /// The controller that carries a server's packets while its device has no carrier.
     var fallback: (gateway: IPAddress, interface: UInt32)? {
-        self.assignment.fallbacks.lazy.filter { !self.isHostsOwn($0) }
+        self.assignment.fallbacks.lazy.filter { !self.isOwnAddress($0) }
             .compactMap { gateway in self.interface(onLinkWith: gateway).map { (gateway, $0) } }.first
     }
 
