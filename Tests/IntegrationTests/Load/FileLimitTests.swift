@@ -49,10 +49,15 @@ extension Integration.LoadTests {
     func aConnectionThatGetsOneOfTheVeryLastFilesIsReset(isLink: Bool) async throws {
         let echo = try await TestServer.echo()
         try await TunnelPair.with(TunnelSetup(services: ["one": echo.port])) { pair in
-            // They also fill the gaps in the file descriptor numbers.
-            let old = try await Self.greeting(16, through: pair)
-            for stream in old { #expect(try await stream.readText(1) == "a") }
             let (program, port) = try isLink ? (pair.server, pair.linkPort) : (pair.client, pair.forward("one"))
+            var old: [TestConnection] = []
+            // A state file or a health check that was open meanwhile leaves a low number free, which is not in the reserve.
+            while try old.count < 16 || !program.hasOnlyLastingDescriptors {
+                try #require(old.count < 200)
+                old += try await Self.greeting(1, through: pair)
+                #expect(try await old.last?.readText(1) == "a")
+                try await Task.sleep(for: .milliseconds(20))
+            }
             try await program.allowDescriptors(more: 8)
             #expect(try await TestConnection.fate(port: port) == .reset)
             try await program.allowDescriptors(more: 100)
@@ -78,5 +83,17 @@ extension Integration.LoadTests {
             streams.append(stream)
         }
         return streams
+    }
+}
+
+extension ChildProcess {
+    /// Whether its file descriptors are numbered without a gap, and none is a file that it is still writing.
+    fileprivate var hasOnlyLastingDescriptors: Bool {
+        get throws {
+            let (files, directory) = (FileManager.default, "/proc/\(self.pid)/fd")
+            let numbers = try files.contentsOfDirectory(atPath: directory).compactMap { Int($0) }
+            let targets = numbers.map { try? files.destinationOfSymbolicLink(atPath: "\(directory)/\($0)") }
+            return numbers.max() == numbers.count - 1 && targets.allSatisfy { $0?.contains(".new-") == false }
+        }
     }
 }
