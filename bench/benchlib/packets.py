@@ -69,8 +69,9 @@ def _start_wireguard(site: Site, ends: cable.Cable) -> list[str]:
         site.children.start(device, [*within, "wireguard-go", "--foreground", device])
         wait_until("wireguard-go has its device", partial(_succeeds, [*within, "wg", "show", device]), site.children)
         peer = subprocess.check_output(["wg", "pubkey"], input=peer_key, text=True).strip()
-        subprocess.run([*within, "wg", "set", device, "private-key", "/dev/stdin", "listen-port", str(WIREGUARD_PORT), "peer", peer,
-                        "endpoint", f"{endpoint}:{WIREGUARD_PORT}", "allowed-ips", "0.0.0.0/0"], input=key, text=True, check=True)
+        keywords = f"listen-port {WIREGUARD_PORT} peer {peer} endpoint {endpoint}:{WIREGUARD_PORT} allowed-ips 0.0.0.0/0"
+        subprocess.run([*within, "wg", "set", device, "private-key", "/dev/stdin", *keywords.split()],
+                       input=key, text=True, check=True)
         output_of([*within, "ip", "address", "add", f"{address}/24", "dev", device])
         output_of([*within, "ip", "link", "set", device, "up"])
     return devices

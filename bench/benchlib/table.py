@@ -1,4 +1,4 @@
-"""Tables of at most 80 columns, two lines for each figure: the medians and, below, the range of the runs."""
+"""Tables with two lines for each figure: the medians and, below, the range of the runs."""
 
 from .measure import Figure
 from .results import StageResults, Summary
@@ -9,7 +9,7 @@ LABEL, CELL = 28, 13
 def lines_of(results: StageResults) -> list[str]:
     """What a stage has measured."""
     heads = [*results.sides, *(["ratio"] if results.compared else [])]
-    lines = [row(results.title if len(results.title) < LABEL else "", heads), "-" * 78]
+    lines = [row(results.title if len(results.title) < LABEL else "", heads), "-" * max(78, len(row("", heads)))]
     if len(results.title) >= LABEL:
         lines.insert(0, results.title)
     for figure in results.figures:

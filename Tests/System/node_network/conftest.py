@@ -1,22 +1,7 @@
-from contextlib import contextmanager
-from pathlib import Path
-
 import pytest
 
-from support.namespaces import private_namespaces
-from support.processes import supervised
-
-from .network import SERVERS, WORKERS, make_network
-from .site import Site
-
-
-@contextmanager
-def empty_site(programs):
-    directory = Path("/run/nodes")
-    with private_namespaces(), supervised(directory) as children:
-        directory.mkdir(mode=0o700)
-        make_network()
-        yield Site(programs, directory, children)
+from .network import SERVERS, WORKERS
+from .site import empty_site
 
 
 @pytest.fixture

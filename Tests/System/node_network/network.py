@@ -23,7 +23,8 @@ def make_network():
         configure(host, "eth0", address, "192.0.2.254")
     for number, worker in enumerate(WORKERS, start=1):
         nat = f"{worker}-nat"
-        run("lan", f"ip link add {worker} up type veth peer name wan netns {nat}", f"ip address add 10.0.{number}.1/24 dev {worker}")
+        run("lan", f"ip link add {worker} up type veth peer name wan netns {nat}",
+            f"ip address add 10.0.{number}.1/24 dev {worker}")
         configure(nat, "wan", f"10.0.{number}.2", f"10.0.{number}.1")
         run(nat, f"ip link add home up type veth peer name eth0 netns {worker}", f"ip address add {HOME_GATEWAY}/24 dev home",
             "nft add table ip nat", "nft add chain ip nat out { type nat hook postrouting priority 100 ; }",

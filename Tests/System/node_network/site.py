@@ -1,6 +1,8 @@
 """The daemons on the hosts."""
 
+from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
 
 from tunnelkit import kubeapi
 from tunnelkit.admin import AdminSocket, make_token
@@ -9,10 +11,10 @@ from tunnelkit.processes import wait_until
 
 from support import TIMEOUT
 from support.hosts import ask
-from support.namespaces import network_namespace
-from support.processes import run
+from support.namespaces import network_namespace, private_namespaces
+from support.processes import run, supervised
 
-from .network import KUBELET_PORT, LAN, SERVERS, WORKERS, has_route
+from .network import KUBELET_PORT, LAN, SERVERS, WORKERS, has_route, make_network
 
 
 class Site:
@@ -42,17 +44,21 @@ class Site:
     def ctl(self, host, *arguments):
         return run(self.programs / "gotunnelctl", *arguments, "--socket", self.admin(host).path)
 
-    def start(self, host, kubernetes="node_network: true", *keys, servers=None, launcher=()):
+    def start(self, host, kubernetes="node_network: true", *keys, servers=None, launcher=(), programs=None):
         role, here = "server" if host in SERVERS else "client", self.directory
         peers = [f"{LAN[server]}:17000" for server in SERVERS]
         tokens = ", ".join(f"{{id: {name}, token_file: {here}/{name}.token, clients: [{name}]}}" for name in WORKERS)
         lines = [f"name: {host}", f"state_dir: {here}/{host}", f"admin: {{socket: {self.admin(host).path}}}", *keys] + (
-            [f'addr: "{LAN[host]}:17000"', f"tokens: [{tokens}]", f"kubernetes: {{kubeconfig: {here}/kubeconfig, {kubernetes}}}",
-             f"cluster: {{peers: {peers}, secret_file: {here}/secret.token}}"] if role == "server" else
-            [f"server_addrs: {servers or peers}", f"token_file: {here}/{host}.token", f"kubernetes: {{{kubernetes}}}"])
+            [f'addr: "{LAN[host]}:17000"', f"tokens: [{tokens}]",
+             f"cluster: {{peers: {peers}, secret_file: {here}/secret.token}}"]
+            if role == "server" else [f"server_addrs: {servers or peers}", f"token_file: {here}/{host}.token"])
+        if kubernetes:
+            kubeconfig = f"kubeconfig: {here}/kubeconfig, " if role == "server" else ""
+            lines.append(f"kubernetes: {{{kubeconfig}{kubernetes}}}")
         (here / f"{host}.yaml").write_text("\n  ".join([f"{role}:", *lines]) + "\n")
         with network_namespace(host):
-            self.children.start(host, [*launcher, self.programs / f"gotunnel-{role}", "--config", here / f"{host}.yaml"])
+            program = (programs or self.programs) / f"gotunnel-{role}"
+            self.children.start(host, [*launcher, program, "--config", here / f"{host}.yaml"])
 
     def restart(self, host, *arguments, **options):
         self.children.stop(host)
@@ -76,11 +82,11 @@ class Site:
         """Its InternalIP."""
         return LAN.get(host) or self.node_address(host)
 
-    def wait_for_path(self, source, target, address=None):
+    def wait_for_path(self, source, target):
         """Until the target sees the source's InternalIP."""
         self.wait(f"{source} and {target} have addresses", lambda: self.address(source) and self.address(target))
         answer = f"{target} {self.address(source)}"
-        self.wait(f"{source} gets '{answer}'", lambda: ask(source, address or self.address(target), KUBELET_PORT, timeout=1) == answer)
+        self.wait(f"{source} gets '{answer}'", lambda: ask(source, self.address(target), KUBELET_PORT, timeout=1) == answer)
 
     def wait_until_whole(self):
         """Every path works, and so would the next best."""
@@ -93,7 +99,17 @@ class Site:
             self.wait(f"{server} falls back to {successor}", partial(has_route, server, f"198.19.0.0/16 via {LAN[successor]}"))
 
     def linked(self, worker):
-        return [link["server"] for link in (self.admin(worker).get_json("/v1/status") or {}).get("links", []) if link["state"] in ("active", "standby")]
+        links = (self.admin(worker).get_json("/v1/status") or {}).get("links", [])
+        return [link["server"] for link in links if link["state"] in ("active", "standby")]
 
     def dropped(self, hosts, reason):
         return sum(self.admin(host).counter(f'gotunnel_packets_dropped_total{{reason="{reason}"}}') for host in hosts)
+
+
+@contextmanager
+def empty_site(programs):
+    directory = Path("/run/nodes")
+    with private_namespaces(), supervised(directory) as children:
+        directory.mkdir(mode=0o700)
+        make_network()
+        yield Site(programs, directory, children)

@@ -1,5 +1,7 @@
 """Machines that differ, and situations in which there can be no node network."""
 
+import shutil
+
 import pytest
 from tunnelkit.network import make_certificate
 
@@ -42,6 +44,26 @@ def test_turning_it_off_removes_everything(hosts):
         assert kernel_state(host) == before[host]
 
 
+def test_a_backup_restores_the_addresses(hosts):
+    for host in (*SERVERS, "w2"):
+        hosts.start(host)
+    hosts.wait_for_path("c1", "w2")
+    hosts.start("w1")
+    hosts.wait_for_path("c1", "w1")
+    assert hosts.address("w1") == "198.19.0.2"
+    hosts.ctl("c1", "enrolment", "export", backup := hosts.directory / "backup.json")
+    hosts.children.stop_all()
+    for server in SERVERS:
+        shutil.rmtree(hosts.directory / server)
+        hosts.start(server)
+    for server in SERVERS:
+        hosts.wait(f"{server} has an address", lambda server=server: hosts.node_address(server))
+    hosts.ctl("c2", "enrolment", "import", backup)
+    hosts.start("w1")
+    hosts.wait_for_path("c1", "w1")
+    assert hosts.address("w1") == "198.19.0.2"
+
+
 def test_a_full_range(hosts):
     # Six addresses: three for the servers, and two that other Nodes have.
     for number in (1, 2):
@@ -82,7 +104,8 @@ def test_a_missing_tun_device(hosts):
     for server in SERVERS:
         hosts.start(server)
     hosts.start("w1", launcher=["unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs /dev/net && exec "$@"', "sh"])
-    hosts.wait("w1 says so", lambda: "cannot open /dev/net/tun: No such file or directory; run modprobe tun" in hosts.reasons("w1"))
+    line = "cannot open /dev/net/tun: No such file or directory; run modprobe tun"
+    hosts.wait("w1 says so", lambda: line in hosts.reasons("w1"))
     assert hosts.children.log_path("w1").read_text().count("/dev/net/tun") == 1
 
 

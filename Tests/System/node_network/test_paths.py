@@ -1,7 +1,7 @@
 """What reaches what."""
 
 import socket
-from itertools import permutations
+from itertools import permutations, product
 
 import pytest
 
@@ -42,8 +42,8 @@ def is_pinged(host, address):
 
 def test_vxlan_between_workers(site):
     for number, (host, other) in enumerate(permutations(WORKERS), start=1):
-        run(host, f"ip link add overlay up mtu 1450 type vxlan id 1 dstport 8472 local {site.address(host)} remote {site.address(other)}",
-            f"ip address add 10.244.0.{number}/24 dev overlay")
+        ends = f"local {site.address(host)} remote {site.address(other)}"
+        run(host, f"ip link add overlay up mtu 1450 type vxlan id 1 dstport 8472 {ends}", f"ip address add 10.244.0.{number}/24 dev overlay")
     assert ask("w1", "10.244.0.2", SSH_PORT) == "w2 10.244.0.1"
     with Transfer("w1", "10.244.0.2") as transfer:
         transfer.progress()
@@ -71,7 +71,7 @@ def test_a_service_leads_to_a_controllers_port(site):
 
 
 def test_workers_reach_only_the_admitted_ports(site):
-    closed = [(address, port) for address in (LAN["c1"], site.node_address("c1"), site.address("w2")) for port in (SSH_PORT, ETCD_PORT)]
+    closed = product((LAN["c1"], site.node_address("c1"), site.address("w2")), (SSH_PORT, ETCD_PORT))
     assert {ask("w1", address, port, timeout=0.5) for address, port in closed} == {"TimeoutError"}
     assert ask("w1", site.node_address("c1"), KUBELET_PORT) == f"c1 {site.address('w1')}"
     assert ask("c1", site.address("w1"), SSH_PORT) == f"w1 {LAN['c1']}"

@@ -34,7 +34,8 @@ class Transfer:
     def progress(self):
         """Waits until every connection has carried new bytes. Returns the longest pause since the last call."""
         before = list(self.rounds)
-        wait_for("the transfer goes on", lambda: self.errors or all(now > then + 1 for now, then in zip(self.rounds, before, strict=True)))
+        wait_for("the transfer goes on",
+                 lambda: self.errors or all(now > then + 1 for now, then in zip(self.rounds, before, strict=True)))
         assert not self.errors
         pause, self.longest_pause = self.longest_pause, 0.0
         return pause

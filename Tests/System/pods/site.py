@@ -6,8 +6,8 @@ from tunnelkit.network import make_certificate
 from tunnelkit.processes import wait_until
 
 from support import TIMEOUT
-from support.namespaces import network_namespace
 from support.hosts import ask, run
+from support.namespaces import network_namespace
 
 from .network import HOSTS, address, pod
 

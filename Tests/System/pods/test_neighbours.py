@@ -6,8 +6,8 @@ import struct
 import pytest
 
 from support import TIMEOUT
-from support.namespaces import network_namespace
 from support.hosts import ask, run
+from support.namespaces import network_namespace
 
 from .network import KUBELET_PORT, address, assert_pod_reaches_pod, pod
 

@@ -8,8 +8,8 @@ import pytest
 from tunnelkit.admin import output_of
 from tunnelkit.kubeapi import NODES
 
-from support.traffic import assert_same_bytes
 from support.hosts import PORT, ask, assert_answers, connect, run
+from support.traffic import assert_same_bytes
 
 from .network import CLUSTER_IP, HOSTS, KUBELET_PORT, NODE_PORT, address, assert_pod_reaches_pod, pod
 from .site import CLIENTS, SERVERS
