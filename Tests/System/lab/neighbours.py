@@ -2,8 +2,7 @@
 
 import threading
 
-from labkit.lab import KUBELAB, kubelab, run, shell, wait_for
-from tunnelkit.admin import output_of
+from labkit.lab import CACHE, kubelab, run, shell, wait_for
 
 from . import podnet
 
@@ -62,9 +61,8 @@ ssh = SSHWatch()
 
 def move_in():
     """Each firewall has its defaults, and the ports that its operator needs without gotunnel."""
-    files = output_of([KUBELAB.removesuffix("kubelab") + "setup", "--firewalls"]).splitlines()[-1]
     for host in ("c1", "w1", "w2"):
-        run(host, "sh", "-ec", COPY_FIREWALLS, "-", files)
+        run(host, "sh", "-ec", COPY_FIREWALLS, "-", str(CACHE / "firewalls/files"))
     shell("c1", "ufw allow 6443/tcp; ufw --force enable")
     shell("w1", "ufw allow 22/tcp; ufw --force enable")
     shell("w2", "systemd-sysusers; mkdir -p /run/dbus; dbus-daemon --system --fork --nopidfile")
