@@ -5,24 +5,44 @@ import hashlib
 from labkit import manual, probes, tunnel
 from labkit.lab import DIRECTORY, WORKERS, get, kubelab, run
 
-from . import pod_network
+from . import node_network, pod_network, without_kubeadm
+from .labs import KUBECONFIG
 
 
 def bring_up(lab):
-    _set_up_controllers(lab)
-    _add_first_worker()
-    _add_second_worker(lab)
-    _start_probes(lab)
-    if lab.pod_network:
-        pod_network.prepare(lab)
-
-
-def _set_up_controllers(lab):
     lab.boot()
+    manual.create_cluster(lab)
+    (_set_up_node_network if lab.node_network else _set_up_egress_selector)(lab)
+
+
+def _set_up_node_network(lab):
+    running = lab.controllers if lab.existing_cluster else lab.controllers[:1]
+    apiservers = [manual.apiserver_command_line(host) for host in running]
+    assert not lab.cni.uses_internal_ip(lab.cni.container()), "the CNI has its setting before init has offered it"
+    if lab == KUBECONFIG:
+        without_kubeadm.set_up()
+    else:
+        manual.set_up_controllers(lab)
+        _add_first_worker()
+        _add_second_worker(lab)
+    assert lab.cni.uses_internal_ip(lab.cni.container()), "init has not changed the CNI's setting"
+    assert [manual.apiserver_command_line(host) for host in running] == apiservers, "an apiserver was restarted"
+    node_network.prepare(lab)
+
+
+def _set_up_egress_selector(lab):
     manual.set_up_controllers(lab)
     for host in lab.controllers:
         assert "--egress-selector-config-file" in manual.apiserver_command_line(host), f"{host} has no selector"
     assert "egress-selector-config-file" in manual.cluster_configuration(), "kubeadm-config has no selector"
+    _add_first_worker()
+    _add_second_worker(lab)
+    _assert_workers_share_an_address()
+    if lab.cni:
+        lab.cni.reconcile()
+    _start_probes(lab)
+    if lab.pod_network:
+        pod_network.prepare(lab)
 
 
 def _add_first_worker():
@@ -52,6 +72,9 @@ def _add_second_worker(lab):
     for host in lab.controllers:
         changes = before[host] ^ _controller_state(host)
         assert not changes, f"adding w2 changed {sorted(changes)}"
+
+
+def _assert_workers_share_an_address():
     for worker in WORKERS:
         status = get("node", worker)["status"]
         assert status["daemonEndpoints"]["kubeletEndpoint"]["Port"] == 10250, f"{worker}'s kubelet is not on 10250"

@@ -5,7 +5,7 @@ from labkit.lab import DIRECTORY, exclusive_use, obstacle, save_logs, take_down
 
 from support import ROOT
 
-from . import pod_network
+from . import workloads
 from .bring_up import bring_up
 from .labs import ONLY_ON_REQUEST, Stage
 
@@ -79,4 +79,4 @@ def in_lab(lab):
 @pytest.fixture(params=["iptables", pytest.param("nftables", marks=pytest.mark.stage(Stage.NFTABLES))])
 def each_proxy_mode(request, lab):
     """Runs a test of the pod network with each mode of kube-proxy."""
-    pod_network.set_proxy_mode(lab, request.param)
+    workloads.set_proxy_mode(lab, request.param)

@@ -1,8 +1,10 @@
 """Signs that the cluster is healthy, for the tests that disturb it."""
 
+from functools import partial
 
 from labkit import manual, tunnel
 from labkit.lab import WORKERS, kubectl, wait_for
+from labkit.probes import Probe
 
 from .stream import follow
 
@@ -13,6 +15,7 @@ RENEWAL_INTERVAL = 10
 def read_log(pod, via):
     output = kubectl("logs", "--tail=1", pod, via=via)
     assert output.startswith(f"{pod} "), f"the log of {pod} through {via} is {output!r}"
+    return output
 
 
 def _wait_for_links(lab, worker):
@@ -26,7 +29,10 @@ def wait_until_settled(lab):
     for host in lab.controllers:
         manual.wait_for_apiserver(host)
         for worker in WORKERS:
-            tunnel.wait_for_route(host, f"{worker}:10250", f"client {worker}")
+            if lab.node_network:
+                wait_for(f"{host} reaches the kubelet of {worker}", partial(read_log, Probe(worker).name, host))
+            else:
+                tunnel.wait_for_route(host, f"{worker}:10250", f"client {worker}")
 
 
 def follow_leases(via):

@@ -1,10 +1,21 @@
 """The labs that several modules share, and the order of the tests in a lab."""
 
 from enum import IntEnum, auto
+from functools import partial
 
+from labkit.calico import Calico
+from labkit.flannel import Flannel
 from labkit.lab import Lab
 
-QUICK = Lab("quick", ("c1",))
+_node_network = partial(Lab, node_network=True, systemd=True)
+
+QUICK = _node_network("quick", ("c1",), cni=Flannel())
+FLANNEL = _node_network(
+    "flannel", ("c1", "c2", "c3"), cni=Flannel(), ordinary_node=True, endpoint="k8s-api.internal", proxy_mode="nftables"
+)
+CALICO = _node_network("calico", ("c1", "c2", "c3"), cni=Calico(), ordinary_node=True, existing_cluster=True)
+KUBECONFIG = _node_network("kubeconfig", ("c1",), cni=Calico())
+MIGRATION = Lab("migration", ("c1",), systemd=True, cni=Flannel())
 ADDRESS = Lab("address", ("c1", "c2", "c3"))
 NAME = Lab("name", ("c1", "c2", "c3"), endpoint="k8s-api.internal", proxy_mode="nftables", existing_cluster=True)
 PODS = Lab("pods", ("c1", "c2"), pod_network=True)
@@ -25,5 +36,7 @@ class Stage(IntEnum):
     """Daemons are restarted or reconfigured."""
     NFTABLES = auto()
     """kube-proxy is switched to its nftables mode."""
+    REBOOT = auto()
+    """Pods get new addresses."""
     REMOVAL = auto()
     """gotunnel is removed."""

@@ -30,6 +30,8 @@ class Endpoint:
     name: str
     namespace: Path
     address: str
+    port: int = PORT
+    """Where `connection` and `exchange` listen."""
 
     def socket(self, kind, port=0, timeout=REPLY_TIMEOUT):
         """A socket stays in the namespace that its thread was in when it was made."""
@@ -42,8 +44,8 @@ class Endpoint:
         return made
 
 
-def host(name, address=""):
-    return Endpoint(name, Path(f"/run/netns/kl-{name}"), address)
+def host(name, address="", port=PORT):
+    return Endpoint(name, Path(f"/run/netns/kl-{name}"), address, port)
 
 
 def pod(node):
@@ -67,7 +69,7 @@ def gateway(node):
 @contextlib.contextmanager
 def connection(source, target, address, timeout=REPLY_TIMEOUT):
     """Both ends of a TCP connection to `address`, which must lead to `target`."""
-    with target.socket(TCP, PORT, timeout) as listener, source.socket(TCP, timeout=timeout) as caller:
+    with target.socket(TCP, target.port, timeout) as listener, source.socket(TCP, timeout=timeout) as caller:
         listener.listen()
         caller.connect(address)
         with listener.accept()[0] as called:
@@ -88,7 +90,7 @@ def _exchange_tcp(source, target, address, timeout):
 
 
 def _exchange_udp(source, target, address, timeout):
-    with target.socket(UDP, PORT, timeout) as called, source.socket(UDP, timeout=timeout) as caller:
+    with target.socket(UDP, target.port, timeout) as called, source.socket(UDP, timeout=timeout) as caller:
         # A connected socket takes replies only from this very address.
         caller.connect(address)
         for size in (1, 1400, 4000):

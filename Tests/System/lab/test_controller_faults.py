@@ -1,14 +1,14 @@
 """Each controller fails in turn. Workers must keep renewing their leases, and stay reachable through the others."""
 
-import contextlib
 import itertools
 import time
 
 import pytest
 from labkit import manual, tunnel
-from labkit.lab import WORKERS, kubelab, wait_for
+from labkit.lab import WORKERS, wait_for
 from labkit.probes import Probe
 
+from .faults import server_crash, silent_cut
 from .health import RENEWAL_INTERVAL, follow_leases, read_log, renewals, wait_until_settled
 from .labs import ADDRESS, Stage
 
@@ -19,21 +19,6 @@ GRACE_PERIOD = 50
 
 LOGS_FROM, LOGS_UNTIL = 5, 12
 """Seconds after the fault between which `kubectl logs` is tried, and must succeed every time."""
-
-
-@contextlib.contextmanager
-def _kill(host):
-    tunnel.crash(host)
-    yield
-
-
-@contextlib.contextmanager
-def _cut(host):
-    kubelab("cut", host).output()
-    try:
-        yield
-    finally:
-        kubelab("restore", host).output()
 
 
 def _carried(server):
@@ -82,7 +67,7 @@ def _inject(lab, fault, victim):
     return f"{victim}: longest gap between lease renewals {shown}; slowest kubectl logs {slowest:.1f} s"
 
 
-@pytest.mark.parametrize("fault", [_kill, _cut], ids=["server-crash", "controller-cut"])
+@pytest.mark.parametrize("fault", [server_crash, silent_cut], ids=["server-crash", "controller-cut"])
 def test_workers_stay_ready_and_reachable(lab, fault, report):
     wait_until_settled(lab)
     before = {worker: manual.ready_condition(worker)["lastTransitionTime"] for worker in WORKERS}

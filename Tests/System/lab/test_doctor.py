@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 from labkit.lab import WORKERS, kubectl, kubelab, run, wait_for
 
-from .labs import ADDRESS, NAME, PODS, QUICK, Stage
+from .labs import ADDRESS, MIGRATION, NAME, PODS, Stage
 
 
 def _findings(host, *, code):
@@ -24,7 +24,7 @@ def _wait_for_fault(check, text):
     wait_for(f"doctor reports {text} for {check}", is_reported)
 
 
-@pytest.mark.labs(QUICK, ADDRESS, NAME, PODS)
+@pytest.mark.labs(ADDRESS, MIGRATION, NAME, PODS)
 def test_healthy_cluster(lab):
     for host in lab.nodes:
         findings = _findings(host, code=0)

@@ -12,10 +12,10 @@ from labkit.lab import HOME, KUBELAB, TIMEOUT, WORKERS, host_path, kubectl, run,
 from labkit.probes import Probe
 
 from .health import read_log
-from .labs import ADDRESS, NAME, PODS, QUICK, Stage
+from .labs import ADDRESS, CALICO, FLANNEL, KUBECONFIG, MIGRATION, NAME, PODS, QUICK, Stage
 from .stream import follow
 
-pytestmark = [pytest.mark.labs(QUICK, ADDRESS), pytest.mark.stage(Stage.CLEAN_KUBELET_LOG)]
+pytestmark = [pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL), pytest.mark.stage(Stage.CLEAN_KUBELET_LOG)]
 
 
 def _every_path(lab):
@@ -23,7 +23,7 @@ def _every_path(lab):
         yield via, Probe(node).name
 
 
-@pytest.mark.labs(QUICK, ADDRESS, NAME, PODS)
+@pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL, KUBECONFIG, MIGRATION, NAME, PODS)
 def test_logs(lab):
     for via, pod in _every_path(lab):
         read_log(pod, via)
@@ -72,6 +72,7 @@ def test_port_forward(lab):
             assert answer == pod, f"port-forward to {pod} through {via} reached {answer!r}"
 
 
+@pytest.mark.labs(ADDRESS)
 @pytest.mark.stage(Stage.READS_KUBELET_LOG)
 def test_health_checks_leave_no_error_in_the_kubelet_log():
     marker = "127.0.0.77"

@@ -7,7 +7,7 @@ from labkit import manual, probes, tunnel
 from labkit.lab import WORKERS, Lab, get, kubelab, run, shell, wait_for
 from labkit.probes import Probe
 
-from . import neighbours, pod_network, podnet
+from . import neighbours, podnet, workloads
 from .health import read_log
 from .labs import Stage
 from .podnet import PORT, TCP, UDP
@@ -38,9 +38,9 @@ def test_pods_do_what_they_do_on_an_ordinary_node(lab):
         read_log(Probe(worker).name, "c1")
         for kind in (TCP, UDP):
             assert podnet.resolve(kind, pods[worker], "kubernetes.default.svc.cluster.local") == "10.96.0.1"
-    for source, target in pod_network.tunnelled_pairs(lab):
+    for source, target in workloads.tunnelled_pairs(lab):
         for address in (pods[target].address, get("service", f"echo-{target}")["spec"]["clusterIP"]):
-            pod_network.assert_source(pods[source], pods[target], (address, PORT), pods[source].address)
+            workloads.assert_source(pods[source], pods[target], (address, PORT), pods[source].address)
 
 
 def test_doctor_names_the_pods_that_are_out_of_reach():

@@ -8,8 +8,8 @@ from labkit import probes, tunnel
 from labkit.lab import WORKERS, get, kubectl, temporary_objects, wait_for
 from labkit.probes import Probe
 
-from . import pod_network, podnet
-from .labs import PODS, QUICK, Stage
+from . import pod_network, podnet, workloads
+from .labs import PODS, Stage
 from .podnet import PORT, TCP, UDP
 
 pytestmark = pytest.mark.labs(PODS)
@@ -49,17 +49,17 @@ def test_pod_to_pod(lab):
     """By pod address and by ClusterIP."""
     pods = {node: podnet.pod(node) for node in lab.nodes}
     services = {node: get("service", f"echo-{node}")["spec"]["clusterIP"] for node in lab.nodes}
-    for source, target in pod_network.tunnelled_pairs(lab):
+    for source, target in workloads.tunnelled_pairs(lab):
         for address in (pods[target].address, services[target]):
-            pod_network.assert_source(pods[source], pods[target], (address, PORT), pods[source].address)
+            workloads.assert_source(pods[source], pods[target], (address, PORT), pods[source].address)
 
 
 @pytest.mark.usefixtures("each_proxy_mode")
 def test_host_to_pod(lab):
     pods = {node: podnet.pod(node) for node in lab.nodes}
     gateways = {node: podnet.gateway(node) for node in lab.nodes}
-    for source, target in pod_network.tunnelled_pairs(lab):
-        pod_network.assert_source(podnet.host(source), pods[target], (pods[target].address, PORT), gateways[source])
+    for source, target in workloads.tunnelled_pairs(lab):
+        workloads.assert_source(podnet.host(source), pods[target], (pods[target].address, PORT), gateways[source])
 
 
 @pytest.mark.usefixtures("each_proxy_mode")
@@ -104,12 +104,6 @@ def test_rules_follow_nodes_and_sites():
     finally:
         kubectl("label", "node", *WORKERS, f"{SITE_LABEL}-")
     wait_for("w1 intercepts w2's pods again", partial(pod_network.intercepts, "w1", neighbor))
-
-
-@pytest.mark.labs(QUICK)
-@pytest.mark.stage(Stage.DISRUPTIVE)
-def test_it_is_added_to_a_running_cluster(lab):
-    pod_network.enable(lab)
 
 
 @pytest.mark.stage(Stage.DISRUPTIVE)

@@ -1,6 +1,5 @@
 """The pod network while links break, servers die and a pod floods it."""
 
-import contextlib
 import hashlib
 import itertools
 import random
@@ -13,10 +12,10 @@ import pytest
 from labkit import tunnel
 from labkit.lab import TIMEOUT, WORKERS, run, wait_for
 
-from . import pod_network, podnet
-from .health import RENEWAL_INTERVAL, follow_leases, renewals, wait_until_settled
+from . import flood, podnet, workloads
+from .health import wait_until_settled
 from .labs import PODS, Stage
-from .podnet import PORT, TCP, UDP
+from .podnet import PORT, TCP
 
 pytestmark = [pytest.mark.labs(PODS), pytest.mark.stage(Stage.DISRUPTIVE), pytest.mark.usefixtures("each_proxy_mode")]
 
@@ -29,11 +28,7 @@ RECOVERY = 1.0
 ATTEMPT = 0.25
 """Seconds after which a connection or query is given up and made again."""
 
-FLOOD_MEMORY_MIB = 64
-FLOOD_LINK = "5mbit"
 QUEUE_DROPS = 'gotunnel_datagrams_dropped_total{reason="queue_full"}'
-LATE_RENEWAL = RENEWAL_INTERVAL + 2
-"""The kubelet adds up to 0.4 s of jitter to its interval."""
 
 
 def _send_with_resets(connection):
@@ -110,55 +105,14 @@ def test_other_server_takes_over_within_a_second(lab, report):
     for victim, survivor in itertools.permutations(lab.controllers):
         report(_kill_server(victim, survivor))
         wait_until_settled(lab)
-        pod_network.wait_until_connected(lab)
-
-
-@contextlib.contextmanager
-def _narrow_uplink(worker):
-    """Otherwise the link would be as fast as the flood, and nothing would queue."""
-    run(worker, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", FLOOD_LINK, "burst", "64k", "latency", "50ms")
-    try:
-        yield
-    finally:
-        run(worker, "tc", "qdisc", "delete", "dev", "eth0", "root")
-
-
-def _flood(source, target, is_over):
-    """About 100 Mbit/s, from more ports than a client may have flows. Returns the datagrams sent and received."""
-    sent = received = 0
-    with target.socket(UDP, PORT, timeout=0) as sink:
-        while not is_over():
-            with source.socket(UDP) as flooder:
-                for _ in range(12):
-                    flooder.sendto(bytes(1250), (target.address, PORT))
-            sent += 12
-            with contextlib.suppress(BlockingIOError):
-                while sink.recv(1):
-                    received += 1
-            time.sleep(0.001)
-    return sent, received
+        workloads.wait_until_connected(lab)
 
 
 def test_udp_flood_does_not_starve_the_kubelet(lab, report):
-    source, target = podnet.pod("w1"), podnet.pod("c1")
-    daemons = ("w1", *lab.controllers)
-    before = {host: tunnel.resident_mib(host) for host in daemons}
+    source = podnet.pod("w1")
     dropped = tunnel.metric("w1", QUEUE_DROPS)
-    with follow_leases("c1") as leases, _narrow_uplink("w1"):
-        first = wait_for("w1 renews its lease", partial(renewals, leases, "w1"))[-1]
-        deadline = first + 2 * LATE_RENEWAL + 1
-        sent, received = _flood(source, target, lambda: len(renewals(leases, "w1")) > 2 or time.monotonic() > deadline)
-        growth = {host: tunnel.resident_mib(host) - before[host] for host in daemons}
-        gaps = [b - a for a, b in itertools.pairwise(renewals(leases, "w1"))]
-    shown = (
-        f"{sent} datagrams sent, {received} arrived; lease renewals after {', '.join(f'{gap:.1f} s' for gap in gaps)}; memory "
-        + ", ".join(f"{host} {mib:+d} MiB" for host, mib in growth.items())
-    )
-    assert received, shown
-    assert tunnel.metric("w1", QUEUE_DROPS) > dropped, f"the flood did not fill the link: {shown}"
-    assert len(gaps) >= 2, shown
-    assert max(gaps) < LATE_RENEWAL, shown
-    assert max(growth.values()) < FLOOD_MEMORY_MIB, shown
+    with flood.narrow_link("w1", "eth0"):
+        report(flood.assert_harmless(lab, source, podnet.pod("c1")))
+    assert tunnel.metric("w1", QUEUE_DROPS) > dropped, "the flood did not fill the queue"
     # The flood's flows have not expired yet, and must not lock others out.
     wait_for("DNS works after the flood", partial(podnet.time_query, source, 1), timeout=podnet.REPLY_TIMEOUT)
-    report(shown)

@@ -3,11 +3,11 @@
 
 import pytest
 from labkit import manual, tunnel
-from labkit.lab import SOURCES, WORKERS, get, host_path, kubectl, kubelab, run, wait_for
+from labkit.lab import SOURCES, WORKERS, get, has_systemd, host_path, kubectl, kubelab, run, wait_for
 from labkit.probes import Probe
 
 from .health import read_log
-from .labs import NAME, PODS, Stage
+from .labs import CALICO, FLANNEL, NAME, PODS, QUICK, Stage
 
 pytestmark = [pytest.mark.labs(NAME), pytest.mark.stage(Stage.REMOVAL)]
 
@@ -22,6 +22,11 @@ def _assert_no_trace(host):
     assert not left, f"{host} still has {left}"
     assert "gotunnel" not in host_path(host, "/etc/hosts").read_text(), f"{host} still has its line in /etc/hosts"
     tunnel.expect_no_rules(host)
+    assert "gotunnel" not in run(host, "ip", "link"), f"{host} still has its device"
+    priorities = [rule.partition(":")[0] for rule in run(host, "ip", "rule").splitlines()]
+    assert priorities == ["0", "32766", "32767"], f"{host} has routing rules with the priorities {priorities}"
+    if has_systemd(host):
+        assert host_path(host, "/etc/default/kubelet").read_text() == "KUBELET_EXTRA_ARGS=\n"
 
 
 def _leave_everywhere(lab):
@@ -47,7 +52,7 @@ def _leave_everywhere(lab):
     assert selector == {"kubernetes.io/os": "linux"}, f"CoreDNS has the node selector {selector}"
 
 
-@pytest.mark.labs(NAME, PODS)
+@pytest.mark.labs(QUICK, CALICO, FLANNEL, NAME, PODS)
 def test_leave_removes_every_trace(lab):
     _leave_everywhere(lab)
 
@@ -62,9 +67,9 @@ def without_gotunnel(lab):
 
 
 @pytest.mark.usefixtures("without_gotunnel")
-def test_declined_setup_changes_nothing():
+def test_declined_setup_changes_nothing(lab):
     """A dry run, the answer no, and a missing terminal each show the change and make none."""
-    manifest, command = host_path("c1", manual.MANIFEST).read_text(), manual.init_command()
+    manifest, command = host_path("c1", manual.MANIFEST).read_text(), manual.init_command(lab)
     for result, code in (
         (manual.enter("c1", f"{command} --dry-run"), 0),
         (manual.enter("c1", command, answer="n"), 75),
@@ -77,12 +82,12 @@ def test_declined_setup_changes_nothing():
 
 
 @pytest.mark.usefixtures("without_gotunnel")
-def test_failed_setup_is_rolled_back():
+def test_failed_setup_is_rolled_back(lab):
     """The operator's selector sends "cluster" to gotunnel, but has a mistake with which the apiserver does not start."""
     manifest = host_path("c1", manual.MANIFEST).read_text()
     selector = (SOURCES / "cluster/kubernetes/egress-selector.yaml").read_text() + "  - {name: mistake}\n"
     host_path("c1", SELECTOR).write_text(selector)
-    result = manual.enter("c1", manual.init_command())
+    result = manual.enter("c1", manual.init_command(lab))
     assert result.code == 69, result
     assert "mistake" in result.text
     assert "its apiserver is ready" in result.text
@@ -93,7 +98,7 @@ def test_failed_setup_is_rolled_back():
     read_log(Probe("c1").name, "c1")
 
     host_path("c1", SELECTOR).unlink()
-    manual.enter("c1", manual.init_command()).output()
+    manual.enter("c1", manual.init_command(lab)).output()
     assert "--egress-selector-config-file" in manual.apiserver_command_line("c1"), "the second attempt added no selector"
     read_log(Probe("c1").name, "c1")
 
@@ -105,9 +110,9 @@ def _assert_rolled_back(manifest):
 
 
 @pytest.mark.usefixtures("without_gotunnel")
-def test_interrupted_setup_is_rolled_back():
+def test_interrupted_setup_is_rolled_back(lab):
     manifest = host_path("c1", manual.MANIFEST).read_text()
-    kubelab("start", "c1", "init", "env", "--default-signal=INT", *manual.init_command().split(), "--yes").output()
+    kubelab("start", "c1", "init", "env", "--default-signal=INT", *manual.init_command(lab).split(), "--yes").output()
     wait_for("the manifest has changed", lambda: "egress" in host_path("c1", manual.MANIFEST).read_text())
     kubelab("stop", "c1", "init", "INT", timeout=manual.KUBEADM_TIMEOUT).output()
     assert "interrupted; the previous manifest is back" in host_path("c1", "/var/log/init.log").read_text()
@@ -115,14 +120,14 @@ def test_interrupted_setup_is_rolled_back():
 
 
 @pytest.mark.usefixtures("without_gotunnel")
-def test_setup_that_loses_the_kubelets_is_rolled_back():
+def test_setup_that_loses_the_kubelets_is_rolled_back(lab):
     """NO_PROXY lists the Nodes' addresses, but not their names."""
     original = host_path("c1", manual.MANIFEST).read_text()
     proxy = "    env: [{name: HTTPS_PROXY, value: 'http://127.0.0.1:9'}, {name: NO_PROXY, value: 10.0.0.0/8}]\n"
     manifest = original.replace("    image:", proxy + "    image:", 1)
     try:
         _replace_apiserver(manifest)
-        result = manual.enter("c1", manual.init_command())
+        result = manual.enter("c1", manual.init_command(lab))
         assert result.code == 69, result
         assert "This apiserver has HTTPS_PROXY" in result.text
         assert "reaches no kubelet" in result.text

@@ -11,7 +11,7 @@ from labkit.probes import Probe
 
 from .labs import ADDRESS, QUICK
 
-pytestmark = pytest.mark.labs(QUICK, ADDRESS)
+pytestmark = pytest.mark.labs(ADDRESS)
 
 PORT = 7777
 FORBIDDEN = ("127.0.0.1", "169.254.77.7")
@@ -118,6 +118,7 @@ def test_node_cannot_lead_the_server_to_a_forbidden_address():
             _assert_answer("c1", f"{host}:{PORT}", "403 ")
 
 
+@pytest.mark.labs(QUICK, ADDRESS)
 def test_server_has_least_privilege():
     for user in ("gotunnel", "system:serviceaccount:kube-system:gotunnel"):
         kubectl("--as", user, "get", "nodes")

@@ -10,9 +10,12 @@ from labkit import probes
 from labkit.lab import WORKERS, kubectl, kubelab, run, temporary_objects, wait_for
 from labkit.probes import Probe
 
-from .labs import ADDRESS, NAME, PODS, QUICK, Stage
+from .labs import ADDRESS, CALICO, FLANNEL, KUBECONFIG, NAME, PODS, QUICK, Stage
 
-pytestmark = [pytest.mark.labs(QUICK, ADDRESS, NAME, PODS), pytest.mark.stage(Stage.CLEAN_KUBELET_LOG)]
+pytestmark = [
+    pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL, KUBECONFIG, NAME, PODS),
+    pytest.mark.stage(Stage.CLEAN_KUBELET_LOG),
+]
 
 
 def _kube_proxy_translates(worker, mode):
@@ -30,7 +33,7 @@ def test_pod_calls_the_apiserver_with_its_service_account(lab):
             assert user == "system:serviceaccount:default:default", f"{probe.name} was taken for {user}"
 
 
-@pytest.mark.labs(QUICK, ADDRESS)
+@pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL)
 def test_proxy_to_pods_and_services(lab):
     for via, node in itertools.product(lab.controllers, lab.nodes):
         name = Probe(node).name

@@ -11,7 +11,7 @@ import pytest
 from labkit import tunnel
 from labkit.lab import DIRECTORY, SOURCES, WORKERS, host_path, kubelab, run, shell, spawn, wait_for
 
-from . import pod_network, podnet
+from . import pod_network, podnet, workloads
 from .labs import WIREGUARD
 
 pytestmark = [pytest.mark.labs(WIREGUARD), pytest.mark.needs("cc", "iperf3", "wg", "wireguard-go")]
@@ -103,7 +103,7 @@ def _dns_latency(source):
 
 def _measure(lab, daemon, algorithms):
     """`algorithms` are the pods' congestion controls, which matter only where their own TCP crosses the link."""
-    pod_network.wait_until_connected(lab)
+    workloads.wait_until_connected(lab)
     c1, w1, w2 = map(podnet.pod, NODES)
     rows = []
     for link in ("clean", f"{LOSSY_ROUND_TRIP_MS} ms, {LOSSY_PERCENT} %"):
@@ -111,7 +111,7 @@ def _measure(lab, daemon, algorithms):
             # A link must not begin with what it has learned about the other path.
             if daemon == "gotunnel":
                 tunnel.reset_links("w1")
-            pod_network.wait_until_connected(lab)
+            workloads.wait_until_connected(lab)
             dns = _dns_latency(w1)
             for algorithm in algorithms:
                 name = f"{daemon}, {algorithm}" if len(algorithms) > 1 else daemon

@@ -5,6 +5,7 @@ import signal
 import sys
 
 from . import manual, packages, probes, tunnel
+from .flannel import Flannel
 from .lab import Lab, LabError, Result, exclusive_use, kubectl, obstacle, take_down
 
 
@@ -29,19 +30,21 @@ def _show_gotunnelctl(host: str, *arguments: str) -> None:
 
 
 def _demonstrate() -> None:
-    lab = Lab("demo", ("c1",))
+    flannel = Flannel()
+    lab = Lab("demo", ("c1",), node_network=True, systemd=True, cni=flannel)
     probe = probes.Probe("w1")
     _say("The packages are installed and kubeadm init runs on c1 (10.0.0.11). This takes about a minute.")
     lab.boot()
+    manual.create_cluster(lab)
     manual.set_up_controllers(lab, _show_result)
     _say("w1 is behind NAT and can dial only port 17000 of c1. It joins the tunnel, then runs kubeadm join 10.0.0.11:6443.")
     manual.add_worker("w1", _show_result)
-    _show_kubectl("get", "nodes")
+    flannel.reconcile()
+    _show_kubectl("get", "nodes", "-o", "custom-columns=NAME:.metadata.name,INTERNAL-IP:.status.addresses[0].address")
     _say("The apiserver reaches a pod on w1 through the tunnel.")
     probes.start([probe])
     _show_kubectl("logs", "--tail=2", probe.name)
     _show_kubectl("exec", probe.name, "--", "hostname", "-i")
-    _show_gotunnelctl("c1", "open-test", "w1:10250")
     _show_gotunnelctl("c1", "routes")
     _say(f"The pod calls https://10.96.0.1, and the apiserver knows it as {probes.user_of(probe.name)}.")
     _show_gotunnelctl("w1", "routes")
@@ -64,4 +67,4 @@ def main() -> None:
                 take_down()
     except LabError as error:
         sys.exit(f"cluster/lab/demo: {error}")
-    _say("The lab is down again. The steps are in docs/kubernetes.md.")
+    _say("The lab is down again. The steps are in docs/node-network.md.")

@@ -13,12 +13,14 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 SOURCES = Path(__file__).resolve().parents[3]
 KUBELAB = str(SOURCES / "cluster/lab/kubelab")
 DIRECTORY = Path(os.environ.get("KUBELAB_DIR", "/var/tmp/kubelab"))
+CACHE = Path(os.environ.get("KUBELAB_CACHE", "/var/tmp/kubelab-cache"))
 WORKERS = ("w1", "w2")
+ORDINARY_NODE = "n1"
 HOME = "/var/lib/home"
 
 TIMEOUT = 180.0
@@ -153,6 +155,31 @@ def host_path(host: str, path: str) -> Path:
     return Path(f"/proc/{pid}/root{path}")
 
 
+def has_systemd(host: str) -> bool:
+    return host_path(host, "/run/systemd/system").is_dir()
+
+
+def main_pid(host: str, unit: str) -> str:
+    return run(host, "systemctl", "show", "--property=MainPID", "--value", unit).strip()
+
+
+def internal_ip(node: dict[str, Any]) -> str:
+    return str(next(entry["address"] for entry in node["status"]["addresses"] if entry["type"] == "InternalIP"))
+
+
+class CNI(Protocol):
+    """Takes the place of the lab's bridges."""
+
+    def install(self, node: str) -> None:
+        """Before the node runs a kubelet."""
+
+    def apply_manifests(self) -> None:
+        """After `kubeadm init`."""
+
+    def reconcile(self) -> None:
+        """Does what the CNI's agents would have done since the last call."""
+
+
 @dataclass(frozen=True)
 class Lab:
     """One configuration of the lab."""
@@ -164,23 +191,36 @@ class Lab:
     existing_cluster: bool = False
     """Whether the further controllers run `kubeadm join` before `gotunnelctl join`, or else after it."""
     pod_network: bool = False
-    init_flags: tuple[str, ...] = ()
-    """Further flags of `gotunnelctl init`."""
+    node_network: bool = False
+    systemd: bool = False
+    """Whether the Nodes boot a real systemd, which runs the packaged units."""
+    ordinary_node: bool = False
+    """Whether there is n1, a Node on the controllers' LAN without gotunnel."""
+    cni: CNI | None = None
     after_boot: Callable[[], object] | None = None
-    """Changes the hosts before anything is installed, for example their firewall or CNI configuration."""
-    after_kubeadm_init: Callable[[], object] | None = None
-    """Changes the cluster before `gotunnelctl init`, for example by applying a CNI's manifests."""
+    """Changes the hosts before anything is installed, for example their firewall."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
+        """Those with gotunnel."""
         return self.controllers + WORKERS
+
+    @property
+    def all_nodes(self) -> tuple[str, ...]:
+        return (*self.nodes, ORDINARY_NODE) if self.ordinary_node else self.nodes
 
     def boot(self) -> None:
         os.environ["KUBELAB_CONTROLLERS"] = str(len(self.controllers))
         os.environ["KUBELAB_ENDPOINT"] = self.endpoint
         os.environ["KUBELAB_PROXY_MODE"] = self.proxy_mode
         os.environ["KUBELAB_HIDE"] = str(SOURCES)
+        os.environ["KUBELAB_SYSTEMD"] = "yes" if self.systemd else ""
+        os.environ["KUBELAB_ORDINARY_NODE"] = "yes" if self.ordinary_node else ""
+        os.environ["KUBELAB_CNI"] = "none" if self.cni else "bridge"
         kubelab("boot", timeout=600).output()
+        if self.cni:
+            for node in self.all_nodes:
+                self.cni.install(node)
         if self.after_boot:
             self.after_boot()
 
@@ -195,6 +235,9 @@ def save_logs(target: Path) -> None:
     for pattern in ("*/*.log", "*/var/log/*.log", "*/var/log/pods/*/*/*.log"):
         for log in DIRECTORY.glob(pattern):
             shutil.copyfile(log, target / "_".join(log.relative_to(DIRECTORY).parts).replace("var_log_", ""))
+    for journal in DIRECTORY.glob("*/var/log/journal"):
+        with (target / f"{journal.parents[2].name}_journal.log").open("w") as text:
+            subprocess.run(["journalctl", "--directory", journal, "--output=short-precise"], stdout=text, check=False)
     with contextlib.suppress(LabError):
         state = kubelab("kubectl", "get", "nodes,pods,endpointslices,events", "-A", "-o", "wide", timeout=20)
         (target / "cluster.txt").write_text(state.text + "\n")

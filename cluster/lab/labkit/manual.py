@@ -2,8 +2,7 @@
 
 import json
 import re
-import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from . import packages
 from .lab import DIRECTORY, SOURCES, Lab, Result, at_terminal, expect, get, kubectl, kubelab, run, shell, wait_for
@@ -23,8 +22,13 @@ def quick_start(host: str, start: str, marker: str = "quick start") -> str:
     return commands[0]
 
 
-def init_command() -> str:
-    return quick_start("c1", "gotunnelctl init")
+def init_command(lab: Lab) -> str:
+    """Without the quick start's --node-network, it sets up the egress selector. The invitations pass the flags on."""
+    words = quick_start("c1", "gotunnelctl init").split()
+    expect("--node-network" in words, "the README's quick start does not use the node network")
+    if not lab.node_network:
+        words.remove("--node-network")
+    return " ".join([*words, "--pod-network"] if lab.pod_network else words)
 
 
 def enter(host: str, command: str, answer: str = "y") -> Result:
@@ -52,37 +56,51 @@ def _install_packages(lab: Lab) -> None:
         shell(host, f"cd '{directory}'; " + quick_start(f"{host[0]}1", "apt install", marker="quick start: tunnel"))
 
 
-def set_up_controllers(lab: Lab, observer: Observer | None = None) -> None:
+def create_cluster(lab: Lab) -> None:
+    """All that comes before `gotunnelctl init`."""
     _install_packages(lab)
     additions = DIRECTORY / "apiserver.yaml"
     # Otherwise every restart waits 30 s for the watches, until the kubelet kills the apiserver.
     additions.write_text("apiServer: {extraArgs: [{name: shutdown-watch-termination-grace-period, value: 1s}]}\n")
     kubelab("init" if lab.existing_cluster else "init-first", str(additions), timeout=KUBEADM_TIMEOUT).output()
-    if lab.after_kubeadm_init:
-        lab.after_kubeadm_init()
-    # The other machines get the pod network through their invitations.
-    flags = [*lab.init_flags, "--pod-network"] if lab.pod_network else lab.init_flags
-    invitation = _invitation(_succeed("c1", " ".join([init_command(), *map(shlex.quote, flags)]), observer))
+    if lab.cni:
+        lab.cni.apply_manifests()
+        lab.cni.reconcile()
+
+
+def set_up_controllers(lab: Lab, observer: Observer | None = None) -> None:
+    invitation = _invitation(_succeed("c1", init_command(lab), observer))
     for host in lab.controllers[1:]:
         # kubeadm would give the flag to a controller that does not have the file.
-        expect(("egress" in cluster_configuration()) != lab.existing_cluster, f"kubeadm-config is wrong before {host} joins")
+        has_selector = not (lab.existing_cluster or lab.node_network)
+        expect(("egress" in cluster_configuration()) == has_selector, f"kubeadm-config is wrong before {host} joins")
         _succeed(host, quick_start(host, "gotunnelctl join").replace("STRING", invitation), observer)
     if not lab.existing_cluster:
         kubelab("init-others", timeout=KUBEADM_TIMEOUT).output()
 
 
-def add_worker(worker: str, observer: Observer | None = None) -> None:
-    """Returns when the Node is Ready."""
+def join_command(worker: str, observer: Observer | None = None) -> str:
+    """With a new invitation."""
     invitation = _invitation(_succeed("c1", quick_start("c1", "gotunnelctl invite").replace("w1", worker), observer))
-    _succeed(worker, quick_start("w1", "gotunnelctl join").replace("STRING", invitation), observer)
+    return quick_start("w1", "gotunnelctl join").replace("STRING", invitation)
+
+
+def add_worker(worker: str, observer: Observer | None = None) -> None:
+    _succeed(worker, join_command(worker, observer), observer)
+    join_cluster(worker)
+
+
+def join_cluster(worker: str) -> None:
+    """Returns when the Node is Ready."""
     # The README stands for the command that kubeadm prints.
     quick_start("w1", "kubeadm join")
     shell(worker, kubelab("join-command").output(), timeout=KUBEADM_TIMEOUT)
     wait_for(f"{worker} is Ready", lambda: ready_condition(worker)["status"] == "True")
 
 
-def switch_pod_network(lab: Lab, flag: str) -> None:
-    for host in lab.nodes:
+def switch(hosts: Iterable[str], flag: str) -> None:
+    """Repeats the setup of each host with another option."""
+    for host in hosts:
         _succeed(host, f"gotunnelctl {'init' if host == 'c1' else 'join'} {flag}", None)
 
 

@@ -27,8 +27,8 @@ class Probe:
 
 
 def all_probes(lab: Lab) -> list[Probe]:
-    """One on each node, and one at the address that both workers have, where only the node's name can route."""
-    return [*(Probe(node) for node in lab.nodes), Probe("w2", host_network=True)]
+    """One on each node, and one on the network of w2, whose LAN address is also w1's."""
+    return [*(Probe(node) for node in lab.all_nodes), Probe("w2", host_network=True)]
 
 
 def certificate() -> str:

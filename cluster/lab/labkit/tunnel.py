@@ -2,11 +2,12 @@
 
 import contextlib
 import json
+import re
 import socket
 from collections.abc import Iterator
 from typing import Any
 
-from .lab import TIMEOUT, Result, expect, host_path, kubelab, run, wait_for
+from .lab import TIMEOUT, Result, expect, has_systemd, host_path, kubelab, main_pid, run, wait_for
 
 
 def role(host: str) -> str:
@@ -22,18 +23,32 @@ def query(host: str, subject: str) -> Any:
 
 
 def pid(host: str) -> str:
-    return host_path(host, f"/run/gotunnel-{role(host)}.pid").read_text().strip()
+    return main_pid(host, f"gotunnel-{role(host)}")
+
+
+def _running_pid(host: str) -> str:
+    found = pid(host)
+    # To kill, 0 is the caller's process group.
+    expect(found != "0", f"the daemon of {host} does not run")
+    return found
 
 
 def crash(host: str) -> None:
-    """SIGKILL. The lab's systemctl starts the daemon again after half a second, as its unit would."""
-    run(host, "sh", "-c", f"kill -KILL {pid(host)}")
+    """SIGKILL. The daemon is started again after half a second."""
+    run(host, "sh", "-c", f"kill -KILL {_running_pid(host)}")
 
 
 def kill(host: str) -> None:
     """SIGKILL without a restart."""
     unit = f"gotunnel-{role(host)}"
-    run(host, "sh", "-c", f"kill -KILL $(cat /run/{unit}.supervisor.pid /run/{unit}.pid)")
+    if has_systemd(host):
+        run(host, "sh", "-ec", f"kill -KILL {_running_pid(host)}; systemctl stop '{unit}*'")
+    else:
+        run(host, "sh", "-c", f"kill -KILL $(cat /run/{unit}.supervisor.pid /run/{unit}.pid)")
+
+
+def start(host: str) -> None:
+    run(host, "systemctl", "start", f"gotunnel-{role(host)}")
 
 
 def reset_links(worker: str) -> int:
@@ -59,7 +74,7 @@ def rules(host: str) -> str:
 
 def expect_no_rules(host: str) -> None:
     listing = "nft list tables; for family in -4 -6; do ip $family rule; ip $family route show table all; done"
-    left = [line for line in run(host, "sh", "-ec", listing).splitlines() if "gotunnel" in line or "17000" in line]
+    left = [line for line in run(host, "sh", "-ec", listing).splitlines() if re.search("gotunnel|1700[01]", line)]
     expect(not left, f"{host} still has {left}")
 
 

@@ -1,0 +1,65 @@
+"""Prepares a lab for the tests of the node network, and has the checks that several of them share."""
+
+import ipaddress
+import json
+
+from labkit import probes
+from labkit.lab import ORDINARY_NODE, WORKERS, get, internal_ip, kubectl, kubelab, run, shell, wait_for
+
+from . import workloads
+
+DEVICE = "gotunnel0"
+NODE_CIDR = ipaddress.ip_network("198.19.0.0/16")
+
+ROUTE_TO_WORKERS = f"""
+sysctl -w net.ipv4.fib_multipath_use_neigh=1
+sysctl -w net.ipv4.neigh.eth0.base_reachable_time_ms=2000 net.ipv4.neigh.eth0.delay_first_probe_time=1
+ip route add {NODE_CIDR} nexthop via 10.0.0.11 nexthop via 10.0.0.12 nexthop via 10.0.0.13
+nft 'table ip node_route {{
+    chain output {{ type route hook output priority mangle; ip daddr {NODE_CIDR} meta mark set meta mark | 1; }}
+}}'
+"""
+"""For an ordinary Node. A VXLAN device would keep a dead next hop in its cache; the new mark has each packet routed again."""
+
+
+def prepare(lab):
+    # Early, because a kubelet remembers a refusal.
+    role = "--clusterrole=system:kubelet-api-admin"
+    kubectl("create", "clusterrolebinding", "scraper", role, "--serviceaccount=default:default")
+    if lab.ordinary_node:
+        shell(ORDINARY_NODE, ROUTE_TO_WORKERS)
+    lab.cni.reconcile()
+    probes.start(probes.all_probes(lab))
+    workloads.create_services(lab)
+    workloads.wait_for_kube_proxy(lab, lab.proxy_mode)
+    workloads.wait_until_connected(lab)
+
+
+def device(host):
+    (found,) = json.loads(run(host, "ip", "-json", "-4", "address", "show", DEVICE))
+    return found
+
+
+def node_address(host):
+    (address,) = device(host)["addr_info"]
+    assert address["prefixlen"] == 32, f"{host} has {address}"
+    return address["local"]
+
+
+def internal_ips():
+    return {node["metadata"]["name"]: internal_ip(node) for node in get("nodes")["items"]}
+
+
+def wait_for_internal_ips():
+    addresses = {worker: node_address(worker) for worker in WORKERS}
+    wait_for("each worker's InternalIP is its node address", lambda: addresses.items() <= internal_ips().items())
+
+
+def assert_doctor_is_content(host):
+    result = kubelab("exec", host, "gotunnelctl", "doctor", "--json")
+    findings = [finding for daemon in json.loads(result.stdout)["daemons"] for finding in daemon["checks"]]
+    complaints = [finding for finding in findings if finding["status"] in ("warning", "fault")]
+    assert not complaints, f"doctor on {host}: {complaints}"
+    assert result.code == 0
+    # A check that was skipped would exit with 0 too.
+    assert {finding["status"] for finding in findings if finding["check"] == "nodes"} == {"ok"}, findings
