@@ -67,8 +67,9 @@ package struct Examination: Sendable {
         findings += FleetDiagnosis.findings(
             daemon, unhealthy: await HostProbe.unhealthyExposures(of: daemon, timeout: self.timeout))
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
-        findings += await self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings)).findings(
-            remotePods: egress.workerPods)
+        findings += await self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
+            .findings(
+                remotePods: egress.workerPods)
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
     }
 
@@ -84,7 +85,8 @@ package struct Examination: Sendable {
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: targets, policy: policy)
         async let worker = self.worker(settings.kubernetes, daemon)
-        async let node = self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings)).findings()
+        async let node = self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
+            .findings()
 
         var findings = [DaemonDiagnosis.daemon(daemon)]
         findings += await ServerDiagnosis(servers: servers).findings
@@ -115,8 +117,11 @@ package struct Examination: Sendable {
         return WorkerDiagnosis.findings(await probe.facts(), mark: settings.mark)
     }
 
-    private func node(_ daemon: DaemonFacts, _ intercept: InterceptSettings?, _ needs: FirewallNeeds) -> NodeExamination {
+    private func node(
+        _ daemon: DaemonFacts, _ intercept: InterceptSettings?, _ needs: FirewallNeeds, _ stateDirectory: String
+    ) -> NodeExamination {
         NodeExamination(
-            daemon: daemon, intercept: intercept, needs: needs, isRoot: self.environment.userID == 0, timeout: self.timeout)
+            daemon: daemon, intercept: intercept, needs: needs, stateDirectory: stateDirectory,
+            isRoot: self.environment.userID == 0, timeout: self.timeout)
     }
 }

@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import Intercept
 import Provisioning
 import Settings
 
@@ -9,20 +10,27 @@ struct NodeExamination: Sendable {
     /// Nil without Kubernetes.
     let intercept: InterceptSettings?
     let needs: FirewallNeeds
+    let stateDirectory: String
     let isRoot: Bool
     let timeout: Duration
 
     /// - Parameter remotePods: see `WorkloadProbe`.
     func findings(remotePods: [HostPort] = []) async -> [Finding] {
         var (findings, routes) = ([Finding](), [RouteRow]())
+        let hasNodeNetwork = self.needs.nodeNetwork != nil
+        if hasNodeNetwork {
+            let probe = NodeNetworkProbe(daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout)
+            findings = NodeNetworkDiagnosis.findings(await probe.facts(), role: self.daemon.role)
+        }
         if let intercept, intercept.includesPods {
             let facts = await PodNetworkProbe(
                 settings: intercept, daemon: self.daemon, isRoot: self.isRoot, timeout: self.timeout
             ).facts()
-            if case .routes(let rows, _, _) = facts { routes = rows }
-            findings = PodNetworkDiagnosis.findings(facts, mark: intercept.mark)
+            // With the node network, the CNI carries what the pod network does not.
+            if case .routes(let rows, _, _) = facts, !hasNodeNetwork { routes = rows }
+            findings += PodNetworkDiagnosis.findings(facts, mark: intercept.mark)
         }
-        let hasWorkloads = self.intercept?.isEnabled == true
+        let hasWorkloads = self.intercept?.isEnabled == true || hasNodeNetwork
         guard self.isRoot else {
             return findings
                 + (hasWorkloads ? [Finding(.workloads, .skipped, "only root can enter a pod's network namespace")] : [])
@@ -30,7 +38,8 @@ struct NodeExamination: Sendable {
         let diagnosis = WorkloadDiagnosis(
             neighbours: await NeighbourProbe.facts(role: self.daemon.role, needs: self.needs, intercept: self.intercept),
             needs: self.needs,
-            reachesPods: self.intercept?.includesPods == true, podCIDRs: routes.compactMap { CIDR($0.destination) },
+            reachesPods: self.intercept?.includesPods == true || hasNodeNetwork,
+            podCIDRs: routes.compactMap { CIDR($0.destination) },
             unrouted: routes.filter { $0.state == .refused }.compactMap { CIDR($0.destination) })
         guard hasWorkloads else { return findings + diagnosis.firewall }
         guard self.daemon.status != nil else {
@@ -39,7 +48,8 @@ struct NodeExamination: Sendable {
         let near = routes.filter { !$0.isTunnelled }.compactMap { CIDR($0.destination) }
         let probe = WorkloadProbe(
             reachesPods: diagnosis.reachesPods, remotePods: remotePods,
-            isNear: { address in near.contains { $0.contains(address) } }, timeout: self.timeout)
+            isNear: { address in hasNodeNetwork ? HostNetworks.isOnLink(address) : near.contains { $0.contains(address) } },
+            timeout: self.timeout)
         return findings + diagnosis.workloads(await probe.facts()) + diagnosis.firewall
     }
 }

@@ -5,6 +5,8 @@ import Provisioning
 struct KernelModules {
     static let interception = KernelModules(feature: "interception", names: ["nf_tables", "nft_ct", "nft_socket", "nft_tproxy"])
     static let podNetwork = KernelModules(feature: "the pod network", names: Self.interception.names)
+    static let nodeNetwork = KernelModules(
+        feature: "the node network", names: ["tun", "nf_tables", "nft_ct", "nft_chain_nat", "nft_masq"])
 
     let feature: String
     let names: [String]
@@ -19,7 +21,7 @@ struct KernelModules {
     }
 
     /// Not an error if it fails: the modules may be built in, and the daemon names any that is really missing.
-    private func load() async -> Outcome {
+    func load() async -> Outcome {
         let missing = self.names.filter { access("/sys/module/\($0)", F_OK) != 0 }
         guard !missing.isEmpty else { return .unchanged }
         let result = try? await Subprocess.run(["modprobe", "--all"] + missing)

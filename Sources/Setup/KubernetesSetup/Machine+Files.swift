@@ -7,7 +7,14 @@ extension Machine {
     var kubernetesWorkDirectory: String { self.path("/etc/kubernetes/gotunnel") }
 
     /// Whether kubeadm has made it one.
-    package var isKubernetesNode: Bool { FileManager.default.fileExists(atPath: self.path("/etc/kubernetes/kubelet.conf")) }
+    package var isKubernetesNode: Bool { self.hasFile("/etc/kubernetes/kubelet.conf") }
+
+    func hasFile(_ absolute: String) -> Bool { FileManager.default.fileExists(atPath: self.path(absolute)) }
+
+    /// Whether it is in `PATH`.
+    func hasProgram(_ name: String) -> Bool {
+        (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").contains { self.hasFile("\($0)/\(name)") }
+    }
 
     /// Nil if there is no such file.
     func text(at absolute: String) throws -> String? { try StateFile.read(self.path(absolute), as: .open)?.text }

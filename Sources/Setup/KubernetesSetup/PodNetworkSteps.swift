@@ -19,13 +19,11 @@ package struct PodNetworkSteps: Sendable {
 
         """
 
+    private static let privileges = Privileges(name: "pod-network", dropIn: Self.dropIn, modules: .podNetwork)
     private static let routesTimeout = Duration.seconds(10)
 
     private let machine: Machine
     private let role: Role
-
-    private var dropInPath: String { "/etc/systemd/system/\(self.role.daemon).service.d/pod-network.conf" }
-    private var modulesPath: String { "/etc/modules-load.d/\(self.role.daemon)-pod-network.conf" }
 
     package init(_ role: Role, on machine: Machine) {
         self.machine = machine
@@ -40,11 +38,7 @@ package struct PodNetworkSteps: Sendable {
     /// Switched off, the daemon keeps its capabilities for one more start, in which it removes its rules.
     package func setUp(isOn: Bool) throws -> ExtraSteps {
         guard isOn else { return ExtraSteps(after: try self.fileRemoval()) }
-        var steps = ExtraSteps()
-        if self.machine.usesSystemd {
-            steps.before = [.file(self.machine.path(self.dropInPath), contents: Self.dropIn, mode: 0o644, ifDifferent: .keep)]
-            steps.before += KernelModules.podNetwork.steps(listingAt: self.machine.path(self.modulesPath))
-        }
+        var steps = ExtraSteps(before: Self.privileges.grant(to: self.role, on: self.machine))
         // Before kubeadm join there is no Node, and so no route.
         if self.machine.isKubernetesNode {
             steps.after = [.task("route this Node's pods", self.waitForRoutes)]
@@ -65,10 +59,7 @@ package struct PodNetworkSteps: Sendable {
         return ExtraSteps(after: (marker.exists ? [cleanup] : []) + (try self.fileRemoval()))
     }
 
-    private func fileRemoval() throws -> [Step] {
-        let isOurs = try self.machine.text(at: self.dropInPath) == Self.dropIn
-        return ([self.modulesPath] + (isOurs ? [self.dropInPath] : [])).map { .remove(self.machine.path($0)) }
-    }
+    private func fileRemoval() throws -> [Step] { try Self.privileges.revoke(from: self.role, on: self.machine) }
 
     /// Not an error if none come: the other machines may not have the pod network yet.
     private func waitForRoutes() async throws -> Outcome {

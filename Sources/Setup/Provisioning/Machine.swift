@@ -17,6 +17,9 @@ package struct Machine: Sendable {
     /// An absolute path such as `/etc/hosts`, under the root.
     package func path(_ absolute: String) -> String { root + absolute }
 
+    /// Where kubeadm keeps it.
+    package static let apiserverManifest = "/etc/kubernetes/manifests/kube-apiserver.yaml"
+
     package var configurationDirectory: String { path(PackageLayout.directory) }
     package var secretsDirectory: String { "\(configurationDirectory)/secrets" }
 

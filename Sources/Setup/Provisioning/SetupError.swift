@@ -8,6 +8,9 @@ package struct SetupError: Error, Equatable, CustomStringConvertible {
         case configuration = 78
     }
 
+    /// The operator has answered no.
+    package static let cancelled = SetupError(.temporary, "cancelled")
+
     package let kind: Kind
     package let description: String
 

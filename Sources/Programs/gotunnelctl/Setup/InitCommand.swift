@@ -14,7 +14,7 @@ struct Init: AsyncParsableCommand {
             command for further controllers. It is safe to repeat, and keeps your edits.
 
               gotunnelctl init --advertise 203.0.113.11
-              gotunnelctl init --kubernetes --pod-network --advertise 203.0.113.11
+              gotunnelctl init --kubernetes --node-network --advertise 203.0.113.11
             """)
 
     /// With the first one, the usual three controllers.
@@ -22,10 +22,16 @@ struct Init: AsyncParsableCommand {
 
     @OptionGroup var addresses: AddressOptions
 
-    @Flag(help: "Connect this machine's kube-apiserver to the tunnel. Shows the change and asks first.")
+    @Flag(help: "Connect this machine's Kubernetes cluster to the tunnel. Shows each change and asks first.")
     var kubernetes = false
 
-    @OptionGroup var pods: PodNetworkOption
+    @Option(
+        help: ArgumentHelp(
+            "An administrator's kubeconfig, for a cluster that kubeadm did not make. Implies --kubernetes and --node-network.",
+            valueName: "file"), completion: .file())
+    var kubeconfig: String?
+
+    @OptionGroup(title: "Kubernetes options") var networks: NetworkOptions
 
     @Option(help: ArgumentHelp("This controller's name; by default the host name.", valueName: "name"))
     var name: String?
@@ -37,19 +43,28 @@ struct Init: AsyncParsableCommand {
         let existing = try await options.inspect(.server)
         let etcd = try engine.etcd(over: existing)
         if etcd != nil { Console.remark(EngineOptions.etcdWarning) }
-        guard pods.podNetwork != true || kubernetes || existing.record?.kubernetes == true else {
-            throw SetupError(.usage, "--pod-network needs --kubernetes")
+        let kubernetes = kubernetes || kubeconfig != nil
+        var request = try networks.request()
+        if let option = request.optionNeedingKubernetes, !kubernetes, existing.record?.kubernetes != true {
+            throw SetupError(.usage, "\(option) needs --kubernetes")
         }
-        let podNetwork = try await pods.choice(for: existing)
+        if let kubeconfig { request.apiserver = try await ClusterAccess.apiserver(of: kubeconfig, for: existing) }
+        let mode = try await request.resolve(for: existing)
         let addresses = try self.addresses.addresses(for: existing)
         let plan = try SetupPlan.initialise(
             existing, name: existing.name(requested: name), addresses: addresses,
-            kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd, podNetwork: podNetwork)
+            kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd, mode: mode)
         let startCommand = try existing.startCommand()
-        let podSteps = try PodNetworkSteps(.server, on: existing.machine).setUp(isOn: podNetwork != nil)
-        let extra = plan.record.kubernetes ? try await ControllerSteps.setUp(existing.machine) + podSteps : ExtraSteps()
+        let nodes = NodeNetworkSteps(existing)
+        var extra = ExtraSteps()
+        if plan.record.kubernetes {
+            extra =
+                try await nodes.setUp(mode.nodeNetwork) + ControllerSteps.setUp(existing, mode: mode)
+                + PodNetworkSteps(.server, on: existing.machine).setUp(isOn: mode.podNetwork != nil)
+        }
         let report = SetupReport(options)
         let state = try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)
+        _ = await report.describe(nodes)
         var controllers = "To add a controller:\n\n  \(existing.command("invite --controller"))"
         if report.summary.running == true, let invitation = try await inviteControllers(existing) {
             let command = Invite.joinCommand(invitation)

@@ -18,9 +18,9 @@ struct Join: AsyncParsableCommand {
               gotunnelctl join gtj1_...
               ssh c1 gotunnelctl invite w1 | gotunnelctl join
 
-            A machine that has joined needs no invitation to switch the pod network on or off:
+            A machine that has joined needs no invitation to switch the node network or the pod network on or off:
 
-              gotunnelctl join --pod-network
+              gotunnelctl join --node-network
             """)
 
     @Argument(
@@ -33,14 +33,14 @@ struct Join: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Keep trying for this long while no controller answers, such as 10m.", valueName: "duration"))
     var wait: String?
 
-    @OptionGroup var pods: PodNetworkOption
+    @OptionGroup(title: "Kubernetes options") var networks: NetworkOptions
     @OptionGroup(title: "Worker options") var proxy: ProxyOption
     @OptionGroup(title: "Worker options") var exposures: ExposeOption
     @OptionGroup(title: "Controller options") var addresses: AddressOptions
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
-        if string == nil, pods.podNetwork != nil, try await switchPodNetwork() { return }
+        if string == nil, !networks.isEmpty, try await switchNetworks() { return }
         guard let timeout = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
             throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
         }
@@ -61,7 +61,7 @@ struct Join: AsyncParsableCommand {
     }
 
     /// Returns false if this machine has not joined yet.
-    private func switchPodNetwork() async throws -> Bool {
+    private func switchNetworks() async throws -> Bool {
         for existing in [try await options.inspect(.client), try await options.inspect(.server)] {
             guard let record = existing.record, let secret = existing.secret else { continue }
             guard record.origin != nil else {
@@ -75,7 +75,8 @@ struct Join: AsyncParsableCommand {
 
     private func setup(of existing: Installation) throws -> JoinSetup {
         JoinSetup(
-            existing: existing, addresses: existing.role == .server ? try addresses.addresses(for: existing) : nil, pods: pods,
+            existing: existing, addresses: existing.role == .server ? try addresses.addresses(for: existing) : nil,
+            request: try networks.request(),
             startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
             exposures: try exposures.requests(for: existing), report: SetupReport(options))
     }

@@ -10,7 +10,7 @@ struct JoinSetup: JoinHost {
     let existing: Installation
     /// Nil for a worker.
     let addresses: ControllerAddresses?
-    let pods: PodNetworkOption
+    let request: ModeRequest
     let startCommand: String?
     /// Nil unless `--proxy` was given.
     let proxy: ProxySettings?
@@ -28,8 +28,8 @@ struct JoinSetup: JoinHost {
 
     var console: any SetupConsole { report }
 
-    func podNetwork(inherited: Bool) async throws -> SetupRecord.PodNetwork? {
-        try await pods.choice(for: existing, inherited: inherited)
+    func mode(invitation: Invitation?) async throws -> KubernetesMode {
+        try await request.resolve(for: existing, invitation: invitation)
     }
 
     func makeSender() throws -> Sender {
@@ -45,12 +45,15 @@ struct JoinSetup: JoinHost {
 
     func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps {
         guard record.kubernetes else {
-            guard pods.podNetwork == true else { return ExtraSteps() }
-            throw SetupError(.usage, "--pod-network needs a cluster that was set up with gotunnelctl init --kubernetes")
+            guard let option = request.optionNeedingKubernetes else { return ExtraSteps() }
+            throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
-        guard addresses != nil else { return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost) + podSteps }
-        return try await ControllerSteps.join(existing.machine, kubeconfig: kubeconfig) + podSteps
+        let nodeSteps = try NodeNetworkSteps(existing).setUp(record.nodeNetwork)
+        guard addresses != nil else {
+            return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost) + nodeSteps + podSteps
+        }
+        return try await nodeSteps + ControllerSteps.join(existing, mode: record.mode, kubeconfig: kubeconfig) + podSteps
     }
 
     private func setUp(_ joined: Joined) async throws {
@@ -58,11 +61,16 @@ struct JoinSetup: JoinHost {
         let websocketCA = joined.record.websocketCAFromEnvironment(newProxy: newProxy)
         let plan = try joined.plan(addresses: addresses, proxy: proxy, websocketCA: websocketCA)
         report.summary.advice = joined.advice
+        let nodes = NodeNetworkSteps(existing)
         var paragraphs = [try await report.setUp(plan, with: joined.extra, over: joined.existing, startCommand: startCommand)]
         paragraphs += joined.remarks(after: plan)
         paragraphs += try await expose(isRunning: report.summary.running == true)
         if let addresses, existing.record == nil { report.warn(about: addresses) }
-        if addresses == nil, joined.record.kubernetes, !existing.machine.isKubernetesNode {
+        if let next = await report.describe(nodes) {
+            paragraphs += next
+        } else if addresses == nil, joined.record.nodeNetwork != nil {
+            paragraphs.append("Then repeat this command, which gives the kubelet its node address.")
+        } else if addresses == nil, joined.record.kubernetes, !existing.machine.isKubernetesNode {
             paragraphs.append("To make it a node, run kubeadm join as usual.")
         }
         try report.finish(paragraphs)

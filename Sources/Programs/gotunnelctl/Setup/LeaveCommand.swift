@@ -42,7 +42,7 @@ struct Leave: AsyncParsableCommand {
         let extra: ExtraSteps
         if existing.role == .server {
             plan = try LeavePlan(controller: existing, status: await status(of: existing), force: force)
-            extra = try await ControllerSteps.leave(existing.machine, isLast: plan.isLastController)
+            extra = try await ControllerSteps.leave(existing, isLast: plan.isLastController)
         } else {
             plan =
                 keepToken
@@ -52,9 +52,9 @@ struct Leave: AsyncParsableCommand {
                 }
             extra = try WorkerSteps.leave(existing.machine)
         }
-        let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).leave()
+        let networks = try NodeNetworkSteps(existing).leave() + PodNetworkSteps(existing.role, on: existing.machine).leave()
         let firewall = await HostFirewalls.steps(for: FirewallNeeds(), of: existing.role, on: existing.machine)
-        try await report.run(plan.steps(with: extra + podSteps + ExtraSteps(after: firewall)), on: existing.machine)
+        try await report.run(plan.steps(with: extra + networks + ExtraSteps(after: firewall)), on: existing.machine)
         (report.summary.role, report.summary.name, report.summary.advice) = (
             existing.role.machine, existing.record?.name, plan.advice
         )

@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import Glibc
+import KubernetesSetup
 import NIOCore
 import Provisioning
 import Settings
@@ -23,6 +24,8 @@ final class SetupReport: SetupConsole {
         /// Whether the daemon runs with this configuration.
         var running: Bool?
         var startCommand: String?
+        /// Its address in the node network.
+        var nodeAddress: String?
         var invitation: String?
         /// The `join` command with the invitation.
         var command: String?
@@ -50,7 +53,19 @@ final class SetupReport: SetupConsole {
     func warn(about addresses: ControllerAddresses) {
         let local = ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } }
         let doubts = addresses.doubts(local: Set(local)) { (try? SocketAddress.makeAddressResolvingHost($0, port: 1)) != nil }
-        summary.warnings = doubts.isEmpty ? nil : doubts
+        warn(doubts)
+    }
+
+    func warn(_ warnings: [String]) {
+        if !warnings.isEmpty { summary.warnings = (summary.warnings ?? []) + warnings }
+    }
+
+    /// Notes the machine's node address and its side effects. Returns what the operator should do next.
+    func describe(_ nodes: NodeNetworkSteps) async -> [String]? {
+        guard summary.running == true, let report = await nodes.report() else { return nil }
+        summary.nodeAddress = "\(report.address)"
+        warn(report.warnings)
+        return report.paragraphs
     }
 
     /// Prints the JSON, or the closing paragraphs.
@@ -96,7 +111,7 @@ final class SetupReport: SetupConsole {
         var buffer = [CChar](repeating: 0, count: 64)
         let answer = buffer.withUnsafeMutableBufferPointer { fgets($0.baseAddress, 64, terminal).map { String(cString: $0) } }
         guard ["y", "yes"].contains(answer?.lowercased().filter { !$0.isWhitespace }) else {
-            throw SetupError(.temporary, "cancelled")
+            throw SetupError.cancelled
         }
     }
 
@@ -118,6 +133,7 @@ extension SetupReport {
     ) async throws -> String {
         let firewall = await HostFirewalls.steps(for: plan.firewallNeeds, of: existing.role, on: existing.machine)
         try await run(plan.steps(with: extra + ExtraSteps(before: firewall)), on: existing.machine)
+        warn(extra.warnings)
         summary.role = existing.role.machine
         summary.name = plan.record.name
         summary.configuration = existing.configurationPath

@@ -8,8 +8,28 @@ enum EgressDiagnosis {
 
     static func findings(_ facts: EgressFacts, daemon: DaemonFacts) -> [Finding] {
         guard let cluster = facts.cluster else { return facts.listeners == nil ? [] : [Self.socket(facts, daemon)] }
+        guard !facts.isDirect else {
+            return Self.leftovers(in: facts.apiserver) + [Self.access(cluster)] + Self.kubelets(facts, daemon)
+        }
         let apiserver = facts.listeners == nil ? [] : [Self.apiserver(facts)]
         return [Self.socket(facts, daemon)] + apiserver + [Self.access(cluster)] + Self.kubelets(facts, daemon)
+    }
+
+    /// What would keep an apiserver from dialling kubelets at their InternalIP.
+    private static func leftovers(in apiserver: ApiserverFacts?) -> [Finding] {
+        if case .socket(let path, _, _)? = apiserver?.selector, path.hasPrefix("/run/gotunnel-egress/") {
+            let remedy = "set server.egress.socket, or remove its --egress-selector-config-file"
+            return [
+                Finding(.egress, .fault, about: "kube-apiserver", "uses \(path), but this server has no egress", remedy: remedy)
+            ]
+        }
+        guard apiserver?.dialsByName == true else { return [] }
+        return [
+            Finding(
+                .egress, .warning, about: "kube-apiserver",
+                "dials kubelets by host name, which may not resolve to a node address",
+                remedy: "put InternalIP first in its --kubelet-preferred-address-types")
+        ]
     }
 
     private static func socket(_ facts: EgressFacts, _ daemon: DaemonFacts) -> Finding {
@@ -72,10 +92,13 @@ enum EgressDiagnosis {
         guard daemon.status != nil else { return [Finding(.kubelet, .skipped, daemon.absence)] }
         guard facts.kubelets.count == count else { return [Finding(.kubelet, .skipped, "the egress socket cannot be used")] }
         let names = Set(facts.kubelets.map(\.node))
-        let faults = facts.kubelets.compactMap { Self.fault(of: $0, nodes: names) }
+        let faults = facts.kubelets.compactMap {
+            facts.isDirect ? Self.directFault(of: $0, nodes: names) : Self.fault(of: $0, nodes: names)
+        }
         let untried = facts.kubelets.count { $0.outcome == nil }
         let reached = count - faults.count - untried
-        let summary = Finding(.kubelet, .ok, "\(reached) of \(counted(count, "kubelet")) reached through the egress socket")
+        let way = facts.isDirect ? "at their InternalIP" : "through the egress socket"
+        let summary = Finding(.kubelet, .ok, "\(reached) of \(counted(count, "kubelet")) reached \(way)")
         let late = Finding(.kubelet, .skipped, "no time was left for \(counted(untried, "Node"))", remedy: "raise --timeout")
         return (reached > 0 || count == 0 ? [summary] : []) + faults.limited() + (untried > 0 ? [late] : [])
     }
@@ -95,6 +118,20 @@ enum EgressDiagnosis {
             remedy = "check the kubelet's log and serving certificate, and run gotunnelctl doctor on that Node"
         }
         return Finding(.kubelet, .fault, about: kubelet.node, message, remedy: remedy)
+    }
+
+    private static func directFault(of kubelet: EgressFacts.Kubelet, nodes: Set<String>) -> Finding? {
+        guard let fault = Self.fault(of: kubelet, nodes: nodes) else { return nil }
+        switch kubelet.outcome {
+        case .unreachable(let reason):
+            return Finding(
+                .kubelet, .fault, about: kubelet.node, "\(kubelet.target): \(reason)", remedy: Self.examine(kubelet.node))
+        case .connected:
+            return Finding(
+                .kubelet, .fault, about: kubelet.node, fault.message,
+                remedy: "run gotunnelctl join --node-network on \(kubelet.node)")
+        default: return fault
+        }
     }
 
     private static func remedy(_ error: ConnectError, _ node: String) -> String? {

@@ -1,5 +1,6 @@
 import Addresses
 import Provisioning
+import Settings
 
 /// The checks `workloads` and `firewall`.
 struct WorkloadDiagnosis {
@@ -82,6 +83,13 @@ struct WorkloadDiagnosis {
             return "the routing rule \"\(rule)\" collides with interception: choose another mark or route_table under kubernetes"
         }
         if !self.neighbours.isForwarding { return "the sysctl net.ipv4.ip_forward is 0: set it to 1" }
+        if mayBeUnrouted, self.needs.nodeNetwork != nil {
+            let chain = self.neighbours.firewalls.isEmpty ? self.neighbours.droppingChains.first : nil
+            return chain.map {
+                "the firewall's chain \"\($0)\" drops by default: accept the interface \(NodeNetworkSettings.interface) in it"
+            }
+                ?? "the CNI's overlay carries this: see the check nodes here and on the other Node, then NetworkPolicies"
+        }
         if self.neighbours.firewalls.isEmpty, let chain = self.neighbours.droppingChains.first, let mark = self.needs.mark {
             return "the firewall's chain \"\(chain)\" drops by default: accept \"meta mark 0x\(String(mark, radix: 16))\" in it"
         }

@@ -62,6 +62,10 @@ struct EgressFacts: Sendable {
     var kubelets: [Kubelet] = []
     /// Some ready TCP endpoints of pods on workers.
     var workerPods: [HostPort] = []
+    var hasNodeNetwork = false
+
+    /// Whether the apiserver is meant to dial kubelets itself, at their InternalIP.
+    var isDirect: Bool { self.hasNodeNetwork && self.listeners == nil }
 }
 
 /// A worker's paths to the apiserver and to its own kubelet.

@@ -15,6 +15,7 @@ struct EgressProbe {
 
     func facts(isRunning: Bool) async -> EgressFacts {
         var facts = EgressFacts(listeners: self.settings.egress?.listeners)
+        facts.hasNodeNetwork = self.settings.kubernetes?.nodeNetwork.isEnabled == true
         // Connecting would make systemd start a server that was stopped on purpose.
         let socket = isRunning ? facts.listeners?.socket : nil
         facts.obstacle = socket.flatMap(self.obstacle)
@@ -23,8 +24,9 @@ struct EgressProbe {
         let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files)
         facts.cluster = await self.cluster(watcher)
         facts.workerPods = watcher?.withView { $0.workerPods } ?? []
-        if let socket, facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
-            facts.kubelets = await self.kubelets(of: nodes, socket: socket, byName: facts.apiserver?.dialsByName ?? true)
+        if facts.isDirect ? isRunning : socket != nil && facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
+            facts.kubelets = await self.kubelets(
+                of: nodes, socket: socket, byName: !facts.isDirect && facts.apiserver?.dialsByName != false)
         }
         return facts
     }
@@ -58,15 +60,22 @@ struct EgressProbe {
         }
     }
 
-    private func kubelets(of nodes: [Node], socket: String, byName: Bool) async -> [EgressFacts.Kubelet] {
+    /// - Parameter socket: nil to dial each InternalIP.
+    private func kubelets(of nodes: [Node], socket: String?, byName: Bool) async -> [EgressFacts.Kubelet] {
         // Longer than the server waits for an offline Node or a dial, because its answer names the cause.
         let probe = TLSProbe(timeout: self.timeout + max(self.settings.dialTimeout, .seconds(2)))
         let deadline = ContinuousClock.now + self.timeout * 12
         return await nodes.concurrentMap(width: Self.concurrentKubelets) { node in
             let host = (byName ? nil : node.primaryAddress.map(Host.address)) ?? .name(node.name)
-            let target = HostPort(host: host, port: node.kubeletPort)?.description ?? node.name
-            let outcome = ContinuousClock.now < deadline ? await probe.handshake(with: target, throughSocket: socket) : nil
-            return EgressFacts.Kubelet(node: node.name, target: target, outcome: outcome)
+            let target = HostPort(host: host, port: node.kubeletPort)
+            var kubelet = EgressFacts.Kubelet(node: node.name, target: target?.description ?? node.name)
+            guard ContinuousClock.now < deadline else { return kubelet }
+            if let socket {
+                kubelet.outcome = await probe.handshake(with: kubelet.target, throughSocket: socket)
+            } else if let target {
+                kubelet.outcome = await probe.handshake(with: target)
+            }
+            return kubelet
         }
     }
 }

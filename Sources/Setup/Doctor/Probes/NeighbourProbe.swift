@@ -11,9 +11,9 @@ enum NeighbourProbe {
             guard await firewall.isActive() else { continue }
             facts.firewalls.append(.init(name: firewall.name, isPrepared: (try? await firewall.accepts(needs)) == true))
         }
-        guard let intercept, intercept.isEnabled else { return facts }
+        guard let intercept, intercept.isEnabled || needs.nodeNetwork != nil else { return facts }
         facts.droppingChains = (try? Nftables.droppingInputChains()) ?? []
-        facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? []
+        if intercept.isEnabled { facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? [] }
         facts.isForwarding = HostProbe.text(of: "/proc/sys/net/ipv4/ip_forward")?.hasPrefix("0") != true
         let files = (try? FileManager.default.contentsOfDirectory(atPath: "/etc/cni/net.d")) ?? []
         facts.cni = files.filter { file in [".conf", ".conflist", ".json"].contains(where: file.hasSuffix) }.min()

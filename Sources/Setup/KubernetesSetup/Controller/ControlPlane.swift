@@ -25,7 +25,6 @@ struct ControlPlane: Sendable {
     }
 
     var configMap: KubeadmConfigMap { KubeadmConfigMap(machine: self.machine, kubectl: self.kubectl) }
-    var credential: ServerCredential { ServerCredential(machine: self.machine, kubectl: self.kubectl) }
     var coreDNS: CoreDNSPlacement { CoreDNSPlacement(kubectl: self.kubectl) }
 
     func restartStep(with new: ApiserverManifest, backup: String) -> Step {

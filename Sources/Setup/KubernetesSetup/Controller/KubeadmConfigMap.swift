@@ -35,7 +35,7 @@ struct KubeadmConfigMap: Sendable {
     /// It first waits for the mirror pod of the apiserver at `endpoint`, so that the last controller to finish sees all others.
     func controllersWithoutEgress(after endpoint: String?) async throws -> [String] {
         let deadline = ContinuousClock.now + Self.mirrorPodTimeout
-        let nodes = try await self.list("nodes", label: CoreDNSPlacement.controlPlaneLabel).compactMap(\.metadata.name)
+        let nodes = try await self.kubectl.controlPlaneNodes().compactMap(\.metadata.name)
         guard nodes.count > 1 else { return [] }
         while true {
             let pods = try await self.list("pods", label: "component=kube-apiserver").filter {

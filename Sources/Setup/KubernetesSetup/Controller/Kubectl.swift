@@ -7,28 +7,43 @@ struct Kubectl: Sendable {
     static let adminKubeconfig = "/etc/kubernetes/admin.conf"
 
     let server: String
+    private let kubeconfig: String
     private let prefix: [String]
 
-    init(_ machine: Machine, address: String) {
+    /// - Parameter kubeconfig: by default kubeadm's.
+    init(_ machine: Machine, address: String, kubeconfig: String? = nil) {
         self.server = "https://\(address)"
-        self.prefix = [
-            "kubectl", "--kubeconfig=\(machine.path(Self.adminKubeconfig))", "--server=\(self.server)",
-            "--tls-server-name=kubernetes", "--request-timeout=30s",
-        ]
+        self.kubeconfig = kubeconfig ?? machine.path(Self.adminKubeconfig)
+        self.prefix =
+            Self.program + [
+                "--kubeconfig=\(self.kubeconfig)", "--server=\(self.server)", "--tls-server-name=kubernetes",
+                "--request-timeout=30s",
+            ]
+    }
+
+    /// k3s has it built in, and RKE2 keeps it outside `PATH`.
+    static var program: [String] {
+        let (host, rke2) = (Machine(hostName: "", usesSystemd: false), "/var/lib/rancher/rke2/bin/kubectl")
+        if host.hasProgram("kubectl") { return ["kubectl"] }
+        return host.hasProgram("k3s") ? ["k3s", "kubectl"] : host.hasFile(rke2) ? [rke2] : ["kubectl"]
     }
 
     /// Returns the standard output.
     @discardableResult
     func run(_ arguments: String...) async throws -> String { try await self.output(arguments) }
 
-    /// Reads from the namespace kube-system. Nil if there is no such object.
+    /// Reads from the namespace kube-system, unless the arguments name another. Nil if there is no such object.
     func get<Object: Decodable>(_ type: Object.Type, _ arguments: String...) async throws -> Object? {
         let json = try await self.output(["get", "--namespace=kube-system", "--ignore-not-found", "--output=json"] + arguments)
         return json.isEmpty ? nil : try JSONDecoder().decode(type, from: Data(json.utf8))
     }
 
-    func patch(_ object: String, with json: String) async throws {
-        try await self.run("patch", "--namespace=kube-system", object, "--type=merge", "--patch=\(json)")
+    func patch(_ object: String, in namespace: String? = nil, type: String = "merge", with json: String) async throws {
+        try await self.run("patch", "--namespace=\(namespace ?? "kube-system")", object, "--type=\(type)", "--patch=\(json)")
+    }
+
+    func controlPlaneNodes() async throws -> [KubernetesObject] {
+        try await self.get(KubernetesObject.List.self, "nodes", "--selector=\(CoreDNSPlacement.controlPlaneLabel)")?.items ?? []
     }
 
     func isReady() async -> Bool { (try? await self.run("get", "--raw=/readyz")) != nil }
@@ -51,7 +66,7 @@ struct Kubectl: Sendable {
             let reason = Self.reason(in: result)
             throw SetupError(
                 .unavailable,
-                "kubectl \(arguments[0]) failed (\(reason)); check this machine's apiserver and \(Self.adminKubeconfig), "
+                "kubectl \(arguments[0]) failed (\(reason)); check this machine's apiserver and \(self.kubeconfig), "
                     + "then repeat this command")
         }
         return result.output
@@ -74,6 +89,17 @@ struct KubernetesObject: Decodable {
         let nodeName: String?
         let volumes: [Volume]?
         let template: Template?
+        let podCIDRs: [String]?
+        /// Of a ServiceCIDR.
+        let cidrs: [String]?
+    }
+
+    struct Status: Decodable {
+        struct Condition: Decodable {
+            let message: String?
+        }
+
+        let conditions: [Condition]?
     }
 
     struct Volume: Decodable {
@@ -90,5 +116,6 @@ struct KubernetesObject: Decodable {
 
     let metadata: Metadata
     let spec: Spec?
+    let status: Status?
     let data: [String: String]?
 }

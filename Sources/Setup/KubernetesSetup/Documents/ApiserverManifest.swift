@@ -5,7 +5,7 @@ import struct Kubernetes.ApiserverFlags
 
 /// The apiserver's static pod. Edits give the text that kubeadm would write, so an upgrade finds nothing to undo.
 struct ApiserverManifest: ApiserverDocument {
-    static let title = "/etc/kubernetes/manifests/kube-apiserver.yaml"
+    static let title = Machine.apiserverManifest
     static let endpointAnnotation = "kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint"
 
     private var document: YAMLDocument

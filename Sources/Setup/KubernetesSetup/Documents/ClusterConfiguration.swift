@@ -30,8 +30,11 @@ struct ClusterConfiguration: ApiserverDocument {
     var mounts: [Node] { self.document.root[section: "apiServer"][list: "extraVolumes"] }
 
     /// One for each address family.
-    var podSubnets: [CIDR] {
-        let list = self.document.root[section: "networking"]["podSubnet"]?.string ?? ""
+    var podSubnets: [CIDR] { self.subnets("podSubnet") }
+    var serviceSubnets: [CIDR] { self.subnets("serviceSubnet") }
+
+    private func subnets(_ key: String) -> [CIDR] {
+        let list = self.document.root[section: "networking"][key]?.string ?? ""
         return list.split { $0 == "," || $0 == " " }.compactMap { CIDR(String($0)) }
     }
 

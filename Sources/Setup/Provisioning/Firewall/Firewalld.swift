@@ -1,22 +1,41 @@
-/// A policy of the daemon's own, which applies in every zone. A rich rule can match a mark only through an ipset.
+import Settings
+
+/// A policy of the daemon's own, which applies in every zone. A rich rule can match a mark only through an ipset. The
+/// node network's device gets a zone, and on a server a policy that lets other Nodes' packets into it.
 struct Firewalld: HostFirewall {
     let name = "firewalld"
-    let owner: String
+    private let owner: String
+    /// Zones and policies share their names, which have at most 17 characters.
+    private let zone: String
+    private let forwarding: String
+
+    init(_ role: Role) {
+        (owner, zone, forwarding) = (
+            role.daemon, "\(NodeNetworkSettings.interface)-\(role.rawValue)", "gotunnel-fwd-\(role.rawValue.prefix(3))"
+        )
+    }
 
     private static let directory = "/etc/firewalld"
 
     private var policyPath: String { "\(Self.directory)/policies/\(owner).xml" }
     private var ipsetPath: String { "\(Self.directory)/ipsets/\(owner).xml" }
+    private var zonePath: String { "\(Self.directory)/zones/\(zone).xml" }
+    private var forwardingPath: String { "\(Self.directory)/policies/\(forwarding).xml" }
+    private var paths: [String] { [policyPath, ipsetPath, zonePath, forwardingPath] }
 
     func isActive() async -> Bool { (try? await run("--state")) != nil }
 
-    func hasOwnRules() -> Bool { [policyPath, ipsetPath].contains(where: FileChanges.exists) }
+    func hasOwnRules() -> Bool { paths.contains(where: FileChanges.exists) }
 
     func accepts(_ needs: FirewallNeeds) async throws -> Bool {
         let wanted = documents(for: try await unmet(needs))
-        guard try [policyPath, ipsetPath].allSatisfy({ try FileChanges.read($0)?.text == wanted[$0] }) else { return false }
+        guard try paths.allSatisfy({ try FileChanges.read($0)?.text == wanted[$0] }) else { return false }
         // An earlier run may have been interrupted before the reload.
-        return wanted.isEmpty ? true : try await run("--get-policies").split(whereSeparator: \.isWhitespace).contains(owner[...])
+        for (path, option, name) in [(policyPath, "--get-policies", owner), (zonePath, "--get-zones", zone)]
+        where wanted[path] != nil {
+            guard try await run(option).split(whereSeparator: \.isWhitespace).contains(name[...]) else { return false }
+        }
+        return true
     }
 
     func accept(_ needs: FirewallNeeds) async throws {
@@ -28,7 +47,7 @@ struct Firewalld: HostFirewall {
         }
         let wanted = documents(for: needs == FirewallNeeds() ? needs : try await unmet(needs))
         var files = FileChanges(isDryRun: false)
-        for path in [policyPath, ipsetPath] {
+        for path in paths {
             _ = try wanted[path].map { try files.write($0, to: path, mode: 0o644, ifDifferent: .replace) } ?? files.remove(path)
         }
         guard await isActive() else { return }
@@ -59,6 +78,14 @@ struct Firewalld: HostFirewall {
             let entries = ["0.0.0.0/1", "128.0.0.0/1"].map { "<entry>\($0),\(mark)</entry>" }
             documents[ipsetPath] = document("ipset", "type=\"hash:ip,mark\"", entries)
             rules.append("<rule family=\"ipv4\"><source ipset=\"\(owner)\"/><accept/></rule>")
+        }
+        if needs.nodeNetwork != nil {
+            documents[zonePath] = document(
+                "zone", "target=\"ACCEPT\"", ["<interface name=\"\(NodeNetworkSettings.interface)\"/>"])
+        }
+        if needs.nodeNetwork == .server {
+            let zones = ["<ingress-zone name=\"ANY\"/>", "<egress-zone name=\"\(zone)\"/>"]
+            documents[forwardingPath] = document("policy", "target=\"ACCEPT\"", zones)
         }
         guard !rules.isEmpty else { return documents }
         let zones = ["<ingress-zone name=\"ANY\"/>", "<egress-zone name=\"HOST\"/>"]

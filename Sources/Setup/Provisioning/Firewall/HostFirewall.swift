@@ -7,23 +7,38 @@ package struct FirewallNeeds: Sendable, Equatable {
     package var port: Int?
     /// Of intercepted packets, which pass the input chain with a destination that is not the host's.
     package var mark: UInt32?
+    /// The daemon that has the node network's device, which filters what workers send. Only a server forwards into it.
+    package var nodeNetwork: Role?
 
-    package init(port: Int? = nil, mark: UInt32? = nil) { (self.port, self.mark) = (port, mark) }
-
-    package init(listen: HostPort? = nil, intercepting intercept: InterceptSettings?) {
-        let isLoopback = if case .address(let address)? = listen?.host { address.isLoopback } else { false }
-        self.init(port: isLoopback ? nil : listen?.port, mark: intercept?.isEnabled == true ? intercept?.mark : nil)
+    package init(port: Int? = nil, mark: UInt32? = nil, nodeNetwork: Role? = nil) {
+        (self.port, self.mark, self.nodeNetwork) = (port, mark, nodeNetwork)
     }
 
-    package init(_ settings: ServerSettings) { self.init(listen: settings.address, intercepting: settings.kubernetes?.intercept) }
+    package init(listen: HostPort? = nil, intercepting intercept: InterceptSettings?, nodeNetwork: Role?) {
+        let isLoopback = if case .address(let address)? = listen?.host { address.isLoopback } else { false }
+        self.init(
+            port: isLoopback ? nil : listen?.port, mark: intercept?.isEnabled == true ? intercept?.mark : nil,
+            nodeNetwork: nodeNetwork)
+    }
 
-    package init(_ settings: ClientSettings) { self.init(intercepting: settings.kubernetes?.intercept) }
+    package init(_ settings: ServerSettings) {
+        self.init(
+            listen: settings.address, intercepting: settings.kubernetes?.intercept,
+            nodeNetwork: settings.kubernetes?.nodeNetwork.isEnabled == true ? .server : nil)
+    }
+
+    package init(_ settings: ClientSettings) {
+        self.init(
+            intercepting: settings.kubernetes?.intercept,
+            nodeNetwork: settings.kubernetes?.nodeNetwork.isEnabled == true ? .client : nil)
+    }
 
     var markText: String? { mark.map { "0x" + String($0, radix: 16) } }
 
     /// Continues "accept".
     package var summary: String {
-        [port.map { "TCP port \($0)" }, markText.map { "intercepted packets (mark \($0))" }].compactMap(\.self)
+        let device: String? = nodeNetwork == nil ? nil : "the traffic of \(NodeNetworkSettings.interface)"
+        return [port.map { "TCP port \($0)" }, markText.map { "intercepted packets (mark \($0))" }, device].compactMap(\.self)
             .joined(separator: " and ")
     }
 }
@@ -41,7 +56,7 @@ package protocol HostFirewall: Sendable {
 }
 
 package enum HostFirewalls {
-    package static func all(for role: Role) -> [any HostFirewall] { [Ufw(owner: role.daemon), Firewalld(owner: role.daemon)] }
+    package static func all(for role: Role) -> [any HostFirewall] { [Ufw(owner: role.daemon), Firewalld(role)] }
 
     /// Empty without an active firewall. With no needs, the steps remove what earlier ones added.
     package static func steps(for needs: FirewallNeeds, of role: Role, on machine: Machine) async -> [Step] {

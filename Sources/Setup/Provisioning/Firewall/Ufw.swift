@@ -1,3 +1,5 @@
+import Settings
+
 /// ufw drops packets for addresses other than the host's before it applies `ufw allow`, so the mark goes into `before.rules`.
 struct Ufw: HostFirewall {
     let name = "ufw"
@@ -61,7 +63,13 @@ struct Ufw: HostFirewall {
     }
 
     private static func rules(_ needs: FirewallNeeds, prefix: String) -> [String] {
-        needs.markText.map { ["\(prefix)-before-input -m mark --mark \($0) -j ACCEPT"] } ?? []
+        var matches: [String] = needs.markText.map { ["input -m mark --mark \($0)"] } ?? []
+        // The node network carries only IPv4.
+        if let role = needs.nodeNetwork, prefix == "ufw" {
+            let directions: [String] = ["input -i", "forward -i"] + (role == .server ? ["forward -o"] : [])
+            matches += directions.map { "\($0) \(NodeNetworkSettings.interface)" }
+        }
+        return matches.map { "\(prefix)-before-\($0) -j ACCEPT" }
     }
 
     private func changedFiles(_ needs: FirewallNeeds) throws -> [(path: String, text: String)] {

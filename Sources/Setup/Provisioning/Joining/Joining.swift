@@ -10,9 +10,8 @@ package protocol JoinHost {
     typealias Sender = (Invitation, _ name: String, Token) async throws -> (answer: JoinAnswer, proxy: ProxyURL?)
 
     var console: any SetupConsole { get }
-    /// Nil for no pod network.
-    /// - Parameter inherited: whether the inviting controller has one.
-    func podNetwork(inherited: Bool) async throws -> SetupRecord.PodNetwork?
+    /// - Parameter invitation: nil if an earlier join is repeated.
+    func mode(invitation: Invitation?) async throws -> KubernetesMode
     func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps
     func makeSender() throws -> Sender
 }
@@ -30,7 +29,7 @@ package struct Joining {
     /// Repeats an earlier join, without asking the servers.
     package func `repeat`(_ earlier: SetupRecord, secret: String) async throws -> Joined {
         var record = earlier
-        record.podNetwork = try await host.podNetwork(inherited: false)
+        record.mode = try await host.mode(invitation: nil)
         return Joined(existing, record, secret: secret, extra: try await host.kubernetesSteps(record, kubeconfig: nil))
     }
 
@@ -41,7 +40,7 @@ package struct Joining {
         if let (record, secret) = request.completed { return try await self.repeat(record, secret: secret) }
         // Checks and questions come before the invitation is used up, so they have to assume an answer.
         var assumed = record(request, addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes)
-        assumed.podNetwork = try await host.podNetwork(inherited: invitation.hasPodNetwork)
+        assumed.mode = try await host.mode(invitation: invitation)
         var extra = try await host.kubernetesSteps(assumed, kubeconfig: "")
         var executor = Executor(machine: existing.machine, isDryRun: isDryRun, console: host.console)
         try await executor.run(extra.first)
@@ -52,7 +51,7 @@ package struct Joining {
                 existing, assumed, secret: existing.role == .client ? request.token : existing.secret ?? "", extra: extra)
         }
         let (answer, proxy) = try await ask(invitation, request, deadline: deadline)
-        let record = record(request, answer, podNetwork: assumed.podNetwork)
+        let record = record(request, answer, mode: assumed.mode)
         extra = try await host.kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
         if assumed.kubernetes { extra.first = [] }
         var joined = Joined(request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, extra: extra)
@@ -71,15 +70,14 @@ package struct Joining {
         return record
     }
 
-    private func record(_ request: JoinRequest, _ answer: JoinAnswer, podNetwork: SetupRecord.PodNetwork?) -> SetupRecord {
+    private func record(_ request: JoinRequest, _ answer: JoinAnswer, mode: KubernetesMode) -> SetupRecord {
         var record = record(request, addresses: answer.controller?.peers ?? answer.addresses, kubernetes: answer.isKubernetes)
         record.apiserverHost = answer.apiserver.flatMap(HostPort.init)?.host.description
         let policy = answer.controller?.inheritedPolicy
         record.policy = policy == .initial ? nil : policy?.policyLines().joined(separator: "\n")
-        record.podNetwork = record.kubernetes ? podNetwork : nil
-        if let ranges = answer.controller?.clusterCIDRs, !ranges.isEmpty, record.podNetwork != nil {
-            record.podNetwork = .init(clusterCIDRs: ranges)
-        }
+        guard record.kubernetes else { return record }
+        record.mode = mode
+        if let controller = answer.controller { record.mode.inherit(from: controller, on: existing.machine) }
         return record
     }
 

@@ -8,15 +8,20 @@ enum ConfigurationText {
     static func server(_ record: SetupRecord, _ addresses: ControllerAddresses, on machine: Machine) -> String {
         let peers = record.addresses.filter { $0 != addresses.peer.description } + [addresses.peer.description]
         let policy = record.policy.flatMap { try? SharedSettings(parsing: $0, name: "policy") } ?? .initial
+        let egress = """
+
+              egress:
+                socket: \(quoted(machine.path("/run/gotunnel-egress/egress.sock")))
+            """
+        let networks = (record.podNetwork.map(podNetwork) ?? "") + (record.nodeNetwork.map(nodeNetwork) ?? "")
         let kubernetes = """
 
               # Route the apiserver's connections to kubelets, webhooks and aggregated APIs.
               kubernetes:
-                kubeconfig: \(credential("kubeconfig"))\(record.podNetwork.map(podNetwork) ?? "")
-              egress:
-                socket: \(quoted(machine.path("/run/gotunnel-egress/egress.sock")))
+                kubeconfig: \(credential("kubeconfig"))\(networks)\(record.mode.hasEgress ? egress : "")
 
             """
+        let apiserver = record.apiserver.map { "services:\n    apiserver: {targets: \(list([$0.address])), health: {type: tcp}}" }
         return """
             \(header(.server, machine))
             server:
@@ -36,7 +41,7 @@ enum ConfigurationText {
                 secret_file: \(credential(Role.server.secretName))\(record.etcd.map(etcd) ?? "")
             \(record.kubernetes ? kubernetes : "")
               # A service is an address on this side that workers can forward connections to.
-              # services:
+              \(apiserver ?? "# services:")
               #   web: {targets: ["127.0.0.1:80"]}
 
               # Where the workers' exposures may listen. 0.0.0.0 opens them to the network, after a restart.
@@ -48,6 +53,13 @@ enum ConfigurationText {
     private static func podNetwork(_ network: SetupRecord.PodNetwork) -> String {
         var lines = ["# Carry the traffic between pods in different networks.", "pod_network: true"]
         if !network.clusterCIDRs.isEmpty { lines.append("cluster_cidrs: \(list(network.clusterCIDRs))") }
+        return lines.map { "\n    \($0)" }.joined()
+    }
+
+    private static func nodeNetwork(_ network: SetupRecord.NodeNetwork) -> String {
+        var lines = ["# Give each worker an address that every Node reaches.", "node_network: true"]
+        if let cidr = network.cidr { lines.append("node_cidr: \(quoted(cidr))") }
+        if !network.allowedPorts.isEmpty { lines.append("allow_ports: \(list(network.allowedPorts))") }
         return lines.map { "\n    \($0)" }.joined()
     }
 
@@ -65,10 +77,11 @@ enum ConfigurationText {
         let password = hasProxyPassword ? "\n  proxy_password_file: \(credential(Machine.proxyPasswordName))" : ""
         let proxy = record.proxy.map { "\n  proxy: \(quoted($0))\(password)" } ?? ""
         let ca = record.hasWebSocketCA == true ? "\n  websocket_ca_file: \(credential(Machine.websocketCAName))" : ""
+        let networks = [record.podNetwork.map { _ in "pod_network: true" }, record.nodeNetwork.map { _ in "node_network: true" }]
         let kubernetes = """
 
               # This machine is a Node: carry its apiserver traffic, and let the apiserver reach its kubelet and pods.
-              kubernetes: \(record.podNetwork == nil ? "{}" : "{pod_network: true}")
+              kubernetes: {\(networks.compactMap(\.self).joined(separator: ", "))}
 
             """
         return """

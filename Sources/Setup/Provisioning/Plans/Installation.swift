@@ -69,8 +69,11 @@ package struct Installation: Sendable {
         editedSettings?.client?.servers ?? record?.addresses.compactMap { HostPort.server($0) } ?? []
     }
 
-    /// Where a worker keeps its state.
-    package var stateDirectory: String { editedSettings?.client?.stateDirectory ?? machine.stateDirectory(of: role) }
+    /// Where the daemon keeps its state.
+    package var stateDirectory: String {
+        (role == .server ? editedSettings?.server?.stateDirectory : editedSettings?.client?.stateDirectory)
+            ?? machine.stateDirectory(of: role)
+    }
 
     /// The file of `client.websocket_ca_file`.
     package var websocketCAFile: String? {
@@ -88,6 +91,19 @@ package struct Installation: Sendable {
     package var hasPodNetwork: Bool? {
         guard let edited = editedSettings else { return record.map { $0.podNetwork != nil } }
         return (role == .server ? edited.server?.kubernetes?.hasPodNetwork : edited.client?.kubernetes?.hasPodNetwork) == true
+    }
+
+    /// Whether the configuration has `node_network`; nil before the first setup with Kubernetes.
+    var hasNodeNetwork: Bool? {
+        guard let edited = editedSettings else { return record.flatMap { $0.kubernetes ? $0.nodeNetwork != nil : nil } }
+        return (role == .server ? edited.server?.kubernetes?.nodeNetwork : edited.client?.kubernetes?.nodeNetwork)?.isEnabled
+    }
+
+    /// A controller's `node_cidr`, if it has one.
+    package var nodeCIDR: CIDR? {
+        guard let kubernetes = editedSettings?.server?.kubernetes else { return record?.nodeNetwork?.cidr.flatMap { CIDR($0) } }
+        return kubernetes.nodeNetwork.isEnabled || kubernetes.nodeCIDR != NodeNetworkSettings.defaultCIDR
+            ? kubernetes.nodeCIDR : nil
     }
 
     var handWritten: SetupError {

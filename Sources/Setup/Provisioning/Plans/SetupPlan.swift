@@ -23,19 +23,21 @@ package struct SetupPlan: Sendable {
     /// - Parameter newSecret: the cluster secret, unless the machine has one.
     package static func initialise(
         _ existing: Installation, name: String, addresses: ControllerAddresses, kubernetes: Bool, newSecret: String,
-        etcd: EtcdProfile? = nil, podNetwork: SetupRecord.PodNetwork? = nil
+        etcd: EtcdProfile? = nil, mode: KubernetesMode = KubernetesMode()
     ) throws(SetupError) -> SetupPlan {
         guard existing.record?.origin == nil, existing.pendingJoin == nil else {
             throw SetupError(.configuration, "this machine has joined a cluster; to start a new one, run gotunnelctl leave first")
         }
         // Dropping the egress socket would cut the apiserver off from its kubelets.
         var record = SetupRecord(name: name, addresses: [], kubernetes: kubernetes || existing.record?.kubernetes == true)
-        record.podNetwork = podNetwork
+        record.mode = mode
         // The operator may have removed the keys since an earlier run.
-        let isLacking = kubernetes && existing.editedSettings?.server.map { $0.kubernetes == nil || $0.egress == nil } == true
+        let edited: ServerSettings? = kubernetes ? existing.editedSettings?.server : nil
+        let isLacking = edited.map { $0.kubernetes == nil || $0.egress == nil && mode.hasEgress } == true
+        let keys: Set<String> = Set(["server.kubernetes.kubeconfig"] + (mode.hasEgress ? ["server.egress.socket"] : []))
         var plan = try controller(
             existing, record: record, addresses: addresses, secret: existing.secret ?? newSecret, etcd: etcd,
-            explicit: isLacking ? ["server.kubernetes.kubeconfig", "server.egress.socket"] : [])
+            explicit: isLacking ? keys : [])
         // An interrupted run leaves this very configuration without a record.
         if existing.record == nil, let found = existing.configuration, found != plan.configuration.text {
             throw existing.handWritten
@@ -63,7 +65,7 @@ package struct SetupPlan: Sendable {
         }
         let change = try ConfigurationChange(
             existing, earlier: earlier, generated: ConfigurationText.server(record, addresses, on: existing.machine),
-            explicit: explicit.union(addresses.givenKeys).union(existing.podNetworkKey(unless: record)))
+            explicit: explicit.union(addresses.givenKeys).union(existing.networkKeys(unless: record)))
         var plan = SetupPlan(existing, record: record, configuration: change, secret: secret)
         plan.listen = addresses.listen
         plan.etcdFiles = etcd?.files ?? [:]
@@ -89,7 +91,7 @@ package struct SetupPlan: Sendable {
                 ConfigurationText.client($0, hasProxyPassword: existing.proxyPassword != nil, on: machine)
             },
             generated: ConfigurationText.client(record, hasProxyPassword: password != nil, on: machine),
-            explicit: explicit.union(existing.podNetworkKey(unless: record)))
+            explicit: explicit.union(existing.networkKeys(unless: record)))
         var plan = SetupPlan(existing, record: record, configuration: change, secret: token)
         (plan.proxyPassword, plan.websocketCA) = (password, websocketCA)
         return plan
@@ -120,7 +122,8 @@ package struct SetupPlan: Sendable {
             (existing.role == .server ? edited?.server?.kubernetes?.intercept : edited?.client?.kubernetes?.intercept)
             ?? InterceptSettings(includesApiserver: existing.role == .client && record.kubernetes)
         intercept.includesPods = record.podNetwork != nil
-        return FirewallNeeds(listen: listen, intercepting: intercept)
+        return FirewallNeeds(
+            listen: listen, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
     }
 
     package func steps(with extra: ExtraSteps = ExtraSteps()) throws -> [Step] {
@@ -179,8 +182,14 @@ package struct SetupPlan: Sendable {
 }
 
 extension Installation {
-    /// The key `pod_network`, unless the operator's edits agree with the record.
-    fileprivate func podNetworkKey(unless record: SetupRecord) -> Set<String> {
-        hasPodNetwork == nil || hasPodNetwork == (record.podNetwork != nil) ? [] : ["\(role.rawValue).kubernetes.pod_network"]
+    /// The keys of the two networks in which the operator's edits differ from the record.
+    fileprivate func networkKeys(unless record: SetupRecord) -> Set<String> {
+        let cidr: String? = record.nodeNetwork?.cidr
+        let keys: [(name: String, differs: Bool)] = [
+            ("pod_network", hasPodNetwork == (record.podNetwork == nil)),
+            ("node_network", hasNodeNetwork == (record.nodeNetwork == nil)),
+            ("node_cidr", cidr != nil && nodeCIDR != nil && nodeCIDR?.description != cidr),
+        ]
+        return Set(keys.filter(\.differs).map { "\(role.rawValue).kubernetes.\($0.name)" })
     }
 }

@@ -25,6 +25,26 @@ package struct SetupRecord: Codable, Sendable, Equatable {
         package init(clusterCIDRs: [String] = []) { self.clusterCIDRs = clusterCIDRs.compactMap { CIDR($0)?.description } }
     }
 
+    package struct NodeNetwork: Codable, Sendable, Equatable {
+        /// A controller's `node_cidr`; nil on a worker.
+        package var cidr: String?
+        /// The `allow_ports` that a controller has inherited.
+        package var allowedPorts: [String] = []
+
+        package init(cidr: CIDR? = nil) { self.cidr = cidr?.description }
+    }
+
+    /// The apiserver of a cluster that kubeadm did not make.
+    package struct Apiserver: Codable, Sendable, Equatable {
+        package var address: String
+        /// The path of an administrator's kubeconfig; nil on a controller that has joined.
+        package var kubeconfig: String?
+
+        package init(address: HostPort, kubeconfig: String? = nil) {
+            (self.address, self.kubeconfig) = (address.description, kubeconfig)
+        }
+    }
+
     package var name: String
     /// Nil after `init`.
     package var origin: Origin?
@@ -34,6 +54,11 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var kubernetes: Bool
     /// Nil if it is off.
     package var podNetwork: PodNetwork?
+    /// Nil if it is off.
+    package var nodeNetwork: NodeNetwork?
+    /// True if a controller has Kubernetes without `server.egress`.
+    package var lacksEgress: Bool?
+    package var apiserver: Apiserver?
     /// The host name in the apiserver's URL.
     package var apiserverHost: String?
     /// Without the contents of its files; nil for the embedded engine.
@@ -55,6 +80,19 @@ package struct SetupRecord: Codable, Sendable, Equatable {
         self.addresses = addresses
         self.kubernetes = kubernetes
         self.apiserverHost = apiserverHost
+    }
+
+    /// Its parts are stored one by one, as earlier versions expect `podNetwork`.
+    package var mode: KubernetesMode {
+        get {
+            var mode = KubernetesMode(podNetwork: podNetwork, nodeNetwork: nodeNetwork, hasEgress: lacksEgress != true)
+            mode.apiserver = apiserver
+            return mode
+        }
+        set {
+            (podNetwork, nodeNetwork, apiserver) = (newValue.podNetwork, newValue.nodeNetwork, newValue.apiserver)
+            lacksEgress = newValue.hasEgress ? nil : true
+        }
     }
 
     static func checksum(of text: String) -> String {

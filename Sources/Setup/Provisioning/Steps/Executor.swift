@@ -6,7 +6,7 @@ package protocol SetupConsole {
     func begin(_ summary: String)
     func report(_ summary: String, _ outcome: Outcome)
     func show(_ details: String)
-    /// Throws unless the operator agrees.
+    /// Throws unless the operator agrees: `SetupError.cancelled` for a no.
     func confirm(_ question: String) throws
 }
 
@@ -63,6 +63,14 @@ package struct Executor {
             console.show(details)
             if !files.isDryRun { try console.confirm(question) }
             return nil
+        case .offer(let offered, let question, let details, let otherwise):
+            do {
+                _ = try await perform(.confirm(question: question, details: details))
+            } catch let error as SetupError where error == .cancelled {
+                return .skipped(otherwise)
+            }
+            console?.begin(offered.summary)
+            return try await perform(offered)
         case .task(_, let work): return files.isDryRun ? .planned : try await work()
         case .wait(let summary, let timeout, let obstacle):
             return files.isDryRun ? .planned : try await Self.wait(until: summary, timeout, obstacle)

@@ -30,6 +30,8 @@ package enum Step: Sendable {
     case disable([String])
     /// Shows `details` and asks `question`; the command ends unless the operator agrees. A dry run only shows the details.
     case confirm(question: String, details: String)
+    /// Like `confirm`, but only `step` depends on the answer. If that is no, it is skipped with `otherwise` as the reason.
+    indirect case offer(Step, question: String, details: String, otherwise: String)
     /// Anything else. The summary is imperative and in lower case: "apply the RBAC rules".
     case task(String, @Sendable () async throws -> Outcome)
     /// Polls until `obstacle` returns nil; its last result explains a timeout. The summary continues "wait until".
@@ -48,6 +50,7 @@ package enum Step: Sendable {
         case .start(let unit): "start \(unit)"
         case .disable(let units): "stop and disable \(units.joined(separator: " and "))"
         case .confirm(let question, _): question
+        case .offer(let step, _, _, _): step.summary
         case .task(let summary, _): summary
         case .wait(let summary, _, _): "wait until \(summary)"
         }
@@ -73,14 +76,19 @@ package struct ExtraSteps: Sendable {
     package var before: [Step]
     /// Once the daemon works, or has stopped. Omitted if the operator has yet to start it.
     package var after: [Step]
+    /// What the operator should know at the end.
+    package var warnings: [String]
 
-    package init(first: [Step] = [], before: [Step] = [], after: [Step] = []) {
+    package init(first: [Step] = [], before: [Step] = [], after: [Step] = [], warnings: [String] = []) {
         self.first = first
         self.before = before
         self.after = after
+        self.warnings = warnings
     }
 
     package static func + (left: ExtraSteps, right: ExtraSteps) -> ExtraSteps {
-        ExtraSteps(first: left.first + right.first, before: left.before + right.before, after: left.after + right.after)
+        ExtraSteps(
+            first: left.first + right.first, before: left.before + right.before, after: left.after + right.after,
+            warnings: left.warnings + right.warnings)
     }
 }

@@ -1,0 +1,86 @@
+import Addresses
+import AdminModel
+import Settings
+
+/// The check `nodes`, on a controller or a worker with `node_network`.
+enum NodeNetworkDiagnosis {
+    private static let device = NodeNetworkSettings.interface
+
+    static func findings(_ facts: NodeNetworkFacts, role: Role) -> [Finding] {
+        guard let address = facts.routes.first(where: { $0.via == "local" }).flatMap({ IPAddress($0.destination) }) else {
+            return [Self.outage(facts)]
+        }
+        if let row = facts.routes.first(where: { $0.via == "tunnel" && $0.state == .offline }) {
+            return [Finding(.nodes, .fault, about: Self.device, row.reason ?? "offline")]
+        }
+        let rows = facts.routes.compactMap(Self.problem).limited()
+        let workers = facts.routes.count { $0.via?.hasPrefix("client ") == true && $0.state == .ok }
+        let summary = "has the address \(address)" + (role == .server ? ", and reaches \(counted(workers, "worker"))" : "")
+        return [Finding(.nodes, .ok, about: Self.device, summary)] + rows + Self.path(facts) + Self.kubelet(facts, address)
+            + Self.overlays(facts, role, address)
+    }
+
+    private static func outage(_ facts: NodeNetworkFacts) -> Finding {
+        if let row = facts.routes.first { return Finding(.nodes, .fault, about: Self.device, "is down: \(row.reason ?? "")") }
+        guard facts.hasTUN else {
+            return Finding(
+                .nodes, .fault, "/dev/net/tun is missing", remedy: "run modprobe tun, or give this container the device")
+        }
+        return facts.absence.map { Finding(.nodes, .skipped, $0) }
+            ?? Finding(.nodes, .fault, "the daemon runs without node_network", remedy: "restart it")
+    }
+
+    /// A worker that is offline is no fault of this machine. One whose Node has another address can never be reached.
+    private static func problem(of row: RouteRow) -> Finding? {
+        guard let reason = row.reason else { return nil }
+        guard let worker = row.via?.wholeMatch(of: /client (.+)/)?.1 else {
+            return Finding(.nodes, row.state == .ok ? .warning : .fault, about: row.destination, reason)
+        }
+        guard row.state == .ok else { return Finding(.nodes, .warning, about: "\(worker)", reason) }
+        return Finding(.nodes, .fault, about: "\(worker)", reason, remedy: "run gotunnelctl join --node-network on \(worker)")
+    }
+
+    /// One answer shows that packets get through. Silence may also be a stopped kubelet.
+    private static func path(_ facts: NodeNetworkFacts) -> [Finding] {
+        let hosts = facts.hosts.sorted { $0.key < $1.key }
+        let failures = hosts.compactMap { host, outcome in
+            if case .unreachable(let reason) = outcome { "\(host): \(reason)" } else { nil }
+        }
+        guard let failure = failures.first, failures.count == hosts.count else { return [] }
+        return [
+            Finding(
+                .nodes, .warning, "no controller's kubelet answers through \(Self.device) (\(failure))",
+                remedy: "run gotunnelctl doctor on a controller, and check both firewalls")
+        ]
+    }
+
+    private static func kubelet(_ facts: NodeNetworkFacts, _ address: IPAddress) -> [Finding] {
+        guard let kubelet = facts.kubelet, kubelet.nodeIP != address else { return [] }
+        let flag: String = kubelet.nodeIP.map { "with --node-ip=\($0)" } ?? "without --node-ip"
+        return [
+            Finding(
+                .nodes, .fault, about: "kubelet", "runs \(flag), so its Node's InternalIP is not the node address \(address)",
+                remedy: "run gotunnelctl join --node-network")
+        ]
+    }
+
+    /// Other VXLAN devices may have nothing to do with Kubernetes.
+    private static func overlays(_ facts: NodeNetworkFacts, _ role: Role, _ address: IPAddress) -> [Finding] {
+        let expected: IPAddress? = role == .client ? address : facts.internalIP
+        return facts.overlays.sorted { $0.key < $1.key }.compactMap { name, source in
+            guard !source.isIPv6, expected.map({ source != $0 }) ?? (source == address), let setting = Self.setting(for: name)
+            else {
+                return nil
+            }
+            return Finding(
+                .nodes, .fault, about: name,
+                "sends from \(source), not from the Node's InternalIP\(expected.map { " \($0)" } ?? ""), so its pods are cut off",
+                remedy: "\(setting) (gotunnelctl kubernetes-sync on a controller offers that), then restart its pod on this Node")
+        }
+    }
+
+    private static func setting(for device: String) -> String? {
+        if device.hasPrefix("flannel.") { return "give flannel --iface=$(POD_IP)" }
+        return device == "vxlan.calico" ? "give Calico IP_AUTODETECTION_METHOD=kubernetes-internal-ip" : nil
+    }
+}

@@ -1,0 +1,20 @@
+import Addresses
+import AdminModel
+import Provisioning
+
+/// The node network as this machine's daemon and kernel see it.
+struct NodeNetworkFacts: Sendable {
+    /// The daemon's rows of that kind.
+    var routes: [RouteRow] = []
+    /// Why they are unknown; nil if they are known.
+    var absence: String?
+    var hasTUN = true
+    /// A controller's InternalIP, if this user may read it.
+    var internalIP: IPAddress?
+    /// The IPv4 addresses that VXLAN devices send from, by device.
+    var overlays: [String: IPAddress] = [:]
+    /// A worker's kubelet, if it is a process of its own.
+    var kubelet: RunningKubelet?
+    /// On a worker: by address, a handshake through the device with some of the untunnelled Nodes' kubelets.
+    var hosts: [String: TLSOutcome] = [:]
+}

@@ -1,0 +1,101 @@
+import Addresses
+import Intercept
+import Provisioning
+import Support
+
+/// Recognises the cluster's CNI, and offers the setting that it needs. Planning only reads.
+struct CNISteps: Sendable {
+    let kubectl: Kubectl
+
+    private static let rolloutTimeout = Duration.seconds(180)
+
+    /// They come first: Calico may adopt the device, if that exists before it has its setting.
+    func setUp() async throws -> ExtraSteps {
+        let daemonSets = try await self.kubectl.get(Workload.List.self, "daemonsets", "--all-namespaces")?.items ?? []
+        let (cni, calico) = try await self.recognise(among: daemonSets)
+        var steps = ExtraSteps(warnings: cni.warning.map { [$0] } ?? [])
+        let summary = "make \(cni.name) use each Node's InternalIP"
+        guard let setting = cni.setting else {
+            guard cni != .unknown, cni != .missing else { return steps }
+            // An earlier run may have been interrupted while it waited.
+            steps.first = [.task(summary) { try await self.waitForOwnPod(of: calico) }]
+            return steps
+        }
+        let apply = Step.task(summary) {
+            try await self.kubectl.patch(setting.object, in: setting.namespace, type: setting.patchType, with: setting.patch)
+            _ = try await self.waitForOwnPod(of: calico)
+            return .done
+        }
+        let object = setting.object + (setting.namespace.map { " in \($0)" } ?? "")
+        var details = ["\(cni.name) must send from each Node's InternalIP. This change to \(object) restarts its pods:"]
+        details += setting.lines.map { "  \(PrintableText.clean($0, limit: 300))" }
+        details.append("If Helm or another tool manages it, make the change there too.")
+        if calico != nil {
+            details.append(
+                "Without it, Calico may move to gotunnel0 and cut off this Node's pods. To apply it yourself first, press Ctrl-C."
+            )
+        }
+        steps.first = [
+            .offer(
+                apply, question: "Change \(cni.name)?", details: details.joined(separator: "\n"),
+                otherwise: "declined; pods on workers are out of reach until it has that setting")
+        ]
+        return steps
+    }
+
+    /// Also returns the DaemonSet if the CNI is Calico. Canal has both containers, and its overlay is flannel's.
+    private func recognise(among daemonSets: [Workload]) async throws -> (CNI, calico: Workload?) {
+        func find(_ container: String) -> Workload? { daemonSets.first { $0.container(container) != nil } }
+        if let flannel = find(CNI.flannelContainer) {
+            let data = try await self.configMap(flannel.configMap(ofVolume: "flannel-cfg") ?? "kube-flannel-cfg", of: flannel)
+            return (.flannel(flannel, configuration: data["net-conf.json"]), nil)
+        }
+        if let calico = find(CNI.calicoContainer) {
+            var installation: CalicoObject?
+            if let name = CNI.installation(of: calico) {
+                installation = try await self.kubectl.get(CalicoObject.self, "installation.operator.tigera.io/\(name)")
+            }
+            // With its etcd datastore, there is no such resource.
+            let pools = try? await self.kubectl.get(CalicoObject.List.self, "ippools.crd.projectcalico.org")
+            return (.calico(calico, installation: installation, pools: pools?.items ?? []), calico)
+        }
+        if let cilium = find(CNI.ciliumContainer) {
+            return (.cilium(configuration: try await self.configMap("cilium-config", of: cilium)), nil)
+        }
+        let nodes = try await self.kubectl.controlPlaneNodes()
+        if let backend = nodes.lazy.compactMap({ $0.metadata.annotations?["flannel.alpha.coreos.com/backend-type"] }).first {
+            return (.flannel(backend: backend), nil)
+        }
+        let isMissing = nodes.contains {
+            $0.status?.conditions?.contains { $0.message?.contains("NetworkPluginNotReady") == true } == true
+        }
+        return (isMissing ? .missing : .unknown, nil)
+    }
+
+    private func configMap(_ name: String, of daemonSet: Workload) async throws -> [String: String] {
+        try await self.kubectl.get(KubernetesObject.self, "configmap/\(name)", "--namespace=\(daemonSet.metadata.namespace)")?
+            .data ?? [:]
+    }
+
+    /// Only this machine's pod matters. The whole rollout may never finish while a worker is out of reach.
+    private func waitForOwnPod(of calico: Workload?) async throws -> Outcome {
+        guard let namespace = calico?.metadata.namespace else { return .unchanged }
+        let deadline = ContinuousClock.now + Self.rolloutTimeout
+        while true {
+            let pods = try await self.kubectl.get(
+                Workload.List.self, "pods", "--namespace=\(namespace)", "--selector=k8s-app=calico-node")
+            let outdated = pods?.items.first { pod in
+                pod.metadata.deletionTimestamp == nil && !CNI.usesNodeAddress(calico: pod)
+                    && pod.status?.hostIP.flatMap { IPAddress($0) }.map(HostNetworks.isOwn) == true
+            }
+            guard let name = outdated?.metadata.name else { return .unchanged }
+            guard ContinuousClock.now < deadline else {
+                throw SetupError(
+                    .temporary,
+                    "Calico's pod on this Node still has the old setting; "
+                        + "run kubectl delete pod --namespace \(namespace) \(name), then repeat this command")
+            }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+}

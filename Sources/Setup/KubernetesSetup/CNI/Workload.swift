@@ -1,0 +1,102 @@
+/// The fields of a DaemonSet or a pod that tell how a CNI is configured.
+struct Workload: Decodable {
+    struct List: Decodable {
+        let items: [Workload]
+    }
+
+    struct Metadata: Decodable {
+        struct Owner: Decodable {
+            let kind: String
+            let name: String
+        }
+
+        let name: String
+        let namespace: String
+        let ownerReferences: [Owner]?
+        let deletionTimestamp: String?
+    }
+
+    struct Container: Decodable {
+        struct Variable: Decodable {
+            struct Source: Decodable {
+                let fieldRef: [String: String]?
+            }
+
+            let name: String
+            let value: String?
+            let valueFrom: Source?
+        }
+
+        let name: String
+        let command: [String]?
+        let args: [String]?
+        let env: [Variable]?
+
+        subscript(variable: String) -> Variable? { self.env?.last { $0.name == variable } }
+    }
+
+    struct Volume: Decodable {
+        struct ConfigMap: Decodable {
+            let name: String?
+        }
+
+        let name: String
+        let configMap: ConfigMap?
+    }
+
+    struct PodSpec: Decodable {
+        let containers: [Container]?
+        let volumes: [Volume]?
+    }
+
+    private struct Spec: Decodable {
+        struct Template: Decodable {
+            let spec: PodSpec
+        }
+
+        let template: Template?
+        let containers: [Container]?
+    }
+
+    struct Status: Decodable {
+        let hostIP: String?
+    }
+
+    let metadata: Metadata
+    let status: Status?
+    private let spec: Spec
+
+    func container(_ name: String) -> Container? {
+        (self.spec.template?.spec.containers ?? self.spec.containers)?.first { $0.name == name }
+    }
+
+    /// The name of the ConfigMap behind one of a DaemonSet's volumes.
+    func configMap(ofVolume name: String) -> String? {
+        self.spec.template?.spec.volumes?.first { $0.name == name }?.configMap?.name
+    }
+}
+
+/// The fields of Calico's `IPPool` and `Installation` that matter here.
+struct CalicoObject: Decodable {
+    struct List: Decodable {
+        let items: [CalicoObject]
+    }
+
+    struct Spec: Decodable {
+        struct Network: Decodable {
+            struct Autodetection: Decodable {
+                let kubernetes: String?
+            }
+
+            let nodeAddressAutodetectionV4: Autodetection?
+        }
+
+        let cidr: String?
+        let disabled: Bool?
+        let ipipMode: String?
+        let vxlanMode: String?
+        let calicoNetwork: Network?
+    }
+
+    let spec: Spec
+}

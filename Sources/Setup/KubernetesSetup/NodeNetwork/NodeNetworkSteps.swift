@@ -1,0 +1,152 @@
+import Addresses
+import AdminClient
+import AdminModel
+import Intercept
+import Provisioning
+import Settings
+import Support
+
+/// What the node network adds to a controller or a worker. Planning only reads.
+package struct NodeNetworkSteps: Sendable {
+    /// What to tell the operator once the steps have run.
+    package struct Report {
+        package var address: IPAddress
+        package var paragraphs: [String]
+        package var warnings: [String]
+    }
+
+    /// The same settings as `systemd/node-network.conf`.
+    static let dropIn = """
+        # Written by gotunnelctl, for the node network. It lets the daemon create the device gotunnel0, and change this
+        # machine's routing and firewall rules.
+        [Service]
+        AmbientCapabilities=CAP_NET_ADMIN
+        CapabilityBoundingSet=CAP_NET_ADMIN
+        # In a private user namespace the capability would not apply to the host's network.
+        PrivateUsers=no
+        RestrictAddressFamilies=AF_NETLINK
+        # A private /dev has no net/tun. The device policy still denies all other hardware.
+        PrivateDevices=no
+        DevicePolicy=closed
+        DeviceAllow=/dev/net/tun rw
+
+        """
+
+    private static let privileges = Privileges(name: "node-network", dropIn: Self.dropIn, modules: .nodeNetwork)
+    private static let addressTimeout = Duration.seconds(60)
+    /// A server reconsiders a refusal every second, and the cause may just have been removed.
+    private static let refusalTimeout = Duration.seconds(3)
+
+    private let existing: Installation
+    /// Nil on a controller, whose Node keeps its address.
+    private let kubelet: KubeletAddress?
+    private let earlierKubelet: RunningKubelet?
+
+    private var machine: Machine { self.existing.machine }
+
+    package init(_ existing: Installation) {
+        self.existing = existing
+        self.kubelet = existing.role == .client ? KubeletAddress(machine: existing.machine) : nil
+        self.earlierKubelet = self.kubelet?.running
+    }
+
+    /// Switched off, the daemon keeps its capabilities for one more start, in which it removes the device.
+    package func setUp(_ network: SetupRecord.NodeNetwork?) throws -> ExtraSteps {
+        guard let network else { return try self.leave() }
+        if let range = network.cidr.flatMap({ CIDR($0) }), range != self.existing.nodeCIDR,
+            let host = try? HostNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: host)
+        {
+            throw SetupError(.configuration, "the node network \(overlap) with --node-cidr")
+        }
+        let wait = Step.task("wait until \(NodeNetworkSettings.interface) has its address") {
+            _ = try await self.address()
+            return .done
+        }
+        // Files under another root may be meant for another machine.
+        let lacksTUN = self.machine.root.isEmpty && !self.machine.hasFile(TUN.path)
+        return ExtraSteps(
+            first: lacksTUN ? [.task("load the kernel module tun", self.provideTUN)] : [],
+            before: Self.privileges.grant(to: self.existing.role, on: self.machine),
+            after: [wait] + (self.kubelet?.setUp(address: self.address) ?? []))
+    }
+
+    /// The device and its rules outlast the daemon. The kubelet gives up the address first.
+    package func leave() throws -> ExtraSteps {
+        let file = NodeAssignmentFile(directory: self.existing.stateDirectory)
+        let cleanup = Step.task("remove \(NodeNetworkSettings.interface) and its rules") {
+            do {
+                if file.exists { try NodeKernel.remove(file) }
+                return .done
+            } catch {
+                return .skipped("\(error); see \"Removal\" in docs/node-network.md")
+            }
+        }
+        return ExtraSteps(
+            before: try self.kubelet?.undo() ?? [],
+            after: (file.exists ? [cleanup] : []) + (try Self.privileges.revoke(from: self.existing.role, on: self.machine)))
+    }
+
+    /// Nil unless the daemon has a node address.
+    package func report() async -> Report? {
+        guard let routes = try? await self.routes(), case .up(let address) = routes.state else { return nil }
+        var report = Report(
+            address: address, paragraphs: [], warnings: routes.sideEffects.map { PrintableText.clean($0, limit: 400) })
+        guard let kubelet else { return report }
+        if kubelet.file == nil {
+            report.paragraphs = [Self.flags(for: address)]
+        } else if self.machine.isKubernetesNode, let earlierKubelet, earlierKubelet.nodeIP != address {
+            report.paragraphs = [
+                "Its Node's InternalIP is now \(address). Restart the CNI's pod and the others on the host network:\n\n"
+                    + "  kubectl delete pods -A --field-selector spec.nodeName=\(self.existing.record?.name ?? "NAME"),spec.hostNetwork=true"
+            ]
+        } else {
+            report.paragraphs = ["Its node address is \(address)."]
+            if !self.machine.isKubernetesNode { report.paragraphs[0] += " To make it a node, run kubeadm join as usual." }
+        }
+        return report
+    }
+
+    private static func flags(for address: IPAddress) -> String {
+        """
+        Its node address is \(address), which its kubelet must use. kubeadm is not installed here, so:
+
+          kubeadm  install it, repeat this command, then run kubeadm join
+          k3s      k3s agent --node-ip \(address) --flannel-iface \(NodeNetworkSettings.interface) ...
+          RKE2     rke2 agent --node-ip \(address) ...
+                   It needs allow_ports: [9345] under server.kubernetes on every controller.
+        """
+    }
+
+    private func provideTUN() async throws -> Outcome {
+        _ = try? await Subprocess.run(["modprobe", "tun"])
+        guard !self.machine.hasFile(TUN.path) else { return .done }
+        throw SetupError(
+            .unavailable,
+            "the node network needs \(TUN.path), which is missing; install the kernel module tun, or give this container the device"
+        )
+    }
+
+    private func routes() async throws -> NodeRoutes {
+        NodeRoutes(try await AdminClient(socket: self.machine.adminSocket(of: self.existing.role)).routes())
+    }
+
+    private func address() async throws -> IPAddress {
+        let start = ContinuousClock.now
+        while true {
+            let state: NodeRoutes.State
+            do { state = try await self.routes().state } catch { state = .waiting("\(error)") }
+            switch state {
+            case .up(let address): return address
+            case .refused(let reason) where .now > start + Self.refusalTimeout:
+                throw SetupError(.configuration, "\(PrintableText.clean(reason, limit: 600)); then repeat this command")
+            case .waiting(let reason) where .now > start + Self.addressTimeout:
+                let remedy = self.kubelet == nil ? "see gotunnelctl doctor" : "check that the controllers have --node-network"
+                throw SetupError(
+                    .temporary,
+                    "no node address after \(DurationText.format(Self.addressTimeout)): \(PrintableText.clean(reason, limit: 600)); "
+                        + "\(remedy), then repeat this command")
+            default: try await Task.sleep(for: .milliseconds(200))
+            }
+        }
+    }
+}

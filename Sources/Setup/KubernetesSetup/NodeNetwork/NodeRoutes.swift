@@ -1,0 +1,41 @@
+import Addresses
+import AdminModel
+
+/// What a daemon's routes say about its node network. Pure.
+struct NodeRoutes {
+    enum State: Equatable {
+        case up(IPAddress)
+        case waiting(String)
+        /// Waiting will not help.
+        case refused(String)
+    }
+
+    private let all: [RouteRow]
+    private let rows: [RouteRow]
+
+    init(_ routes: [RouteRow]) { (self.all, self.rows) = (routes, routes.filter { $0.kind == .nodeNetwork }) }
+
+    var state: State {
+        guard let address = self.rows.first(where: { $0.via == "local" }).flatMap({ IPAddress($0.destination) }) else {
+            guard let row = self.rows.first else { return .waiting("the daemon runs without node_network") }
+            return row.state == .refused ? .refused(row.reason ?? "") : .waiting(row.reason ?? "")
+        }
+        // Until a server confirms it, the address is only the stored one.
+        return self.rows.first { $0.via == "tunnel" && $0.state == .offline }.map { .waiting($0.reason ?? "") } ?? .up(address)
+    }
+
+    /// What the device hides on this machine, and what it cannot reach.
+    var sideEffects: [String] {
+        self.rows.filter { $0.via == "local" || $0.via == nil || $0.via == "tunnel" && $0.state == .ok }
+            .compactMap { row in row.reason.map { "\(row.destination): \($0)" } }
+    }
+
+    /// On a server: the tunnelled Nodes that the apiserver reaches only through the egress selector. One that is offline and has
+    /// a node address gets the benefit of the doubt.
+    var nodesNeedingEgress: [String] {
+        self.all.filter { $0.kind == .node && $0.via != "direct" }.filter { node in
+            guard let row = self.rows.first(where: { $0.via == "client \(node.destination)" }) else { return true }
+            return row.state == .ok ? row.reason != nil : node.state == .ok
+        }.map(\.destination)
+    }
+}
