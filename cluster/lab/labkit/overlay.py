@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from typing import Any
 
-from .lab import get, host_path, internal_ip, kubectl, manifest, run, shell
+from .lab import get, host_path, internal_ip, kubectl, manifest, run, shell, wait_for
 
 POD_SUBNET = "10.244.0.0/16"
 MTU = 1450
@@ -55,6 +55,11 @@ def set_rules(node: str, rules: str, hooks: dict[str, str]) -> None:
     run(node, "iptables-restore", "--noflush", stdin=rules)
     adding = [f"iptables -t {table} -C {hook[3:]} 2> /dev/null || iptables -t {table} {hook}" for hook, table in hooks.items()]
     shell(node, "\n".join(adding))
+
+
+def _nodes_with_ranges() -> list[dict[str, Any]]:
+    nodes: list[dict[str, Any]] = get("nodes")["items"]
+    return nodes if all("podCIDR" in node["spec"] for node in nodes) else []
 
 
 class Overlay(ABC):
@@ -110,7 +115,7 @@ class Overlay(ABC):
                 internal_ip(node) if uses_internal_ip else self.detect_address(node["metadata"]["name"]),
                 ipaddress.IPv4Network(self.pod_range(node)),
             )
-            for node in get("nodes")["items"]
+            for node in wait_for("each Node has a podCIDR", _nodes_with_ranges)
         ]
 
     def reconcile(self) -> None:
