@@ -128,11 +128,17 @@ let package = Package(
         library("TLSOpenSSL", in: .tunnel, ["COpenSSL", "TLSAPI", "NIOCore", "NIOTLS"]),
         library(
             "TLSProviders", in: .tunnel,
-            ["Addresses", "Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore", "NIOSSL", "NIOTLS"]),
+            [
+                "Addresses", "Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore",
+                "NIOSSL", "NIOTLS",
+            ]),
         library("TunnelSession", in: .tunnel, ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
             "TunnelTransport", in: .tunnel,
-            ["Addresses", "CEpoll", "Identity", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics", "DequeModule", "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket"]),
+            [
+                "Addresses", "CEpoll", "Identity", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics",
+                "DequeModule", "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket",
+            ]),
         library("TunnelWire", in: .tunnel, ["NIOCore"]),
 
         // Cluster
@@ -140,20 +146,32 @@ let package = Package(
         library("ClusterCore", in: .cluster, ["ClusterAPI", "Support", "TunnelWire", "DequeModule", "NIOCore"]),
         library(
             "ClusterRuntime", in: .cluster,
-            ["ClusterAPI", "ClusterCore", "Identity", "Support", "Systemd", "TunnelTransport", "TunnelWire", "DequeModule", "Logging", "NIOCore", "NIOPosix"]),
+            [
+                "ClusterAPI", "ClusterCore", "Identity", "Support", "Systemd", "TunnelTransport", "TunnelWire", "DequeModule",
+                "Logging", "NIOCore", "NIOPosix",
+            ]),
         library(
             "ClusterEtcd", in: .cluster,
-            ["ClusterAPI", "ClusterCore", "Identity", "Settings", "Support", "TunnelWire", "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL"]),
+            [
+                "ClusterAPI", "ClusterCore", "Identity", "Settings", "Support", "TunnelWire", "AsyncHTTPClient", "Logging",
+                "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
+            ]),
         library(
             "Enrolment", in: .cluster,
-            ["Addresses", "ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire", "NIOCore"]),
+            [
+                "Addresses", "ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire",
+                "NIOCore",
+            ]),
 
         // Admin
         library("AdminClient", in: .admin, ["AdminModel", "AdminServer", "Support", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
         library("AdminModel", in: .admin, ["Support"]),
         library(
             "AdminServer", in: .admin,
-            ["AdminModel", "Dashboard", "Observability", "Support", "Crypto", "DequeModule", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore", "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle"]),
+            [
+                "AdminModel", "Dashboard", "Observability", "Support", "Crypto", "DequeModule", "HTTPTypes", "Hummingbird",
+                "HummingbirdCore", "Logging", "NIOCore", "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
+            ]),
         library(
             "Dashboard", in: .admin, [],
             embedding: [
@@ -165,28 +183,51 @@ let package = Package(
         // Kubernetes
         library(
             "Intercept", in: .kubernetes,
-            ["Addresses", "AdminModel", "CNetlink", "Identity", "Observability", "Settings", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix"]),
+            [
+                "Addresses", "AdminModel", "CNetlink", "Identity", "Observability", "Settings", "TunnelTransport", "TunnelWire",
+                "Logging", "NIOCore", "NIOPosix",
+            ]),
         library(
             "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
 
         // Daemons
         library(
             "Daemon", in: .daemons,
-            ["Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals"]),
+            [
+                "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Observability", "Settings",
+                "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics",
+                "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+            ]),
         library(
             "TunnelClient", in: .daemons,
-            ["Addresses", "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle"]),
+            [
+                "Addresses", "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd",
+                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
+                "ServiceLifecycle",
+            ]),
         library(
             "TunnelServer", in: .daemons,
-            ["Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept", "Kubernetes", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle"]),
+            [
+                "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRuntime", "Daemon",
+                "Enrolment", "Identity", "Intercept", "Kubernetes", "Observability", "Settings", "Support", "Systemd",
+                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "NIOSSL", "ServiceLifecycle",
+            ]),
 
         // Setup
         library(
             "Doctor", in: .setup,
-            ["Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Identity", "Intercept", "Kubernetes", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams"]),
+            [
+                "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Identity", "Intercept", "Kubernetes",
+                "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport",
+                "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
+            ]),
         library(
             "KubernetesSetup", in: .setup,
-            ["Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Kubernetes", "Provisioning", "Settings", "Support", "Yams"]),
+            [
+                "Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Kubernetes", "Provisioning", "Settings",
+                "Support", "Yams",
+            ]),
         library(
             "Provisioning", in: .setup,
             ["Addresses", "AdminClient", "AdminModel", "Enrolment", "Identity", "Settings", "Support"]),
@@ -199,12 +240,19 @@ let package = Package(
         program("gotunnel-server", in: .programs, ["DaemonCommands", "ArgumentParser"]),
         program(
             "gotunnelctl", in: .programs,
-            ["Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment", "Identity", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix"]),
+            [
+                "Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
+                "Identity", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient",
+                "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
+            ]),
 
         // The test harness.
         library(
             "Scenarios", in: .chaos,
-            ["Addresses", "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit", "TunnelClient", "TunnelServer", "TunnelWire", "Workloads", "Logging"]),
+            [
+                "Addresses", "AdminClient", "AdminModel", "ClusterAPI", "Identity", "Settings", "Support", "TestKit",
+                "TunnelClient", "TunnelServer", "TunnelWire", "Workloads", "Logging",
+            ]),
         library(
             "Simulation", in: .chaos,
             ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "ArgumentParser", "DequeModule"]),
@@ -212,15 +260,24 @@ let package = Package(
         library("TestKit", in: .chaos, ["AdminClient", "AdminModel", "Support", "DequeModule", "NIOCore", "NIOPosix"]),
         library(
             "Workloads", in: .chaos,
-            ["Addresses", "Identity", "Settings", "Support", "TestKit", "TunnelClient", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTP2", "NIOPosix", "NIOSSL", "NIOTLS"]),
+            [
+                "Addresses", "Identity", "Settings", "Support", "TestKit", "TunnelClient", "TunnelTransport", "TunnelWire",
+                "Logging", "NIOCore", "NIOHTTP1", "NIOHTTP2", "NIOPosix", "NIOSSL", "NIOTLS",
+            ]),
         program(
             "gotunnel-chaos", in: .chaos,
-            ["Addresses", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser", "NIOCore", "UnixSignals"]),
+            [
+                "Addresses", "Scenarios", "Settings", "Simulation", "Support", "TestKit", "Workloads", "ArgumentParser",
+                "NIOCore", "UnixSignals",
+            ]),
 
         // Benchmarks.
         program(
             "Microbenchmarks", in: .bench,
-            ["AdminModel", "ClusterAPI", "ClusterCore", "Daemon", "Support", "TunnelSession", "TunnelTransport", "TunnelWire", "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections"]),
+            [
+                "AdminModel", "ClusterAPI", "ClusterCore", "Daemon", "Support", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections",
+            ]),
 
         // Tests.
         tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Observability", "Support", "CoreMetrics", "Logging"]),
@@ -233,9 +290,14 @@ let package = Package(
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
             "IntegrationTests",
-            ["AdminClient", "AdminModel", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit", "TunnelTransport", "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS"]),
+            [
+                "AdminClient", "AdminModel", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit", "TunnelTransport",
+                "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
+            ]),
         tests("InterceptTests", ["Addresses", "Intercept", "Settings", "TestKit", "TunnelWire", "Logging"]),
-        tests("KubernetesSetupTests", ["Kubernetes", "KubernetesSetup", "Provisioning", "Support"]),
+        tests(
+            "KubernetesSetupTests",
+            ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings"]),
         tests(
             "ProvisioningTests",
@@ -249,18 +311,31 @@ let package = Package(
         tests("SystemdTests", ["Support", "Systemd", "Logging"]),
         tests(
             "TLSTests",
-            ["COpenSSL", "Identity", "Settings", "TLSAPI", "TLSProviders", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOTLS"]),
+            [
+                "COpenSSL", "Identity", "Settings", "TLSAPI", "TLSProviders", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded",
+                "NIOTLS",
+            ]),
         tests("TestKitTests", ["AdminModel", "Support", "TestKit"]),
         tests(
             "TunnelClientTests",
-            ["Addresses", "Daemon", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore"]),
+            [
+                "Addresses", "Daemon", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "Logging", "NIOCore",
+            ]),
         tests(
             "TunnelServerTests",
-            ["Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore"]),
+            [
+                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity",
+                "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport",
+                "TunnelWire", "Logging", "NIOCore",
+            ]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(
             "TunnelTransportTests",
-            ["Addresses", "Identity", "Settings", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Crypto", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"]),
+            [
+                "Addresses", "Identity", "Settings", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "Crypto", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
+            ]),
         tests("TunnelWireTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
     ]

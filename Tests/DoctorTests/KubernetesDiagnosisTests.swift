@@ -37,6 +37,23 @@ import TunnelWire
         #expect(try self.controller { $0.apiserver?.userID = 7 }.blames(.egress, .fault, "allow_uids"))
     }
 
+    @Test func theNodeNetworkNeedsNoEgress() throws {
+        func findings(
+            _ outcome: TLSOutcome = .connected(names: []), selector: ApiserverFacts.Selector = .unset, byName: Bool = false
+        ) throws -> [Finding] {
+            try self.controller([outcome]) {
+                ($0.listeners, $0.hasNodeNetwork, $0.apiserver) = (
+                    nil, true, .init(selector: selector, userID: 0, dialsByName: byName)
+                )
+            }
+        }
+        #expect(try findings().problems.isEmpty && findings()[.kubelet][0].says(.ok, "at their InternalIP"))
+        #expect(try findings(.unreachable("timed out")).blames(.kubelet, .fault, "doctor on w0"))
+        #expect(try findings(byName: true).blames(.egress, .warning, "InternalIP first"))
+        let leftover = ApiserverFacts.Selector.socket("/run/gotunnel-egress/egress.sock", isVisible: false, isOurs: false)
+        #expect(try findings(selector: leftover).blames(.egress, .fault, "has no egress"))
+    }
+
     @Test func flagsAreReadInBothSpellings() {
         #expect(ApiserverFlags(["/bin/kube-apiserver", "--a=1", "--ab=2"])?["a"] == "1")
         #expect(ApiserverFlags(["/bin/kube-apiserver", "--a=1", "--a", "2"])?["a"] == "2")

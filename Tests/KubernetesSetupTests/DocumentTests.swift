@@ -124,6 +124,7 @@ import Testing
         #expect(try shipped("cluster/kubernetes/egress-selector.yaml") == EgressSelector.contents)
         #expect(try shipped("cluster/kubernetes/rbac.yaml") == ServerAccount.objects)
         #expect(try settings(shipped("systemd/intercept.conf")) == settings(WorkerSteps.dropIn))
+        #expect(try settings(shipped("systemd/node-network.conf")) == settings(NodeNetworkSteps.dropIn))
         #expect(try settings(shipped("systemd/pod-network.conf")) == settings(PodNetworkSteps.dropIn))
     }
 }

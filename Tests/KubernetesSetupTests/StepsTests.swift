@@ -1,3 +1,4 @@
+import Addresses
 import Foundation
 import Provisioning
 import Testing
@@ -7,6 +8,8 @@ import Testing
 /// The plans that need no apiserver, carried out in a temporary root. The lab tests the others.
 @Suite final class StepsTests {
     private let machine = Machine(root: NSTemporaryDirectory() + UUID().uuidString, hostName: "c2", usesSystemd: false)
+
+    private var controller: Installation { Installation(.server, on: self.machine) }
 
     deinit { try? FileManager.default.removeItem(atPath: self.machine.root) }
 
@@ -21,11 +24,11 @@ import Testing
 
     @Test func aControllerThatJoinsBeforeKubeadmGetsItsFilesAndLeavesWithoutThem() async throws {
         let kubeconfig = ServerAccount.kubeconfig(server: "https://127.0.0.1:6443", authority: "Y2E=", token: "token")
-        try await self.run(ControllerSteps.join(self.machine, kubeconfig: kubeconfig).before)
+        try await self.run(ControllerSteps.join(self.controller, mode: .init(), kubeconfig: kubeconfig).before)
         #expect(try self.machine.text(at: "/etc/gotunnel/secrets/kubeconfig") == kubeconfig)
         #expect(try self.machine.text(at: EgressSelector.path) == EgressSelector.contents)
 
-        try await self.run(ControllerSteps.leave(self.machine, isLast: false).before)
+        try await self.run(ControllerSteps.leave(self.controller, isLast: false).before)
         #expect(directoryEntries(self.machine.secretsDirectory).isEmpty)
         #expect(directoryEntries(self.machine.path("/etc/kubernetes")).isEmpty)
     }
@@ -33,7 +36,7 @@ import Testing
     @Test func leaveKeepsTheOperatorsSelectorAndKubeconfig() async throws {
         try await self.put("own selector", at: EgressSelector.path)
         try await self.put("own kubeconfig", at: "/etc/gotunnel/secrets/kubeconfig")
-        try await self.run(ControllerSteps.leave(self.machine, isLast: true).before)
+        try await self.run(ControllerSteps.leave(self.controller, isLast: true).before)
         #expect(try self.machine.text(at: EgressSelector.path) == "own selector")
         #expect(try self.machine.text(at: "/etc/gotunnel/secrets/kubeconfig.saved") == "own kubeconfig")
     }
@@ -42,19 +45,21 @@ import Testing
     func aForeignSelectorIsRefusedWhilePlanning(isControlPlane: Bool) async throws {
         try await self.put(EgressSelector.contents.replacing("gotunnel-egress", with: "konnectivity"), at: EgressSelector.path)
         if isControlPlane { try await self.put(Kubeadm.manifest(), at: ApiserverManifest.title) }
-        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.join(self.machine, kubeconfig: nil) }
+        let error = await #expect(throws: SetupError.self) {
+            try await ControllerSteps.join(self.controller, mode: .init(), kubeconfig: nil)
+        }
         #expect(error?.description.contains("egress selector of your own") == true)
     }
 
     @Test func leaveIsRefusedWhileTheOperatorsSelectorUsesTheServer() async throws {
         try await self.put(EgressSelector.contents + "  - {name: etcd}\n", at: EgressSelector.path)
         try await self.put(Kubeadm.manifest(egress: true), at: ApiserverManifest.title)
-        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.leave(self.machine, isLast: true) }
+        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.leave(self.controller, isLast: true) }
         #expect(error?.description.contains("sends \"cluster\" to gotunnel") == true)
     }
 
     @Test func initNeedsAControlPlane() async {
-        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.setUp(self.machine) }
+        let error = await #expect(throws: SetupError.self) { try await ControllerSteps.setUp(self.controller, mode: .init()) }
         #expect(error?.description.contains("run kubeadm init first") == true)
     }
 
@@ -72,6 +77,59 @@ import Testing
         try await self.put("own drop-in", at: dropIn)
         try await self.run(files + steps.leave().after)
         #expect(try self.machine.text(at: dropIn) == "own drop-in")
+    }
+
+    @Test func aControllerThatJoinsTheNodeNetworkGetsOnlyItsKubeconfig() async throws {
+        let mode = KubernetesMode(nodeNetwork: .init(), hasEgress: false)
+        let steps = try await ControllerSteps.join(self.controller, mode: mode, kubeconfig: "kubeconfig")
+        #expect((steps.first + steps.before + steps.after).map(\.summary) == ["write \(self.machine.secret("kubeconfig"))"])
+    }
+
+    @Test func theEgressSelectorStaysUntilTheServerHasTheNodeNetwork() async throws {
+        try await self.put(Kubeadm.manifest(egress: true), at: ApiserverManifest.title)
+        let error = await #expect(throws: SetupError.self) { try await EgressSteps.switchOff(on: self.machine) }
+        #expect(error?.description.contains("with --node-network alone first") == true)
+    }
+
+    @Test func aRangeInOneOfTheMachinesNetworksIsRefusedWhilePlanning() {
+        let error = #expect(throws: SetupError.self) {
+            try NodeNetworkSteps(self.controller).setUp(.init(cidr: CIDR("127.1.0.0/16")))
+        }
+        #expect(error?.description.contains("overlaps this machine's network 127.0.0.0/8") == true)
+    }
+
+    @Test(arguments: ["/etc/default/kubelet", "/etc/sysconfig/kubelet"])
+    func theKubeletsAddressIsSetChangedAndRemoved(file: String) async throws {
+        let (kubelet, original) = (KubeletAddress(machine: self.machine), "KUBELET_EXTRA_ARGS=--node-ip=192.168.1.10 --v=2\n")
+        #expect(kubelet.file == nil)
+        try await self.put(original, at: file)
+        for text in ["198.19.0.7", "198.19.0.7", "198.19.0.8"] {
+            let address = try #require(IPAddress(text))
+            try await self.run(kubelet.setUp { address })
+            #expect(try self.machine.text(at: file) == "KUBELET_EXTRA_ARGS=--node-ip=\(text) --v=2\n")
+        }
+        try await self.run(kubelet.undo())
+        #expect(try self.machine.text(at: file) == original && kubelet.undo().isEmpty)
+    }
+
+    @Test func theKubeletsUnitNamesItsFile() async throws {
+        let (kubelet, address) = (KubeletAddress(machine: self.machine), try #require(IPAddress("198.19.0.7")))
+        try await self.put("", at: "/etc/default/kubelet")
+        try await self.put(
+            "EnvironmentFile=-/etc/sysconfig/kubelet", at: "/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf")
+        try await self.run(kubelet.setUp { address })
+        #expect(try self.machine.text(at: "/etc/sysconfig/kubelet") == "KUBELET_EXTRA_ARGS=--node-ip=198.19.0.7\n")
+        try await self.run(kubelet.undo())
+        #expect(!self.machine.hasFile("/etc/sysconfig/kubelet"))
+    }
+
+    @Test(
+        arguments: [
+            ("https://127.0.0.1:6443", "127.0.0.1:6443"), ("https://api.example.org/", "api.example.org:443"),
+            ("https://[fd00::1]:6443", "[fd00::1]:6443"), ("http://127.0.0.1:8080", nil), ("https://rancher/k8s/clusters/a", nil),
+        ] as [(String, String?)])
+    func aKubeconfigsServerBecomesAnAddress(url: String, expected: String?) {
+        #expect(ClusterAccess.address(in: url)?.description == expected)
     }
 
     @Test func podSubnetsOfBothFamiliesAreRead() throws {

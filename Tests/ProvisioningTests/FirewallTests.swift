@@ -1,3 +1,4 @@
+import Settings
 import Testing
 
 @testable import Provisioning
@@ -27,6 +28,19 @@ import Testing
     @Test func theOtherDaemonsBlockStays() throws {
         let shared = try Ufw(owner: "gotunnel-client").editing(self.rules, for: FirewallNeeds(mark: 1), prefix: "ufw")
         #expect(try self.ufw.editing(shared, for: FirewallNeeds(), prefix: "ufw") == shared)
+    }
+
+    @Test func onlyAServerForwardsIntoTheDevice() throws {
+        func added(_ role: Role, prefix: String = "ufw") throws -> [Substring] {
+            try self.ufw.editing(self.rules, for: FirewallNeeds(nodeNetwork: role), prefix: prefix).split(separator: "\n")
+                .filter { $0.contains("gotunnel0") }
+        }
+        let inbound: [Substring] = ["-A ufw-before-input -i gotunnel0 -j ACCEPT", "-A ufw-before-forward -i gotunnel0 -j ACCEPT"]
+        #expect(try added(.client) == inbound && added(.server) == inbound + ["-A ufw-before-forward -o gotunnel0 -j ACCEPT"])
+        #expect(try added(.server, prefix: "ufw6").isEmpty)
+        let documents = { (role: Role) in Firewalld(role).documents(for: FirewallNeeds(nodeNetwork: role)) }
+        #expect(Array(documents(.client).keys) == ["/etc/firewalld/zones/gotunnel0-client.xml"])
+        #expect(documents(.server).values.contains { $0.contains("<egress-zone name=\"gotunnel0-server\"/>") })
     }
 
     @Test func aFileWithoutUfwsChainsIsRefused() {

@@ -18,7 +18,9 @@ import Testing
         init(_ replies: Result<JoinAnswer, EnrolmentError>...) { self.replies = replies }
 
         var console: any SetupConsole { self }
-        func podNetwork(inherited: Bool) -> SetupRecord.PodNetwork? { inherited ? .init() : nil }
+        func mode(invitation: Invitation?) throws -> KubernetesMode {
+            try ModeRequest().mode(for: Installation(.client, on: managed), invitation: invitation)
+        }
         func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) -> ExtraSteps { ExtraSteps(first: checks) }
         func makeSender() -> Sender {
             { _, _, token in
@@ -29,7 +31,7 @@ import Testing
         func begin(_ summary: String) {}
         func report(_ summary: String, _ outcome: Outcome) {}
         func show(_ details: String) {}
-        func confirm(_ question: String) throws { throw SetupError(.temporary, "cancelled") }
+        func confirm(_ question: String) throws { throw SetupError.cancelled }
     }
 
     private struct Attempt {
@@ -67,6 +69,12 @@ import Testing
         #expect(joined.record.apiserverHost == "api")
         #expect(joined.record.podNetwork != nil)
         #expect(joined.secret == token)
+    }
+
+    @Test func aDeclinedOfferIsLeftOutAndTheJoinContinues() async throws {
+        let (host, step) = (Host(.success(answer)), Step.task("change") { throw SetupError(.unavailable, "it ran") })
+        host.checks = [.offer(step, question: "Change?", details: "", otherwise: "declined")]
+        #expect(try await join(host).error == nil)
     }
 
     @Test func aProxyFromTheEnvironmentIsWrittenDown() async throws {

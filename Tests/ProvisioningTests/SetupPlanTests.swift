@@ -65,7 +65,7 @@ import Testing
         let existing = try initialised(kubernetes: true)
         let plan = try SetupPlan.initialise(
             existing, name: "c1", addresses: ControllerAddresses(.init(advertise: ["a"])), kubernetes: false, newSecret: "",
-            podNetwork: .init(clusterCIDRs: ["10.244.0.0/16", "]\nlog_level: debug"]))
+            mode: .init(podNetwork: .init(clusterCIDRs: ["10.244.0.0/16", "]\nlog_level: debug"])))
         let kubernetes = try #require(existing.after(plan).settings.server?.kubernetes)
         #expect(kubernetes.hasPodNetwork && kubernetes.clusterCIDRs.map(\.description) == ["10.244.0.0/16"])
         #expect(try existing.hasPodNetwork == false && existing.after(plan).hasPodNetwork == true)

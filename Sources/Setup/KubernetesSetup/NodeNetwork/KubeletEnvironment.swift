@@ -26,7 +26,7 @@ struct KubeletEnvironment {
         return String(self.text[..<range.lowerBound] + value + self.text[range.upperBound...])
     }
 
-    private static var flag: Regex<(Substring, Substring, Substring)> { /([ \t]*)--node-ip[= \t]+([^\s"'\\]*)/ }
+    private static var flag: Regex<(Substring, Substring, Substring)> { /([ \t]*)--node-ip(?:=|[ \t]+)([^\s"'\\]*)/ }
 
     /// Of the last assignment, without its quotes. It may span lines.
     private var value: (range: Range<String.Index>, isQuoted: Bool)? {

@@ -11,7 +11,7 @@ struct Firewalld: HostFirewall {
 
     init(_ role: Role) {
         (owner, zone, forwarding) = (
-            role.daemon, "\(NodeNetworkSettings.interface)-\(role.rawValue)", "gotunnel-fwd-\(role.rawValue.prefix(3))"
+            role.daemon, "\(NodeNetworkSettings.interface)-\(role.rawValue)", "nodes-via-\(role.rawValue)"
         )
     }
 

@@ -1,0 +1,110 @@
+import Foundation
+import Testing
+import Yams
+
+@testable import KubernetesSetup
+
+@Suite struct CNITests {
+    private static let podIP = "{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}"
+
+    private func daemonSet(_ container: String, owner: String = "") throws -> Workload {
+        let metadata = "{name: ds, namespace: ns, ownerReferences: [\(owner)]}"
+        return try YAMLDecoder().decode(
+            Workload.self, from: "{metadata: \(metadata), spec: {template: {spec: {containers: [{\(container)}]}}}}")
+    }
+
+    private func flannel(_ fields: String, backend: String = #""Type": "vxlan""#) throws -> CNI {
+        .flannel(try self.daemonSet("name: kube-flannel, \(fields)"), configuration: #"{"Backend": {\#(backend)}}"#)
+    }
+
+    private func calico(_ spec: String) throws -> CalicoObject {
+        try YAMLDecoder().decode(CalicoObject.self, from: "spec: {\(spec)}")
+    }
+
+    /// It must be JSON, which YAML alone would not show.
+    private func patch(_ cni: CNI) throws -> Node {
+        let text = try #require(cni.setting).patch
+        _ = try JSONSerialization.jsonObject(with: Data(text.utf8))
+        return try #require(try Yams.compose(yaml: text.replacing("\\/", with: "/"))?["spec"])
+    }
+
+    private func container(patchedBy cni: CNI) throws -> Node? { try self.patch(cni)["template"]?["spec"]?["containers"]?[0] }
+
+    @Test(arguments: [
+        ("command: [/opt/bin/flanneld], args: [--ip-masq]", "args", ["--ip-masq", "--iface=$(POD_IP)"]),
+        ("command: [flanneld, --ip-masq]", "args", ["--iface=$(POD_IP)"]),
+        ("args: [--iface-regex=e, --iface, eth1]", "args", ["--iface-regex=e", "--iface=$(POD_IP)", "--iface", "eth1"]),
+        ("command: [flanneld, -iface=eth1], args: [--v=2]", "command", ["flanneld", "--iface=$(POD_IP)", "-iface=eth1"]),
+    ])
+    func flannelsFlagComesBeforeTheOperators(fields: String, list: String, expected: [String]) throws {
+        let cni = try self.flannel(fields)
+        let container = try self.container(patchedBy: cni)
+        #expect(container?[list]?.array().compactMap(\.string) == expected)
+        #expect(container?["env"]?[0]?["valueFrom"]?["fieldRef"]?["fieldPath"]?.string == "status.podIP")
+        #expect(cni.setting?.object == "daemonset/ds" && cni.setting?.namespace == "ns" && cni.warning == nil)
+    }
+
+    @Test(arguments: [
+        ("args: ['--iface=$(POD_IP)', --iface=eth1], env: [\(Self.podIP)]", false),
+        ("args: [--iface, '$(POD_IP)'], env: [\(Self.podIP)]", false),
+        ("env: [\(Self.podIP.replacing("POD_IP", with: "FLANNELD_IFACE"))]", false),
+        ("args: [--iface=eth1, '--iface=$(POD_IP)'], env: [\(Self.podIP)]", true),
+        ("args: ['--iface=$(POD_IP)']", true),
+    ])
+    func flannelIsChangedOnlyIfItUsesAnotherAddress(fields: String, isChanged: Bool) throws {
+        #expect(try (self.flannel(fields).setting != nil) == isChanged)
+    }
+
+    @Test func flannelBehindAScriptIsLeftAlone() throws {
+        let cni = try self.flannel("command: [sh, -c, flanneld]")
+        #expect(cni.setting == nil && cni.warning?.contains("--iface=$(POD_IP)") == true)
+    }
+
+    @Test(arguments: [
+        (#""Type": "host-gw""#, "--pod-network"), (#""Type": "vxlan", "DirectRouting": true"#, "--pod-network"),
+        (#""Type": "wireguard""#, "51820) in allow_ports"),
+    ])
+    func flannelsOtherBackendsGetAWarning(backend: String, words: String) throws {
+        #expect(try self.flannel("args: []", backend: backend).warning?.contains(words) == true)
+    }
+
+    @Test func calicosManifestGetsTheVariable() throws {
+        let method = { (value: String) in "name: calico-node, env: [{name: IP_AUTODETECTION_METHOD, value: \(value)}]" }
+        let cni = CNI.calico(try self.daemonSet(method("first-found")), installation: nil, pools: [])
+        #expect(try self.container(patchedBy: cni)?["env"]?[0]?["value"]?.string == "kubernetes-internal-ip")
+        #expect(cni.setting?.lines.first?.hasSuffix("instead of first-found") == true)
+        #expect(
+            CNI.calico(try self.daemonSet(method("kubernetes-internal-ip")), installation: nil, pools: []) == CNI(name: "Calico"))
+    }
+
+    @Test func calicosOperatorGetsOneMethod() throws {
+        let daemonSet = try self.daemonSet("name: calico-node", owner: "{kind: Installation, name: default}")
+        func cni(_ method: String) throws -> CNI {
+            .calico(
+                daemonSet, installation: try self.calico("calicoNetwork: {nodeAddressAutodetectionV4: {\(method)}}"), pools: [])
+        }
+        let methods = try self.patch(cni("firstFound: true"))["calicoNetwork"]?["nodeAddressAutodetectionV4"]
+        #expect(methods?["kubernetes"]?.string == "NodeInternalIP" && methods?["firstFound"]?.null != nil)
+        #expect(try cni("firstFound: true").setting?.object == "installation.operator.tigera.io/default")
+        #expect(try cni("kubernetes: NodeInternalIP").setting == nil)
+    }
+
+    @Test(arguments: [
+        (["cidr: 10.0.0.0/16, ipipMode: Never, vxlanMode: CrossSubnet"], false),
+        (["cidr: 10.0.0.0/16, ipipMode: Always", "cidr: 'fd00::/48'", "cidr: 10.1.0.0/16, disabled: true"], false),
+        (["cidr: 10.0.0.0/16, ipipMode: Always", "cidr: 10.1.0.0/16, ipipMode: Never"], true),
+        ([], true),
+    ])
+    func calicosPoolsDecideOnTheOverlayBeforeItsDefaults(pools: [String], warns: Bool) throws {
+        let daemonSet = try self.daemonSet("name: calico-node, env: [{name: CALICO_IPV4POOL_IPIP, value: Never}]")
+        let cni = CNI.calico(daemonSet, installation: nil, pools: try pools.map(self.calico))
+        #expect((cni.warning?.contains("--pod-network") == true) == warns && cni.setting != nil)
+    }
+
+    @Test func ciliumNeedsOnlyItsTunnel() {
+        #expect(CNI.cilium(configuration: ["routing-mode": "tunnel"]) == CNI(name: "Cilium"))
+        for configuration in [["routing-mode": "native"], ["tunnel": "disabled"]] {
+            #expect(CNI.cilium(configuration: configuration).warning?.contains("--pod-network") == true)
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import Testing
+
+@testable import KubernetesSetup
+
+@Suite struct KubeletEnvironmentTests {
+    @Test(arguments: [
+        ("", "ARGS=--node-ip=A\n"),
+        ("ARGS=\n", "ARGS=--node-ip=A\n"),
+        ("# ARGS=--v=2\nOTHER=1", "# ARGS=--v=2\nOTHER=1\nARGS=--node-ip=A\n"),
+        ("ARGS=--v=2\nOTHER=1\n", "ARGS=\"--v=2 --node-ip=A\"\nOTHER=1\n"),
+        ("ARGS=\"--v=2\"\n", "ARGS=\"--v=2 --node-ip=A\"\n"),
+        ("ARGS=''\n", "ARGS='--node-ip=A'\n"),
+        ("ARGS=\"--a=\\\"b\\\"\n  --v=2\"\n", "ARGS=\"--a=\\\"b\\\"\n  --v=2 --node-ip=A\"\n"),
+        ("ARGS=--a \\\n  --v=2\n", "ARGS=--a \\\n  --v=2 --node-ip=A\n"),
+        ("ARGS=--v=1\nARGS=\"--v=2\"\n", "ARGS=--v=1\nARGS=\"--v=2 --node-ip=A\"\n"),
+        ("ARGS=\"--node-ip 10.0.0.5,fd00::5 --v=2\"\n", "ARGS=\"--node-ip=A --v=2\"\n"),
+        ("ARGS=\"--node-ip= --v=2\"\n", "ARGS=\"--node-ip=A --v=2\"\n"),
+        ("ARGS=\"--v=2\"\r\n", "ARGS=\"--v=2 --node-ip=A\"\r\n"),
+    ])
+    func theFlagIsSetAndTheRestStays(before: String, after: String) {
+        let expand = { (text: String) in text.replacing("ARGS", with: "KUBELET_EXTRA_ARGS") }
+        #expect(KubeletEnvironment(text: expand(before)).setting("A") == expand(after))
+        #expect(KubeletEnvironment(text: expand(after)).setting("A") == expand(after))
+    }
+
+    @Test func undoingKeepsTheOperatorsLaterEdits() {
+        let file = { (arguments: String) in "KUBELET_EXTRA_ARGS=\"\(arguments)\"\n" }
+        let added = KubeletEdit(path: "", original: nil, address: "A")
+        #expect(added.undone(in: added.text) == nil && added.undone(in: nil) == nil)
+        #expect(added.undone(in: file("--v=2 --node-ip=A")) == file("--v=2"))
+        #expect(added.undone(in: file("--node-ip=own")) == file("--node-ip=own"))
+        let replaced = KubeletEdit(path: "", original: file("--node-ip old"), address: "A")
+        #expect(replaced.undone(in: replaced.text) == file("--node-ip old"))
+        #expect(replaced.undone(in: file("--node-ip=A --v=2")) == file("--node-ip=old --v=2"))
+    }
+}
