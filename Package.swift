@@ -286,7 +286,7 @@ let package = Package(
         tests(
             "DoctorTests",
             ["Addresses", "AdminModel", "Doctor", "Kubernetes", "Provisioning", "Settings", "Support", "TunnelWire"]),
-        tests("EnrolmentTests", ["ClusterAPI", "Enrolment", "Identity", "Support", "TunnelWire"]),
+        tests("EnrolmentTests", ["Addresses", "ClusterAPI", "Enrolment", "Identity", "Support", "TunnelWire"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
             "IntegrationTests",
@@ -319,8 +319,8 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Addresses", "Daemon", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport", "TunnelWire",
-                "Logging", "NIOCore",
+                "Addresses", "Daemon", "Intercept", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport",
+                "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelServerTests",
