@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import AdminModel
+import FoundationEssentials
 import Identity
 import Provisioning
 import Settings
@@ -10,6 +11,12 @@ package enum ControllerSteps {
     /// For a machine that is a control plane node. Repeating it repairs what is missing, and picks up a new token or CA.
     package static func setUp(_ existing: Installation, mode: KubernetesMode) async throws -> ExtraSteps {
         guard let cluster = try ClusterAccess(existing.machine, apiserver: mode.apiserver) else {
+            guard mode.apiserver == nil else {
+                throw SetupError(
+                    .configuration,
+                    "this controller has no administrator's kubeconfig; run this on the one that ran init --kubeconfig, "
+                        + "copy its \(existing.machine.secret(ServerCredential.secretName)) here, and restart the server")
+            }
             throw SetupError(
                 .configuration,
                 "this is not a kubeadm control plane node: \(ApiserverManifest.title) is missing; "
@@ -39,7 +46,9 @@ package enum ControllerSteps {
         let credential = try StateFile.read(kubeconfig, as: .open)
         let isInUse = try machine.text(at: ApiserverManifest.title)?.contains(EgressSelector.socketDirectory) == true
         guard credential != nil || isInUse else { return ExtraSteps() }
-        let cluster = try ClusterAccess(machine, apiserver: mode.apiserver)
+        // Uninstalling a distribution removes its kubeconfig.
+        let isGone = mode.apiserver?.kubeconfig.map { !FileManager.default.fileExists(atPath: $0) } == true
+        let cluster = isGone ? nil : try ClusterAccess(machine, apiserver: mode.apiserver)
         var removal = EgressSteps.Removal(changes: [], steps: [])
         if mode.hasEgress || isInUse {
             let warning =
