@@ -295,7 +295,9 @@ let package = Package(
                 "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests("InterceptTests", ["Addresses", "Intercept", "Settings", "TestKit", "TunnelWire", "Logging"]),
-        tests("KubernetesSetupTests", ["Kubernetes", "KubernetesSetup", "Provisioning", "Support"]),
+        tests(
+            "KubernetesSetupTests",
+            ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings"]),
         tests(
             "ProvisioningTests",
