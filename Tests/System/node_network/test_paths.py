@@ -43,7 +43,8 @@ def is_pinged(host, address):
 def test_vxlan_between_workers(site):
     for number, (host, other) in enumerate(permutations(WORKERS), start=1):
         ends = f"local {site.address(host)} remote {site.address(other)}"
-        run(host, f"ip link add overlay up mtu 1450 type vxlan id 1 dstport 8472 {ends}", f"ip address add 10.244.0.{number}/24 dev overlay")
+        run(host, f"ip link add overlay up mtu 1450 type vxlan id 1 dstport 8472 {ends}",
+            f"ip address add 10.244.0.{number}/24 dev overlay")
     assert ask("w1", "10.244.0.2", SSH_PORT) == "w2 10.244.0.1"
     with Transfer("w1", "10.244.0.2") as transfer:
         transfer.progress()
