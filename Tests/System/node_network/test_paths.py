@@ -6,7 +6,7 @@ from itertools import permutations, product
 import pytest
 
 from support import TIMEOUT
-from support.hosts import ask, assert_answers, run, serve
+from support.hosts import ask, assert_answers, connect, run, serve
 from support.namespaces import network_namespace
 
 from .network import CLOSED_PORT, ETCD_PORT, HOME, HOME_GATEWAY, KUBELET_PORT, LAN, SERVERS, SSH_PORT, TRANSFER_PORT, WORKERS
@@ -48,6 +48,18 @@ def test_vxlan_between_workers(site):
     assert ask("w1", "10.244.0.2", SSH_PORT) == "w2 10.244.0.1"
     with Transfer("w1", "10.244.0.2") as transfer:
         transfer.progress()
+
+
+def test_an_overlay_keeps_a_controllers_address_under_kube_proxys_mark(site):
+    run("c3", "nft add chain ip proxy postrouting { type nat hook postrouting priority 100 ; }",
+        "nft add rule ip proxy postrouting udp dport 4789 masquerade")
+    with network_namespace("w1"):
+        receiver = socket.socket(type=socket.SOCK_DGRAM)
+    with receiver, connect("c3", site.address("w1"), 4789, socket.SOCK_DGRAM) as sender:
+        receiver.bind((site.address("w1"), 4789))
+        receiver.settimeout(TIMEOUT)
+        sender.send(b"x")
+        assert receiver.recvfrom(1)[1][0] == LAN["c3"]
 
 
 def test_other_sources_leave_with_the_node_address(site):

@@ -40,6 +40,12 @@ struct NodeRules {
                 [.source(in: hosts), .destination(in: nodes), .notrack],
             ]
             chains.append(.init("forwarded", .filter, .prerouting, priority: -300, forwarded))
+            // An overlay's packet inherits the mark of the one inside, for which kube-proxy would masquerade it to the device's
+            // address. Calico drops it then.
+            let overlays: [Ruleset.Rule] = Self.overlays.map {
+                [Statement.source(in: own), .destination(in: nodes)] + $0 + [.notrack]
+            }
+            chains.append(.init("overlays", .filter, .output, priority: -300, overlays))
         } else {
             // The source was chosen for the ClusterIP, so the routing rules cannot tell this from a reply. Interception comes
             // later, and replaces the mark for the apiserver.
@@ -55,10 +61,14 @@ struct NodeRules {
         return Ruleset(table: Self.table, sets: [own, hosts] + (isServer ? [nodes] : []), chains: chains)
     }
 
+    private static var overlays: [Ruleset.Rule] {
+        Self.overlayPorts.map { [Statement.transport(.udp), .destinationPort($0...$0)] } + [[.transport(.ipip)]]
+    }
+
     private var admitted: [Ruleset.Rule] {
         let both = [Self.serviceNodePorts] + self.allowedPorts.map { $0.first...$0.last }
-        let udp = (Self.overlayPorts.map { $0...$0 } + both).map { [Statement.transport(.udp), .destinationPort($0)] }
+        let udp = both.map { [Statement.transport(.udp), .destinationPort($0)] }
         let tcp = (Self.nodePorts.map { $0...$0 } + both).map { [Statement.transport(.tcp), .destinationPort($0)] }
-        return udp + tcp + [[.transport(.ipip)], [.transport(.icmp)], [.untracked, .transport(.tcp), .tcpAcknowledgement]]
+        return Self.overlays + udp + tcp + [[.transport(.icmp)], [.untracked, .transport(.tcp), .tcpAcknowledgement]]
     }
 }
