@@ -15,7 +15,7 @@ from .health import read_log
 from .labs import ADDRESS, CALICO, FLANNEL, KUBECONFIG, MIGRATION, NAME, PODS, QUICK, Stage
 from .stream import follow
 
-pytestmark = [pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL), pytest.mark.stage(Stage.CLEAN_KUBELET_LOG)]
+pytestmark = [pytest.mark.labs(QUICK, ADDRESS), pytest.mark.stage(Stage.CLEAN_KUBELET_LOG)]
 
 
 def _every_path(lab):
@@ -37,6 +37,7 @@ def test_logs_follow(lab):
             assert line.startswith(f"{pod} "), f"following {pod} through {via} gave {line!r}"
 
 
+@pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL)
 def test_exec_with_a_terminal(lab):
     for via, pod in _every_path(lab):
         script = 'read -r word; echo "$PROBE got $word on $(tty)"; exit 7'
@@ -62,6 +63,7 @@ def test_copy(lab):
         assert sent.read_bytes() == returned.read_bytes(), f"a file came back changed from {pod} through {via}"
 
 
+@pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL)
 def test_port_forward(lab):
     for via, pod in _every_path(lab):
         with follow("port-forward", "--address=127.0.0.1", pod, ":8080", via=via) as lines:

@@ -33,7 +33,7 @@ def test_pod_calls_the_apiserver_with_its_service_account(lab):
             assert user == "system:serviceaccount:default:default", f"{probe.name} was taken for {user}"
 
 
-@pytest.mark.labs(QUICK, ADDRESS, CALICO, FLANNEL)
+@pytest.mark.labs(QUICK, ADDRESS)
 def test_proxy_to_pods_and_services(lab):
     for via, node in itertools.product(lab.controllers, lab.nodes):
         name = Probe(node).name
