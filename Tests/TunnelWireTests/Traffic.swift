@@ -48,7 +48,7 @@ struct Traffic {
 
     /// A sequenced frame type that is unknown to the decoder and may therefore name any stream.
     private static func unknownOptionalType(using random: inout SeededGenerator) -> UInt8 {
-        (UInt8(0x80)...0xBF).filter { ![0x95, 0x96, 0x98, 0x99, 0x9A, 0x9B, 0x9C, 0x9D, 0x9E].contains($0) }.randomElement(
+        (UInt8(0x80)...0xBF).filter { ![0x95, 0x96, 0x98, 0x99, 0x9A, 0x9B, 0x9C, 0x9D, 0x9E, 0xB1].contains($0) }.randomElement(
             using: &random)
             ?? 0x80
     }
@@ -59,7 +59,7 @@ struct Traffic {
         case 1: LinkFrames.ping(random.next()).bytes
         case 2: LinkFrames.pong(random.next()).bytes
         case 3: Close(.silent, random.text()).frame().bytes
-        default: rawFrame(UInt8.random(in: 0xF0...0xFF, using: &random), random.bytes(Int.random(in: 0...40, using: &random)))
+        default: rawFrame(UInt8.random(in: 0xF1...0xFF, using: &random), random.bytes(Int.random(in: 0...40, using: &random)))
         }
     }
 

@@ -6,9 +6,10 @@ from tunnelkit.network import make_certificate
 from tunnelkit.processes import wait_until
 
 from support import TIMEOUT
+from support.hosts import ask, run
 from support.namespaces import network_namespace
 
-from .network import HOSTS, address, ask, pod, run
+from .network import HOSTS, address, pod
 
 SERVERS, CLIENTS = ("c1", "c2"), ("w1", "w2")
 

@@ -6,9 +6,10 @@ import struct
 import pytest
 
 from support import TIMEOUT
+from support.hosts import ask, run
 from support.namespaces import network_namespace
 
-from .network import KUBELET_PORT, address, ask, assert_pod_reaches_pod, pod, run
+from .network import KUBELET_PORT, address, assert_pod_reaches_pod, pod
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("site")]
 
