@@ -3,7 +3,7 @@
 import ipaddress
 import json
 
-from labkit import probes
+from labkit import manual, probes
 from labkit.lab import ORDINARY_NODE, WORKERS, get, internal_ip, kubectl, kubelab, run, shell, wait_for
 
 from . import workloads
@@ -11,23 +11,13 @@ from . import workloads
 DEVICE = "gotunnel0"
 NODE_CIDR = ipaddress.ip_network("198.19.0.0/16")
 
-ROUTE_TO_WORKERS = f"""
-sysctl -w net.ipv4.fib_multipath_use_neigh=1
-sysctl -w net.ipv4.neigh.eth0.base_reachable_time_ms=2000 net.ipv4.neigh.eth0.delay_first_probe_time=1
-ip route add {NODE_CIDR} nexthop via 10.0.0.11 nexthop via 10.0.0.12 nexthop via 10.0.0.13
-nft 'table ip node_route {{
-    chain output {{ type route hook output priority mangle; ip daddr {NODE_CIDR} meta mark set meta mark | 1; }}
-}}'
-"""
-"""For an ordinary Node. A VXLAN device would keep a dead next hop in its cache; the new mark has each packet routed again."""
-
 
 def prepare(lab):
     # Early, because a kubelet remembers a refusal.
     role = "--clusterrole=system:kubelet-api-admin"
     kubectl("create", "clusterrolebinding", "scraper", role, "--serviceaccount=default:default")
     if lab.ordinary_node:
-        shell(ORDINARY_NODE, ROUTE_TO_WORKERS)
+        shell(ORDINARY_NODE, manual.code_block("docs/node-network.md", "ordinary Node"))
     lab.cni.reconcile()
     probes.start(probes.all_probes(lab))
     workloads.create_services(lab)

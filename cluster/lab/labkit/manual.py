@@ -14,10 +14,16 @@ Observer = Callable[[Result], None]
 """Is shown each command of the quick start once it has run."""
 
 
+def code_block(page: str, marker: str) -> str:
+    """The block after `<!-- MARKER -->` in a page of the documentation."""
+    blocks: list[str] = re.findall(rf"(?s)<!-- {marker} -->\n```\w*\n(.*?)```", (SOURCES / page).read_text())
+    expect(blocks, f"{page} has no block after <!-- {marker} -->")
+    return "".join(blocks)
+
+
 def quick_start(host: str, start: str, marker: str = "quick start") -> str:
     """The command that the README gives after the prompt `HOST#` and that begins with `start`."""
-    blocks: list[str] = re.findall(rf"(?s)<!-- {marker} -->\n```\w*\n(.*?)```", (SOURCES / "README.md").read_text())
-    commands: list[str] = re.findall(rf"(?m)^{host}# ({start}.*?)(?: +# .*)?$", "".join(blocks))
+    commands: list[str] = re.findall(rf"(?m)^{host}# ({start}.*?)(?: +# .*)?$", code_block("README.md", marker))
     expect(len(commands) == 1, f"the README's quick start has {len(commands)} commands '{start}' on {host}")
     return commands[0]
 
