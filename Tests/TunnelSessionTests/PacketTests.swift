@@ -6,9 +6,9 @@ import TunnelWire
 @testable import TunnelSession
 
 extension Packet {
-    static func udp(length: Int, port: UInt16 = 1) -> Packet {
+    static func udp(length: Int, port: UInt16 = 1, destination: UInt32 = 2) -> Packet {
         var payload = ByteBuffer.zeros(Packet.offloadHeaderLength)
-        payload.writeMultipleIntegers(0x4500_0000 + UInt32(length), UInt32(0), UInt32(0x4011_0000), UInt32(1), UInt32(2), port)
+        payload.writeMultipleIntegers(0x4500_0000 + UInt32(length), UInt32(0), UInt32(0x4011_0000), UInt32(1), destination, port)
         payload.writeRepeatingByte(0, count: length - 22)
         guard let packet = Packet(payload) else { preconditionFailure("no packet has the length \(length)") }
         return packet
@@ -94,7 +94,7 @@ extension Packet {
 
     @Test func theBestPathIsReadyThenDirectThenNotDraining() {
         func path(_ fitness: PacketPath.Fitness, isDirect: Bool = false, isDraining: Bool = false) -> PacketPath {
-            PacketPath(fitness, isDirect: isDirect, isDraining: isDraining, id: 1, flow: 1)
+            PacketPath(fitness, isDirect: isDirect, isDraining: isDraining, id: 1, for: .udp(length: 30))
         }
         let best = [
             path(.ready, isDirect: true, isDraining: true), path(.ready), path(.ready, isDraining: true),
@@ -104,16 +104,17 @@ extension Packet {
         #expect(best.map(\.isReady) == [true, true, true, false, false])
     }
 
-    @Test func flowsSpreadAndOnlyThoseOfALostPathMove() {
-        func choices(_ ids: [Int]) -> [Int?] {
-            (1...300).map { port in
-                let flow = Packet.udp(length: 30, port: UInt16(port)).flow
-                let paths = ids.map { ($0, PacketPath(.ready, isDirect: false, isDraining: false, id: $0 << 8, flow: flow)) }
+    @Test func nodesSpreadButNotTheirFlowsAndOnlyThoseOfALostPathMove() {
+        func choices(_ ids: [Int], port: UInt16 = 1) -> [Int?] {
+            (1...300).map { (destination: UInt32) in
+                let packet = Packet.udp(length: 30, port: port, destination: destination)
+                let paths = ids.map { ($0, PacketPath(.ready, isDirect: false, isDraining: false, id: $0 << 8, for: packet)) }
                 return paths.min { $0.1 < $1.1 }?.0
             }
         }
         let (before, after) = (choices([1, 2, 3]), choices([1, 3]))
         #expect((1...3).allSatisfy { id in before.count { $0 == id } > 70 })
+        #expect(choices([1, 2, 3], port: 2) == before)
         #expect(zip(before, after).allSatisfy { $0 == 2 || $0 == $1 })
     }
 }

@@ -1,6 +1,5 @@
 """Connections outlive servers, clients and other programs' changes."""
 
-import os
 import signal
 import socket
 import threading
@@ -130,7 +129,7 @@ def test_a_flood_is_bounded_and_other_flows_pass(site, report):
     client = site.children.process("w1")
     run("w1-nat", "tc qdisc add dev wan root tbf rate 10mbit burst 32k latency 50ms")
     before, is_flooding, flooder = anonymous_memory_bytes(client), True, threading.Thread(target=flood, daemon=True)
-    with Transfer("w1", LAN["c1"], count=2) as transfer:
+    with Transfer("w1", LAN["c1"]) as transfer:
         flooder.start()
         try:
             # More than the memory that the client may gain.
@@ -143,11 +142,11 @@ def test_a_flood_is_bounded_and_other_flows_pass(site, report):
             run("w1-nat", "tc qdisc delete dev wan root")
 
 
-def test_a_stopped_server_is_left(site):
-    server = site.children.process(site.linked("w1")[0])
+def test_a_transfer_survives_each_stopped_server(site):
     with Transfer("w1", site.address("w2")) as transfer:
-        os.kill(server.pid, signal.SIGSTOP)
-        try:
-            transfer.progress()
-        finally:
-            os.kill(server.pid, signal.SIGCONT)
+        for server in map(site.children.process, SERVERS):
+            server.send_signal(signal.SIGSTOP)
+            try:
+                transfer.progress()
+            finally:
+                server.send_signal(signal.SIGCONT)

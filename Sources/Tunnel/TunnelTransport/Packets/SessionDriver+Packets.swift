@@ -17,6 +17,6 @@ extension SessionDriver {
     package func path(for packet: Packet, isDirect: Bool, now: Instant) -> PacketPath {
         PacketPath(
             self.session.packetFitness(now: now), isDirect: isDirect, isDraining: self.session.isPeerDraining,
-            id: Int(bitPattern: ObjectIdentifier(self)), flow: packet.flow)
+            id: Int(bitPattern: ObjectIdentifier(self)), for: packet)
     }
 }
