@@ -47,7 +47,7 @@ struct NodeExamination: Sendable {
         }
         let near = routes.filter { !$0.isTunnelled }.compactMap { CIDR($0.destination) }
         let probe = WorkloadProbe(
-            reachesPods: diagnosis.reachesPods, remotePods: remotePods,
+            reachesPods: diagnosis.reachesPods, isRouted: hasNodeNetwork, remotePods: remotePods,
             isNear: { address in hasNodeNetwork ? HostNetworks.isOnLink(address) : near.contains { $0.contains(address) } },
             timeout: self.timeout)
         return findings + diagnosis.workloads(await probe.facts()) + diagnosis.firewall

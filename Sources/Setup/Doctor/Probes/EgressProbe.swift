@@ -23,7 +23,8 @@ struct EgressProbe {
         facts.apiserver = ApiserverProbe.facts(socket: facts.listeners?.socket)
         let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files)
         facts.cluster = await self.cluster(watcher)
-        facts.workerPods = watcher?.withView { $0.workerPods } ?? []
+        let range = facts.isDirect ? self.settings.kubernetes?.nodeCIDR : nil
+        facts.workerPods = watcher?.withView { $0.workerPods(onNodesIn: range) } ?? []
         if facts.isDirect ? isRunning : socket != nil && facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
             facts.kubelets = await self.kubelets(
                 of: nodes, socket: socket, byName: !facts.isDirect && facts.apiserver?.dialsByName != false)
@@ -82,12 +83,14 @@ struct EgressProbe {
 
 extension KubernetesView {
     /// One for each Node that has any.
-    fileprivate var workerPods: [HostPort] {
+    /// - Parameter range: of the node network, which tells tunnelled Nodes from ordinary ones.
+    fileprivate func workerPods(onNodesIn range: CIDR?) -> [HostPort] {
         var pods: [String: HostPort] = [:]
         for slice in self.slices.objects.values.sorted(by: { $0.key < $1.key }) {
             for endpoint in slice.endpoints where endpoint.isReady {
                 guard let node = endpoint.node.flatMap(self.node), !node.isControlPlane, pods[node.name] == nil,
-                    !node.addresses.contains(.address(endpoint.address))
+                    !node.addresses.contains(.address(endpoint.address)),
+                    range.map({ node.internalIPv4.map($0.contains) == true }) != false
                 else { continue }
                 pods[node.name] = slice.ports.first.flatMap { HostPort(host: .address(endpoint.address), port: $0.number) }
             }

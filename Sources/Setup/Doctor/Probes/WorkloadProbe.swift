@@ -7,6 +7,8 @@ import NIOPosix
 struct WorkloadProbe {
     /// Whether pods are meant to reach those on the other side of the tunnel.
     var reachesPods: Bool
+    /// Whether packets travel end to end, so that even a refusal comes from the other pod.
+    var isRouted = false
     /// TCP endpoints of pods on the other side, as far as this machine can list them.
     var remotePods: [HostPort] = []
     /// Whether a pod's address is on this side of the tunnel.
@@ -57,7 +59,8 @@ struct WorkloadProbe {
         }
         let target = candidates.first { $0.address.map(self.isNear) == false }
         let request = self.remotePods.isEmpty ? [0, UInt8(Self.query.count)] + Self.query : []
-        let remote = await self.attempt(target, SOCK_STREAM, sending: request, from: pod)
+        var remote = await self.attempt(target, SOCK_STREAM, sending: request, from: pod)
+        if self.isRouted, remote?.failure == PodNamespace.describe(ECONNREFUSED) { remote?.failure = nil }
         return (await dns, remote, candidates.compactMap(\.address))
     }
 

@@ -1,6 +1,4 @@
 import Addresses
-import AdminClient
-import AdminModel
 import FoundationEssentials
 import Identity
 import Provisioning
@@ -91,7 +89,7 @@ package enum ControllerSteps {
         } else {
             steps = try await steps + self.dropEgress(existing)
             steps.after.append(
-                .wait("the server has read the Nodes", timeout: .seconds(90)) { await self.watchObstacle(cluster.machine) })
+                .wait("the server has read the Nodes", timeout: .seconds(90)) { await cluster.machine.watchObstacle() })
         }
         if let plane = cluster.plane, mode.apiserver == nil { steps.after += self.serviceReminder(plane.manifest) }
         return mode.nodeNetwork == nil ? steps : try await steps + CNISteps(kubectl: cluster.kubectl).setUp()
@@ -101,15 +99,6 @@ package enum ControllerSteps {
     private static func dropEgress(_ existing: Installation) async throws -> ExtraSteps {
         guard let record = existing.record, record.kubernetes, record.mode.hasEgress else { return ExtraSteps() }
         return try await EgressSteps.switchOff(on: existing.machine)
-    }
-
-    static func watchObstacle(_ machine: Machine) async -> String? {
-        do {
-            let routes = try await AdminClient(socket: machine.adminSocket(of: .server)).routes()
-            return routes.contains { $0.kind == .node } ? nil : "it has not read the Nodes; check its log and server.kubernetes"
-        } catch {
-            return "\(error)"
-        }
     }
 
     /// The server's implied service `apiserver` expects kubeadm's defaults.

@@ -147,7 +147,7 @@ enum EgressSteps {
     private static func routingObstacle(_ machine: Machine) async -> String? {
         let socket = machine.path(EgressSelector.socket)
         guard UnixSocket.probe(socket) == .live else { return "nothing listens on \(socket); check server.egress.socket" }
-        return await ControllerSteps.watchObstacle(machine)
+        return await machine.watchObstacle()
     }
 
     private static func selectorFile(_ machine: Machine) -> Step {

@@ -54,35 +54,3 @@ package protocol HostFirewall: Sendable {
     /// Replaces the daemon's rules. With no needs, it removes them.
     func accept(_ needs: FirewallNeeds) async throws
 }
-
-package enum HostFirewalls {
-    package static func all(for role: Role) -> [any HostFirewall] { [Ufw(owner: role.daemon), Firewalld(role)] }
-
-    /// Empty without an active firewall. With no needs, the steps remove what earlier ones added.
-    package static func steps(for needs: FirewallNeeds, of role: Role, on machine: Machine) async -> [Step] {
-        guard machine.root.isEmpty else { return [] }
-        var steps: [Step] = []
-        let isRemoval = needs == FirewallNeeds()
-        for firewall in Self.all(for: role) {
-            guard isRemoval ? await firewall.hasOwnRules() : await firewall.isActive() else { continue }
-            let summary =
-                isRemoval
-                ? "remove \(role.daemon)'s rules from \(firewall.name)" : "make \(firewall.name) accept \(needs.summary)"
-            steps.append(.task(summary) { await Self.apply(needs, to: firewall, isRemoval: isRemoval) })
-        }
-        return steps
-    }
-
-    /// A failure does not end the command: the operator's own rules may suffice.
-    private static func apply(_ needs: FirewallNeeds, to firewall: any HostFirewall, isRemoval: Bool) async -> Outcome {
-        do {
-            if !isRemoval, try await firewall.accepts(needs) { return .unchanged }
-            try await firewall.accept(needs)
-            if isRemoval { return .done }
-            if try await firewall.accepts(needs) { return .done }
-            return .skipped("the rules are not in effect; see docs/hosts.md")
-        } catch {
-            return .skipped("\(error); see docs/hosts.md")
-        }
-    }
-}

@@ -82,19 +82,6 @@ package struct SetupRecord: Codable, Sendable, Equatable {
         self.apiserverHost = apiserverHost
     }
 
-    /// Its parts are stored one by one, as earlier versions expect `podNetwork`.
-    package var mode: KubernetesMode {
-        get {
-            var mode = KubernetesMode(podNetwork: podNetwork, nodeNetwork: nodeNetwork, hasEgress: lacksEgress != true)
-            mode.apiserver = apiserver
-            return mode
-        }
-        set {
-            (podNetwork, nodeNetwork, apiserver) = (newValue.podNetwork, newValue.nodeNetwork, newValue.apiserver)
-            lacksEgress = newValue.hasEgress ? nil : true
-        }
-    }
-
     static func checksum(of text: String) -> String {
         Digest.sha256(text.utf8).prefix(16).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }

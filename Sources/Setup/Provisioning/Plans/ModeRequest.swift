@@ -1,0 +1,63 @@
+import Addresses
+import Enrolment
+import Settings
+
+/// The options that change a `KubernetesMode`. What they leave open stays as it is, or is as on the inviting controller.
+package struct ModeRequest: Sendable, Equatable {
+    package var podNetwork: Bool?
+    package var nodeNetwork: Bool?
+    package var egress: Bool?
+    package var nodeCIDR: CIDR?
+    package var apiserver: SetupRecord.Apiserver?
+
+    package init(podNetwork: Bool? = nil, nodeNetwork: Bool? = nil, egress: Bool? = nil, nodeCIDR: CIDR? = nil) {
+        (self.podNetwork, self.nodeNetwork, self.egress, self.nodeCIDR) = (podNetwork, nodeNetwork, egress, nodeCIDR)
+    }
+
+    /// One of the options that make no sense without Kubernetes, if any was given.
+    package var optionNeedingKubernetes: String? {
+        let options = [
+            ("--pod-network", podNetwork == true), ("--node-network", nodeNetwork == true), ("--egress", egress == true),
+            ("--node-cidr", nodeCIDR != nil),
+        ]
+        return options.first(where: \.1)?.0
+    }
+
+    /// - Parameter invitation: of a join whose answer is yet to come, and may bring the node network's range.
+    package func mode(for existing: Installation, invitation: Invitation? = nil) throws(SetupError) -> KubernetesMode {
+        let earlier: KubernetesMode? = existing.record.flatMap { $0.kubernetes ? $0.mode : nil }
+        var mode = KubernetesMode()
+        if podNetwork ?? existing.hasPodNetwork ?? invitation?.hasPodNetwork ?? false {
+            mode.podNetwork = earlier?.podNetwork ?? .init()
+        }
+        if nodeNetwork ?? (apiserver == nil ? nil : true) ?? existing.hasNodeNetwork ?? invitation?.hasNodeNetwork ?? false {
+            mode.nodeNetwork = earlier?.nodeNetwork ?? .init()
+        }
+        guard existing.role == .server else {
+            guard egress == nil, nodeCIDR == nil else {
+                throw SetupError(.usage, "--node-cidr, --egress and --no-egress are for controllers, and this is a worker")
+            }
+            return mode
+        }
+        mode.apiserver = apiserver ?? earlier?.apiserver
+        guard mode.nodeNetwork != nil else {
+            guard nodeCIDR == nil else { throw SetupError(.usage, "--node-cidr needs --node-network") }
+            guard egress != false else {
+                throw SetupError(.usage, "--no-egress needs --node-network, or the apiserver would reach no worker")
+            }
+            return try Self.checked(mode)
+        }
+        let fallback: CIDR? = invitation == nil ? NodeNetworkSettings.defaultCIDR : nil
+        mode.nodeNetwork?.cidr = (nodeCIDR ?? existing.nodeCIDR ?? fallback)?.description
+        mode.hasEgress = egress ?? earlier?.hasEgress ?? invitation.map { !$0.lacksEgress } ?? false
+        return try Self.checked(mode)
+    }
+
+    private static func checked(_ mode: KubernetesMode) throws(SetupError) -> KubernetesMode {
+        guard mode.apiserver != nil, mode.hasEgress else { return mode }
+        throw SetupError(
+            .usage,
+            "without kubeadm's files the egress selector cannot be set up; "
+                + "use --node-network --no-egress, or see \"Without kubeadm\" in docs/kubernetes.md")
+    }
+}

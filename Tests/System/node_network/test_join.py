@@ -1,0 +1,60 @@
+"""`gotunnelctl join` and `leave` on a worker."""
+
+import json
+import subprocess
+
+import pytest
+from tunnelkit import kubeapi
+
+from support.hosts import run
+from support.namespaces import network_namespace
+
+from .network import LAN, SERVERS, kernel_state
+
+pytestmark = pytest.mark.root
+
+KUBELET_ARGUMENTS = "KUBELET_EXTRA_ARGS=--v=2\n"
+
+
+def test_join_names_a_full_range_gives_the_kubelet_its_address_and_leave_undoes_it(hosts):
+    root = hosts.directory / "root"
+    kubelet = root / "etc/default/kubelet"
+    before = kernel_state("w1")
+
+    def ctl(*arguments):
+        with network_namespace("w1"):
+            command = [hosts.programs / "gotunnelctl", *arguments, "--root", root, "--yes"]
+            return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+
+    # Six addresses: three for the servers, and three that other Nodes have.
+    for number in (1, 2, 3):
+        hosts.put_node(f"other{number}", f"198.19.0.{number}")
+    for api in hosts.apis:
+        api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [LAN["c1"]], 6443))
+        api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
+    for server in SERVERS:
+        hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
+    hosts.wait("the servers have addresses", lambda: all(map(hosts.node_address, SERVERS)))
+    join = ["join", json.loads(hosts.ctl("c1", "invite", "edge", "--json"))["invitation"], "--name", "edge"]
+    assert "Then repeat this command" in ctl(*join).stdout
+    with network_namespace("w1"):
+        hosts.children.start("w1", [hosts.programs / "gotunnel-client", "--config", root / "etc/gotunnel/client.yaml"])
+    hosts.wait("the client runs", (root / "run/gotunnel/client.sock").exists)
+
+    refused = ctl(*join)
+    assert (refused.returncode, refused.stderr.count("\n")) == (78, 1), refused
+    assert "node_cidr 198.19.0.0/29 is full" in refused.stderr
+
+    for server in SERVERS:
+        hosts.restart(server, "node_network: true, node_cidr: 198.19.0.0/24")
+    hosts.wait("the worker has its routes", lambda: "198.19.0.0/24 dev gotunnel0" in kernel_state("w1"))
+    address = run("w1", "ip -4 -brief address show gotunnel0").split()[2].removesuffix("/32")
+    assert f"k3s agent --node-ip {address} --flannel-iface gotunnel0" in ctl(*join).stdout
+    kubelet.parent.mkdir()
+    kubelet.write_text(KUBELET_ARGUMENTS)
+    assert json.loads(ctl(*join, "--json").stdout)["node_address"] == address
+    assert kubelet.read_text() == f'KUBELET_EXTRA_ARGS="--v=2 --node-ip={address}"\n'
+
+    assert ctl("leave").returncode == 0
+    assert kubelet.read_text() == KUBELET_ARGUMENTS
+    assert kernel_state("w1") == before
