@@ -1,4 +1,5 @@
 import AdminModel
+import ClusterAPI
 import Foundation
 import Identity
 import NIOCore

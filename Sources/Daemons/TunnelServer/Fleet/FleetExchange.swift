@@ -1,3 +1,4 @@
+import ClusterAPI
 import TunnelWire
 
 /// Decides what each peer's next `FleetReport` contains. Sans-IO.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Identity
 import NIOCore
 import TunnelWire

@@ -1,48 +1,10 @@
 import AdminModel
+import ClusterAPI
 import NIOCore
 import Support
 import Synchronization
 import TunnelTransport
 import TunnelWire
-
-/// Asks a peer to ping one of its clients, or answers that. Cluster message 8, on a data session.
-struct PingMessage: Equatable {
-    enum Content: Equatable {
-        case request(client: String)
-        /// Empty if the client has answered.
-        case answer(failure: String)
-    }
-
-    static let kind: UInt8 = 8
-
-    var id: UInt64
-    var content: Content
-
-    var message: ByteBuffer {
-        var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(Self.kind, self.id)
-        switch self.content {
-        case .request(let client):
-            buffer.writeInteger(UInt8(0))
-            buffer.writeWireName(client)
-        case .answer(let failure):
-            buffer.writeInteger(UInt8(1))
-            buffer.writeWireText(failure)
-        }
-        return buffer
-    }
-}
-
-extension PingMessage {
-    init(message: ByteBuffer) throws(WireError) {
-        var buffer = message
-        _ = try buffer.readWire(UInt8.self, "kind of message")
-        self.id = try buffer.readWire(UInt64.self, "ping id")
-        self.content =
-            try buffer.readWire(UInt8.self, "direction") == 0
-            ? .request(client: try buffer.readWireName("client")) : .answer(failure: try buffer.readWireText("failure"))
-    }
-}
 
 /// `gotunnelctl ping` on a server. A probe through a peer takes the same sessions as a relayed stream.
 final class WorkerPinger: Sendable {

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Identity
 import Logging
 import NIOCore

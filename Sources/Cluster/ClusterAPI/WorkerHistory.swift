@@ -2,14 +2,16 @@ import NIOCore
 import TunnelWire
 
 /// What the servers remember of a worker. Copies can be merged in any order and any number of times, with the same result.
-struct WorkerHistory: Equatable, Sendable {
+package struct WorkerHistory: Equatable, Sendable {
     /// Bytes from and to the worker.
-    struct Traffic: Equatable, Sendable {
-        var received: UInt64 = 0
-        var sent: UInt64 = 0
+    package struct Traffic: Equatable, Sendable {
+        package var received: UInt64
+        package var sent: UInt64
+
+        package init(received: UInt64 = 0, sent: UInt64 = 0) { (self.received, self.sent) = (received, sent) }
 
         /// Saturates, because the counts may come from a peer.
-        static func + (left: Traffic, right: Traffic) -> Traffic {
+        package static func + (left: Traffic, right: Traffic) -> Traffic {
             Traffic(
                 received: left.received + min(right.received, .max - left.received),
                 sent: left.sent + min(right.sent, .max - left.sent))
@@ -17,9 +19,9 @@ struct WorkerHistory: Equatable, Sendable {
     }
 
     /// In milliseconds since 1970; 0 if it is unknown.
-    var lastSeen: UInt64 = 0
-    private(set) var version = ""
-    private(set) var address = ""
+    package var lastSeen: UInt64 = 0
+    package private(set) var version = ""
+    package private(set) var address = ""
     /// Orders the changes of `version` and `address`.
     private var describedAt: UInt64 = 0
     /// Each server adds only to its own count, so the larger of two copies is the later one.
@@ -29,17 +31,19 @@ struct WorkerHistory: Equatable, Sendable {
     private static let clockTolerance: UInt64 = 60_000
     private static let serverLimit = 255
 
-    var totalTraffic: Traffic { self.traffic.values.reduce(Traffic(), +) }
+    package init() {}
 
-    mutating func describe(version: String, address: String, now: UInt64) {
+    package var totalTraffic: Traffic { self.traffic.values.reduce(Traffic(), +) }
+
+    package mutating func describe(version: String, address: String, now: UInt64) {
         (self.version, self.address, self.describedAt) = (version, address, max(now, self.describedAt &+ 1))
     }
 
-    mutating func add(_ traffic: Traffic, at server: ServerName) {
+    package mutating func add(_ traffic: Traffic, at server: ServerName) {
         self.raise(to: self.traffic[server, default: Traffic()] + traffic, at: server)
     }
 
-    mutating func merge(_ other: WorkerHistory, now: UInt64) {
+    package mutating func merge(_ other: WorkerHistory, now: UInt64) {
         if other.lastSeen <= now + Self.clockTolerance { self.lastSeen = max(self.lastSeen, other.lastSeen) }
         if (other.describedAt, other.version, other.address) > (self.describedAt, self.version, self.address) {
             (self.describedAt, self.version, self.address) = (other.describedAt, other.version, other.address)

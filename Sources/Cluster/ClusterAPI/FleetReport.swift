@@ -2,14 +2,18 @@ import NIOCore
 import TunnelWire
 
 /// A worker's session on one server.
-struct WorkerLink: Equatable, Sendable {
-    var isAttached: Bool
-    var streams: UInt32 = 0
+package struct WorkerLink: Equatable, Sendable {
+    package var isAttached: Bool
+    package var streams: UInt32
     /// In microseconds; 0 until it is measured.
-    var roundTrip: UInt32 = 0
+    package var roundTrip: UInt32
+
+    package init(isAttached: Bool, streams: UInt32 = 0, roundTrip: UInt32 = 0) {
+        (self.isAttached, self.streams, self.roundTrip) = (isAttached, streams, roundTrip)
+    }
 
     /// Ignores the jitter of the round trip, which would otherwise make every heartbeat worth a report.
-    func resembles(_ other: WorkerLink) -> Bool {
+    package func resembles(_ other: WorkerLink) -> Bool {
         let (low, high) = (Int(min(self.roundTrip, other.roundTrip)), Int(max(self.roundTrip, other.roundTrip)))
         return self.isAttached == other.isAttached && self.streams == other.streams && (low == 0) == (high == 0)
             && high - low <= max(1_000, low / 4)
@@ -17,30 +21,38 @@ struct WorkerLink: Equatable, Sendable {
 }
 
 /// What a server tells a peer about the workers that have changed. Cluster message 7, on a data session.
-struct FleetReport: Equatable, Sendable {
-    struct Item: Equatable, Sendable {
-        var name: String
-        var history: WorkerHistory
+package struct FleetReport: Equatable, Sendable {
+    package struct Item: Equatable, Sendable {
+        package var name: String
+        package var history: WorkerHistory
         /// The worker's session on the sender, if it has one.
-        var link: WorkerLink?
+        package var link: WorkerLink?
+
+        package init(name: String, history: WorkerHistory, link: WorkerLink? = nil) {
+            (self.name, self.history, self.link) = (name, history, link)
+        }
 
         /// An upper bound of its encoded size.
-        var size: Int {
+        package var size: Int {
             self.history.traffic.keys.reduce(32 + self.name.utf8.count + self.history.version.utf8.count) {
                 $0 + $1.utf8.count + 17
             } + self.history.address.utf8.count
         }
     }
 
-    static let kind: UInt8 = 7
+    package static let kind: UInt8 = 7
 
     /// Counts the reports to this peer. At 0 the sender begins to send every worker.
-    var sequence: UInt64
+    package var sequence: UInt64
     /// The sender has missed a report, and asks the receiver to begin again.
-    var wantsAll = false
-    var items: [Item] = []
+    package var wantsAll = false
+    package var items: [Item] = []
 
-    var message: ByteBuffer {
+    package init(sequence: UInt64, wantsAll: Bool = false, items: [Item] = []) {
+        (self.sequence, self.wantsAll, self.items) = (sequence, wantsAll, items)
+    }
+
+    package var message: ByteBuffer {
         var buffer = ByteBuffer()
         buffer.writeMultipleIntegers(Self.kind, self.sequence, UInt8(self.wantsAll ? 1 : 0), UInt32(self.items.count))
         for item in self.items {
@@ -54,7 +66,7 @@ struct FleetReport: Equatable, Sendable {
 }
 
 extension FleetReport {
-    init(message: ByteBuffer) throws(WireError) {
+    package init(message: ByteBuffer) throws(WireError) {
         var buffer = message
         guard try buffer.readWire(UInt8.self, "kind of message") == Self.kind else {
             throw WireError(.malformed, "not a fleet report")
