@@ -33,6 +33,13 @@ final class FakeSource: AdminSource {
     func readiness() async -> String? { reason.withLock { $0 } }
     func status() async throws -> DaemonStatus { .server(Samples.server) }
     func clients(_ query: ListQuery) async throws -> Page<ClientRow> { query.slice([Samples.clientRow]) }
+    func workers(_ query: ListQuery) async throws -> Page<WorkerRow> {
+        // Each request finds one of the first workers gone.
+        let gone = calls.withLock { $0.count }
+        _ = record("workers")
+        let names = ["a", "b", "c", "d", "e", "f"].dropFirst(gone).filter { $0 > query.after ?? "" }
+        return query.page(of: names.map { WorkerRow(name: $0, state: .offline) })
+    }
     func exposures() async throws -> [ExposureRow] { [Samples.exposureRow] }
     func streams() async throws -> [StreamRow] { [Samples.streamRow] }
     func drain(wait: Bool) async throws -> ActionResult { record("drain \(wait)") }
@@ -98,6 +105,19 @@ final class FakeSource: AdminSource {
             }
             let metrics = try await RawHTTP.tcp(tcp, "GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
             #expect(metrics.body == "# TYPE test_total counter\ntest_total 5\n")
+        }
+    }
+
+    @Test(arguments: [
+        (ListQuery(), "abcdef", 6), (ListQuery(offset: 1, limit: 3), "bcd", 6), (ListQuery(limit: 0), "", 6),
+        (ListQuery(filter: "client=a,client=c,client=f"), "acf", 3),
+    ])
+    func workersComeInPagesThatMissNoRow(query: ListQuery, names: String, total: Int) async throws {
+        try await withServer { socket, _, source in
+            let answer = try await AdminClient(socket: socket).workers(query, pageSize: 2)
+            let rows: [WorkerRow] = try AdminClient.decode(answer.body)
+            #expect(rows.map(\.name).joined() == names && answer.total == total)
+            #expect(source.told.count == names.count / 2 + 1)
         }
     }
 

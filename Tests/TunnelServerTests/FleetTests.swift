@@ -184,6 +184,17 @@ private struct Cluster {
         #expect(ledger.page(ListQuery(filter: "state=offline")).rows.map(\.name) == ["worker-1"])
     }
 
+    @Test func aPageCanBeginAfterAName() throws {
+        var (cluster, query) = (Cluster(), ListQuery(limit: 1))
+        cluster.enrolled = ["a", "c", "d"]
+        try cluster.run(seconds: 1)
+        for name in ["a", "b"] {
+            query.after = name
+            let page = try #require(cluster.servers["c1"]?.ledger.page(query))
+            #expect(page.rows.map(\.name) == ["c"] && page.total == 2)
+        }
+    }
+
     @Test func aKeyedFilterIsExact() throws {
         var cluster = Cluster()
         cluster.enrolled = ["w1", "w10", "offline-store"]

@@ -143,6 +143,7 @@ package struct AdminClient: Sendable {
         guard query != ListQuery() else { return (try await raw("/v1/\(resource)"), nil) }
         let parameters =
             "filter=\(query.filter.percentEncoded)&offset=\(query.offset)" + (query.limit.map { "&limit=\($0)" } ?? "")
+            + (query.after.map { "&after=\($0.percentEncoded)" } ?? "")
         let answer = try await request("/v1/\(resource)?\(parameters)", .GET, body: nil, timeout: timeout)
         guard answer.total != nil else {
             throw AdminClientError(
@@ -150,6 +151,26 @@ package struct AdminClient: Sendable {
             )
         }
         return answer
+    }
+
+    /// `list` for `/v1/workers`. It asks for one page at a time, so that the timeout does not limit the size of the fleet.
+    package func workers(_ query: ListQuery, pageSize: Int = 1_000) async throws -> Answer {
+        struct Row: Decodable { var name: String }
+        var (pages, wanted, total): ([ArraySlice<UInt8>], Int, Int?) = ([], query.limit ?? .max, nil)
+        var next = ListQuery(filter: query.filter, offset: query.offset, limit: min(wanted, pageSize))
+        while true {
+            let page = try await list("workers", next)
+            let rows: [Row] = try Self.decode(page.body)
+            // The rows stay unparsed, because a newer daemon may send keys that this program does not know.
+            let end = page.body.lastIndex(of: UInt8(ascii: "]"))
+            if let end, !rows.isEmpty { pages.append(page.body[1..<end]) }
+            (wanted, total) = (wanted - rows.count, total ?? page.total)
+            guard rows.count == pageSize, wanted > 0 else {
+                return (Array("[".utf8) + Array(pages.joined(separator: ",".utf8)) + Array("]\n".utf8), total)
+            }
+            next = ListQuery(filter: query.filter, limit: min(wanted, pageSize))
+            next.after = rows.last?.name
+        }
     }
 
     private func get<Value: Decodable>(_ path: String) async throws -> Value {

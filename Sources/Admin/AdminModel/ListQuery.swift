@@ -10,6 +10,8 @@ package struct ListQuery: Sendable, Equatable {
     package let filter: String
     package let offset: Int
     package let limit: Int?
+    /// Only for `/v1/workers`: skips the names up to this one. Unlike `offset`, it misses no row when an earlier one is removed.
+    package var after: String?
     private let alternatives: [(text: [UInt8], key: String, value: String)]
 
     package init(filter: String = "", offset: Int = 0, limit: Int? = nil) {
@@ -24,7 +26,7 @@ package struct ListQuery: Sendable, Equatable {
     }
 
     package static func == (left: ListQuery, right: ListQuery) -> Bool {
-        left.filter == right.filter && left.offset == right.offset && left.limit == right.limit
+        left.filter == right.filter && left.offset == right.offset && left.limit == right.limit && left.after == right.after
     }
 
     /// - Parameter parameter: returns the decoded value of a query parameter.
@@ -39,6 +41,7 @@ package struct ListQuery: Sendable, Equatable {
             throw AdminError(400, "filter is longer than \(Self.longestFilter) bytes")
         }
         self.init(filter: filter, offset: try count("offset") ?? 0, limit: try count("limit"))
+        self.after = parameter("after")
     }
 
     /// - Parameter fields: evaluated only if there is a filter.

@@ -32,6 +32,7 @@ protocol TableCommand: AsyncParsableCommand {
     var output: Output { get }
     var selection: Selection { get }
 
+    func fetch() async throws -> AdminClient.Answer
     func table(of rows: [Row]) -> Table
 }
 
@@ -47,8 +48,10 @@ extension TableCommand {
                 """)
     }
 
+    func fetch() async throws -> AdminClient.Answer { try await connection.client.list(Self.resource, selection.query) }
+
     func run() async throws {
-        let (body, total) = try await connection.client.list(Self.resource, selection.query)
+        let (body, total) = try await fetch()
         if output.json { return Console.write(body) }
         let rows: [Row] = try AdminClient.decode(body)
         let subject = selection.filter.isEmpty ? Self.resource : "matching \(Self.resource)"
@@ -88,6 +91,7 @@ struct Workers: TableCommand {
     @OptionGroup var output: Output
     @OptionGroup var selection: Selection
 
+    func fetch() async throws -> AdminClient.Answer { try await connection.client.workers(selection.query) }
     func table(of rows: [WorkerRow]) -> Table { Tables.workers(rows, now: .now()) }
 }
 

@@ -69,7 +69,7 @@ struct FleetLedger {
     // MARK: Learning
 
     mutating func merge(_ items: [FleetReport.Item], from peer: ServerName, now: UInt64) {
-        for item in items where peer != self.server && (self.entries.count < Self.capacity || self.entries[item.name] != nil) {
+        for item in items where peer != self.server && self.hasRoom(for: item.name) {
             var entry = self.entries[item.name] ?? Entry(listedAt: now)
             let before = entry.history
             entry.history.merge(item.history, now: now)
@@ -88,13 +88,17 @@ struct FleetLedger {
         self.trustedFrom = min(self.trustedFrom, now + Self.longestGap / 2)
         (self.updatedAt, self.enrolled) = (now, enrolled)
         var own: [String: WorkerLink] = [:]
-        for sample in samples {
+        // With a shared token, short sessions can bring any number of names.
+        for sample in samples where sample.link != nil || self.hasRoom(for: sample.name) {
             self.record(sample, now: now)
             if let link = sample.link { own[sample.name] = link }
         }
         for name in elsewhere.keys where self.entries[name] == nil { self.entries[name] = Entry(listedAt: now) }
         var forgotten: [String] = []
-        for index in self.entries.values.indices {
+        // Not `indices`, which holds on to the dictionary, so that the first write would copy it.
+        var index = self.entries.startIndex
+        while index != self.entries.endIndex {
+            defer { self.entries.formIndex(after: &index) }
             var (name, entry) = self.entries[index]
             self.review(name, &entry, own: own[name], elsewhere: elsewhere[name] ?? [], now: now)
             if self.isListed(name, entry) { entry.listedAt = now }
@@ -103,6 +107,8 @@ struct FleetLedger {
         }
         for name in forgotten { self.entries[name] = nil }
     }
+
+    private func hasRoom(for name: String) -> Bool { self.entries.count < Self.capacity || self.entries[name] != nil }
 
     private mutating func record(_ sample: SessionSample, now: UInt64) {
         var entry = self.entries[sample.name] ?? Entry(listedAt: now)
@@ -155,7 +161,8 @@ struct FleetLedger {
     }
 
     func page(_ query: ListQuery) -> Page<WorkerRow> {
-        let names = query.slice(self.listed.filter { query.filter.isEmpty || query.matches(self.row(of: $0)) }.sorted())
+        let later = self.listed.filter { $0 > query.after ?? "" }
+        let names = query.slice(later.filter { query.filter.isEmpty || query.matches(self.row(of: $0)) }.sorted())
         return Page(rows: names.rows.map(self.row), total: names.total)
     }
 
