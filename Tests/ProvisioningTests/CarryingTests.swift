@@ -58,10 +58,11 @@ import Testing
     }
 
     @Test func onlyAGivenNameReplacesAnotherTarget() throws {
-        let files = try self.files(self.written(self.files().expose([ExposureRequest(target: "22")])))
+        let files = try self.files(self.written(self.files().expose([ExposureRequest(target: "22", port: 20_022)])))
         #expect(self.refusal { try files.expose([ExposureRequest(target: "10.0.0.5:22")]) }.contains("pass --name"))
         let text = try self.written(files.expose([ExposureRequest(target: "10.0.0.5:22", name: "SSH")]))
         #expect(text.contains("10.0.0.5:22") && !text.contains("127.0.0.1"))
+        #expect(text.contains("remote_port: 20022"), "its users still come to that port")
     }
 
     @Test func theOperatorsEntriesAreLeftAlone() throws {

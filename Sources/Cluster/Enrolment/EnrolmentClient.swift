@@ -9,6 +9,9 @@ import TunnelWire
 
 /// The joining machine's side of enrolment.
 package struct EnrolmentClient: Sendable {
+    package var uplink = Uplink()
+    /// See ``RequestLink/frontTimeout``.
+    package var frontTimeout = Duration.zero
     private let tls: TLSContext
     private let proxy: ProxyPolicy
     private let history = DialHistory()
@@ -27,6 +30,7 @@ package struct EnrolmentClient: Sendable {
     private func link(name: String, key: AuthenticationKey) -> RequestLink {
         var link = RequestLink(name: name, credential: .token(key), tls: self.tls)
         (link.proxy, link.history) = (self.proxy, self.history)
+        (link.uplink, link.frontTimeout) = (self.uplink, self.frontTimeout)
         return link
     }
 

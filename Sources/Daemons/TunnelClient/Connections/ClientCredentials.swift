@@ -63,7 +63,7 @@ package enum ClientCredentials {
         func requestLink(_ settings: ClientSettings) -> RequestLink {
             var link = RequestLink(name: settings.name, credential: self.credential, tls: self.tls, pins: self.pins)
             link.serverName = settings.serverName
-            link.uplink = settings.uplink
+            (link.uplink, link.frontTimeout) = (settings.uplink, settings.dialTimeout)
             return link
         }
 
@@ -112,7 +112,7 @@ package enum ClientCredentials {
 }
 
 extension ClientSettings {
-    fileprivate var uplink: Uplink {
+    package var uplink: Uplink {
         Uplink(address: self.sourceAddress.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }, interface: self.interface)
     }
 }

@@ -3,10 +3,14 @@ import Enrolment
 import Identity
 import Provisioning
 import Settings
+import Synchronization
 import TLSProviders
 import TunnelClient
 import TunnelTransport
 import TunnelWire
+
+/// A command may dial several times.
+private let hasWarned = Atomic(false)
 
 /// Lets a setup command reach the servers as the worker's daemon does.
 extension Installation {
@@ -20,10 +24,23 @@ extension Installation {
     /// - Parameter proxy: by default the configured one.
     func enrolmentClient(proxy: ProxySettings? = nil) throws -> EnrolmentClient {
         let settings: ProxySettings = role == .client ? proxy ?? self.proxy : .direct
+        var client = EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: ConfigSource.configEnvironment))
+        let environment = ConfigSource.configEnvironment(of: configurationPath)
+        var authorities = websocketCAFile
+        do {
+            if let configured = try clientSettings(in: environment) {
+                (client.uplink, client.frontTimeout) = (configured.uplink, configured.dialTimeout)
+                authorities = authorities ?? configured.websocketCAFile
+                try configured.websocketHeaders.resolved(in: environment).install()
+            }
+        } catch {
+            // A worker with a broken configuration must still be able to leave, or to join again.
+            let reason = (error as? SettingsError)?.lines.first ?? "\(error)"
+            if !hasWarned.exchange(true, ordering: .relaxed) { Console.warn("dialling without these settings: \(reason)") }
+        }
         // The daemon reports a file that is unusable.
-        websocketCAFile.flatMap { try? FrontAuthorities(file: $0) }?.install()
-        try? websocketHeaders?.resolved(in: ConfigSource.configEnvironment).install()
-        return EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: ConfigSource.configEnvironment))
+        authorities.flatMap { try? FrontAuthorities(file: $0) }?.install()
+        return client
     }
 }
 

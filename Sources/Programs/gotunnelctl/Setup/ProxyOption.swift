@@ -9,7 +9,8 @@ struct ProxyOption: ParsableArguments {
         name: .customLong("proxy"),
         help: ArgumentHelp(
             "Reach the controllers through this proxy, now and in the configuration: http://[USER:PASSWORD@]HOST:PORT, "
-                + "socks5://... or none. By default $HTTPS_PROXY or $ALL_PROXY, which sudo does not pass on.", valueName: "url"))
+                + "https://..., socks5://... or none. By default $HTTPS_PROXY or $ALL_PROXY, which sudo does not pass on.",
+            valueName: "url"))
     private var text: String?
 
     /// Nil without the option.

@@ -33,8 +33,7 @@ package struct ClientFiles: Sendable {
 
     /// Of a machine that is joining, and may have no configuration yet.
     package init(_ existing: Installation, in environment: ConfigEnvironment) throws(SetupError) {
-        let text = existing.configuration ?? "client: {name: new, token_file: /token, server_addrs: [\"localhost:17000\"]}"
-        try self.init(path: existing.configurationPath, text: text, dropIns: existing.dropIns, in: environment)
+        try self.init(path: existing.configurationPath, text: existing.clientText, dropIns: existing.dropIns, in: environment)
     }
 
     // MARK: Changes, each of which returns the steps that make it
@@ -44,7 +43,8 @@ package struct ClientFiles: Sendable {
         for request in requests {
             let (name, present) = (request.name, try self.settings(with: managed).exposures)
             let index = managed.exposures.firstIndex { $0["name"] == .string(name) }
-            if let old = present.first(where: { $0.name == name }) {
+            let old = present.first { $0.name == name }
+            if let old {
                 if old.target == request.target, request.port == nil || request.port == old.remotePort { continue }
                 guard index != nil else { throw self.operatorsEntry("the exposure \(name)") }
                 guard request.isNameGiven || old.target == request.target else {
@@ -57,7 +57,8 @@ package struct ClientFiles: Sendable {
             {
                 throw SetupError(.usage, "the exposure \(other.name) has port \(port); choose another")
             }
-            let port = request.port.map { [(key: "remote_port", value: ConfigValue.text("\($0)", quoted: false))] } ?? []
+            let number = request.port ?? old?.remotePort
+            let port = number.map { [(key: "remote_port", value: ConfigValue.text("\($0)", quoted: false))] } ?? []
             let entry = ConfigValue.mapping([("name", .string(name)), ("target", .string(request.target))] + port)
             if let index { managed.exposures[index] = entry } else { managed.exposures.append(entry) }
         }

@@ -78,8 +78,14 @@ package struct Installation: Sendable {
         return record?.hasWebSocketCA == true ? machine.websocketCA : nil
     }
 
-    /// `client.websocket_headers`, which only an edit or a drop-in sets.
-    package var websocketHeaders: WebSocketHeaders? { editedSettings?.client?.websocketHeaders }
+    /// A worker's configuration or, before its first join, a stand-in that drop-ins can be applied to.
+    var clientText: String { configuration ?? "client: {name: new, token_file: /token, server_addrs: [\"localhost:17000\"]}" }
+
+    /// A worker's settings with its drop-ins, which may precede the first join. Nil for a controller.
+    package func clientSettings(in environment: ConfigEnvironment) throws(SettingsError) -> ClientSettings? {
+        guard role == .client else { return nil }
+        return try SettingsLoader.check(text: clientText, name: configurationPath, dropIns: dropIns, in: environment).client
+    }
 
     /// Whether the host name has changed since the machine was set up, as on a cloned disk.
     package var hasNewHostName: Bool { record?.hostName.map { $0 != machine.hostName } ?? false }

@@ -39,6 +39,8 @@ package struct RequestLink: Sendable {
     package var history: DialHistory?
     /// For each of the TCP connection and the handshake.
     package var connectTimeout = Duration.seconds(5)
+    /// How long a proxy or front may take, if that is longer than `connectTimeout`: a client's `dial_timeout`.
+    package var frontTimeout = Duration.zero
     /// See ``LinkDialer/front``.
     package var front: LinkFront?
     private let party: LocalParty
@@ -92,9 +94,11 @@ package struct RequestLink: Sendable {
     private func dial(
         _ host: String, _ port: Int, on eventLoop: any EventLoop, completion: @escaping (Result<DialedLink, Failure>) -> Void
     ) {
+        let isDirect = self.front == nil && self.proxy.proxy(for: host) == nil
+        let connectTimeout = isDirect ? self.connectTimeout : max(self.connectTimeout, self.frontTimeout)
         var dialer = LinkDialer(
             eventLoop: eventLoop, tls: self.tls, party: self.party, credential: self.credential, pins: self.pins,
-            connectTimeout: TimeAmount(self.connectTimeout), handshakeLimit: TimeAmount(self.connectTimeout), localAddress: nil,
+            connectTimeout: TimeAmount(connectTimeout), handshakeLimit: TimeAmount(self.connectTimeout), localAddress: nil,
             purpose: .request)
         (dialer.maxSegment, dialer.proxy, dialer.history) = (self.maxSegment, self.proxy, self.history)
         (dialer.front, dialer.uplink) = (self.front, self.uplink)
