@@ -103,6 +103,22 @@ import Testing
         #expect(both.problems.map(\.check) == [.identity, .mtu])
     }
 
+    @Test func randomLossIsNoBlackHole() throws {
+        let lossy = try self.conclusion { $0 == 1_450 || $0 == 1_280 ? Self.answer() : .stalled }
+        #expect(lossy.blames(.port, .warning, "only some connections", "loses packets"))
+
+        let address = try address("10.0.0.1:17000")
+        func search(limit: Int) -> ServerFacts.Endpoint {
+            let retries = PacketSizeSearch.sizes.map { $0 ?? 9_000 <= limit ? Self.answer() : .stalled }
+            return PacketSizeSearch.conclusion(about: address, from: retries)
+        }
+        #expect(PacketSizeSearch.confirming(search(limit: 576), by: search(limit: 576)).packetLimit == 576)
+        for other in [0, 1_280, 9_000] {
+            let endpoint = PacketSizeSearch.confirming(search(limit: 576), by: search(limit: other))
+            #expect(endpoint.packetLimit == nil && endpoint.isErratic)
+        }
+    }
+
     @Test func aServerProbesItselfOnlyWhileItRunsAndKnowsWhichPeersAreGone() throws {
         var settings = ServerSettings(name: "c1", tokens: [], stateDirectory: "", admin: AdminSettings(socket: ""))
         settings.cluster = ClusterSettings(

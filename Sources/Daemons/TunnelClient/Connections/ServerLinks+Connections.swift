@@ -111,17 +111,15 @@ extension ServerLinks: ServerConnectionOwner {
             return
         }
         self.remove(connection.endpoint)
-        if self.plan.endpoints.contains(connection.endpoint) {
-            self.failures[connection.endpoint] = (end.description, Timestamp.now())
-        }
+        var reason = end.description
         if case .closedByPeer(let close) = end, close.code == .superseded {
+            reason = "another process with this client's state directory took over; a copied installation needs its own state_dir"
             let wait = self.plan.sessionEnded(connection.endpoint, .takenOver, now: self.now, using: &self.rng)
-            self.logger.error(
-                "another process with this client's state directory took over; a copied installation needs its own state_dir",
-                metadata: ["retry_seconds": "\(wait?.inSeconds ?? 0)"])
+            self.logger.error("\(reason)", metadata: ["retry_seconds": "\(wait?.inSeconds ?? 0)"])
         } else {
             self.plan.sessionEnded(connection.endpoint, .other, now: self.now, using: &self.rng)
         }
+        if self.plan.endpoints.contains(connection.endpoint) { self.failures[connection.endpoint] = (reason, Timestamp.now()) }
         self.linksChanged()
         self.runPlan()
         if end == .resumeExpired { self.announceEnd(of: connection) }

@@ -29,7 +29,7 @@ enum DaemonDiagnosis {
             return Finding(.daemon, .fault, "not running: nothing listens on \(facts.socket)", remedy: remedy)
         case .forbidden(let reason): return Finding(.daemon, .skipped, reason)
         case .unresponsive(let reason):
-            return Finding(.daemon, .fault, reason, remedy: "see its log, and restart it if it hangs")
+            return Finding(.daemon, .fault, reason, remedy: "see its log and whether it is short of CPU; restart it if it hangs")
         case .running(let status): return Self.running(status, socket: facts.socket, ownVersion: version)
         }
     }

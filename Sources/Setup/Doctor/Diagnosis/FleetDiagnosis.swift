@@ -6,11 +6,11 @@ enum FleetDiagnosis {
     static func findings(_ daemon: DaemonFacts, unhealthy: Page<ExposureRow>?) -> [Finding] {
         guard let status = daemon.server else { return [Finding(.workers, .skipped, daemon.absence)] }
         guard let workers = status.workers else { return [Finding(.workers, .skipped, "the server is too old to list them")] }
-        let offline = workers.warning.map {
-            Finding(
-                .workers, .warning, $0, remedy: "start each and run gotunnelctl doctor there, or revoke one that is gone for good"
-            )
-        }
+        let unreached = status.expectedPeers.filter { $0.state == .dead || $0.state == .unlinked }.map(\.name)
+        let doubt =
+            unreached.isEmpty ? "" : "they may be linked to \(unreached.joined(separator: ", ")), out of reach; otherwise "
+        let remedy = "start each that is off and run gotunnelctl doctor there, or revoke one that is gone for good"
+        let offline = workers.warning.map { Finding(.workers, .warning, $0, remedy: doubt + remedy) }
         let exposures = (unhealthy?.rows ?? []).map {
             Finding(
                 .workers, .warning, about: "exposure \($0.name) of \($0.client)", $0.reason ?? "unhealthy",

@@ -10,13 +10,21 @@ enum PacketSizeSearch {
 
     /// - Parameter retries: one for each of `sizes`, made after a connection had stalled.
     static func conclusion(about address: HostPort, from retries: [ProbeOutcome]) -> ServerFacts.Endpoint {
-        let passed = zip(Self.sizes, retries).first { _, outcome in
+        let passed = retries.firstIndex { outcome in
             switch outcome {
             case .answered, .unverified, .rejected: true
             case .failed, .stalled, .connectionRefused, .unreachable: false
             }
         }
-        guard let (size, outcome) = passed else { return .init(address: address, outcome: retries.first ?? .stalled) }
-        return .init(address: address, outcome: outcome, packetLimit: retries.first?.isStalled == true ? size : nil)
+        guard let passed else { return .init(address: address, outcome: retries.first ?? .stalled) }
+        // A black hole spares every smaller size. Loss and overload strike at random.
+        let isErratic = retries[passed...].contains(where: \.isStalled)
+        let limit = retries[0].isStalled && !isErratic ? Self.sizes[passed] : nil
+        return .init(address: address, outcome: retries[passed], packetLimit: limit, isErratic: isErratic)
+    }
+
+    /// Random loss can look like a black hole once, but hardly twice with the same limit.
+    static func confirming(_ first: ServerFacts.Endpoint, by second: ServerFacts.Endpoint) -> ServerFacts.Endpoint {
+        first.packetLimit == second.packetLimit ? first : .init(address: first.address, outcome: first.outcome, isErratic: true)
     }
 }

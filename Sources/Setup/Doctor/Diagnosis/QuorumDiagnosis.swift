@@ -16,7 +16,9 @@ enum QuorumDiagnosis {
         guard let problem = status.waiting ?? (status.leader == nil ? "there is no leader" : nil) else {
             return Finding(.quorum, .ok, "\(status.leader ?? "") leads, through etcd")
         }
-        return Finding(.quorum, .fault, problem, remedy: "check etcd's health and server.cluster.etcd")
+        return Finding(
+            .quorum, .fault, problem,
+            remedy: "check etcd's health, the network between it and this server, and server.cluster.etcd")
     }
 
     private static func embedded(_ status: ServerStatus) -> [Finding] {
@@ -53,7 +55,7 @@ enum QuorumDiagnosis {
         let down = able.filter { !up.contains($0) }
         let (total, needed, present) = (status.voters.count, status.voters.count / 2 + 1, able.count - down.count)
         let tally = "\(present) of \(counted(total, "voter")) can vote"
-        let restore = "bring back \(down.joined(separator: ", "))"
+        let restore = "bring back \(down.joined(separator: ", ")); if running, run gotunnelctl doctor there"
         guard present >= needed else {
             let recovery = "see \"Recover from a lost majority\" in cluster-maintenance.md"
             return Finding(.quorum, .fault, "lost: \(tally), \(needed) needed", remedy: able.count >= needed ? restore : recovery)
@@ -61,12 +63,12 @@ enum QuorumDiagnosis {
         guard let leader = status.leader else {
             return Finding(
                 .quorum, .fault, "no leader, although \(tally)",
-                remedy: "if this lasts, run gotunnelctl doctor on the other servers")
+                remedy: "if this lasts, check that this server reaches the leader, and run gotunnelctl doctor on the others")
         }
         guard down.isEmpty else {
             let removal = "run gotunnelctl cluster remove \(down.count == 1 ? down[0] : "NAME")"
             return Finding(
-                .quorum, .warning, "\(leader) leads, \(tally)", remedy: "\(restore), or if it is gone for good, \(removal)")
+                .quorum, .warning, "\(leader) leads, \(tally)", remedy: "\(restore); if gone for good, \(removal)")
         }
         // The findings about the lost votes have the remedy.
         guard able.count == total else { return Finding(.quorum, .warning, "\(leader) leads, \(tally)") }

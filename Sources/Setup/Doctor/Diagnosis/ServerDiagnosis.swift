@@ -87,6 +87,10 @@ struct ServerDiagnosis {
         let port = subject.endpoint.address.port
         let (message, remedy): (String, String)
         switch subject.endpoint.outcome {
+        case _ where subject.endpoint.isErratic:
+            return subject.finding(
+                .port, .warning, "answers only some connections in time",
+                remedy: "check whether the path is slow or loses packets, or the server is short of CPU")
         case .answered, .unverified, .rejected, .failed: return subject.finding(.port, .ok, "open")
         case .connectionRefused:
             (message, remedy) = ("connection refused", "start gotunnel-server there, and check that server.addr has this port")
@@ -95,10 +99,14 @@ struct ServerDiagnosis {
             message = String(reason.split(separator: ": ", maxSplits: 1).last ?? "")
             remedy = "check the proxy, and client.proxy or $HTTPS_PROXY"
         case .unreachable(let reason):
-            (message, remedy) = (reason, "check that the machine is up and that firewalls allow TCP port \(port)")
+            message = reason
+            remedy =
+                "check that the machine is up, that packets pass in both directions, and that firewalls allow TCP port \(port)"
         case .stalled:
             message = "accepts connections but does not answer"
-            remedy = "check that the server there is not hung, and that the port is not another program's"
+            remedy =
+                "check whether the server there is hung or short of CPU, the path is slow or loses packets, "
+                + "or the port is another program's"
         }
         let hairpin = "if clients cannot connect either, correct server.advertise or the NAT or firewall in front of it"
         return subject.finding(.port, subject.severity, message, remedy: subject.kind == .advertised ? hairpin : remedy)
@@ -163,6 +171,7 @@ struct ServerDiagnosis {
                 .mtu, subject.severity, "path MTU black hole: packets of \(limit) bytes pass, but full-sized ones are dropped",
                 remedy: "run ip link set DEVICE mtu \(limit), or let ICMP \"packet too big\" through on the path")
         }
+        guard !subject.endpoint.isErratic else { return subject.finding(.mtu, .skipped, "too many connections stall") }
         guard case .answered = subject.endpoint.outcome else { return Self.unmeasured(.mtu, subject) }
         return subject.finding(.mtu, .ok, "full-sized packets pass in both directions")
     }

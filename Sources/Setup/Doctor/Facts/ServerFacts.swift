@@ -74,6 +74,8 @@ struct ServerFacts: Sendable {
         var outcome: ProbeOutcome
         /// Set if connections stall unless their packets are limited: the largest size that was seen to pass.
         var packetLimit: Int?
+        /// Some connections were answered and others stalled, whatever the size of their packets.
+        var isErratic = false
     }
 
     var target: ServerTarget

@@ -55,6 +55,12 @@ struct ServerProbe: Sendable {
         guard let link, !kind.isOwn else { return .init(address: address, outcome: await self.greet(address)) }
         let outcome = await self.probe(address, over: link, packetSize: nil)
         guard outcome.isStalled else { return .init(address: address, outcome: outcome) }
+        let first = await self.searchSizes(address, over: link)
+        guard first.packetLimit != nil else { return first }
+        return PacketSizeSearch.confirming(first, by: await self.searchSizes(address, over: link))
+    }
+
+    private func searchSizes(_ address: HostPort, over link: RequestLink) async -> ServerFacts.Endpoint {
         let retries = await PacketSizeSearch.sizes.concurrentMap { await self.probe(address, over: link, packetSize: $0) }
         return PacketSizeSearch.conclusion(about: address, from: retries)
     }
