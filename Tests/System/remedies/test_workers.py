@@ -1,13 +1,16 @@
 """The faults of workers, of what they carry, and of machines that are not set up."""
 
+import re
 import shutil
 import socket
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
 from tunnelkit.network import LOOPBACK, free_ports
 
-from support.processes import attempt, run
+from support import TIMEOUT
+from support.processes import attempt, run, wait_for
 from support.traffic import Echo
 
 pytestmark = pytest.mark.root
@@ -64,6 +67,80 @@ def test_two_installations_with_one_name(clinic):
     twin.stop()
     clinic.machines.append(clinic.worker("w2"))
     clinic.assert_healthy()
+
+
+def test_two_copies_of_one_installation(clinic):
+    clone = clinic.machine("clone", "client")
+    shutil.copytree(clinic.w1.root, clone.root, ignore=shutil.ignore_patterns("run"))
+    clone.configuration.write_text(clone.configuration.read_text().replace(str(clinic.w1.root), str(clone.root)))
+    clone.start()
+    clinic.finding(clinic.w1, "fault daemon", "another process with this client's state directory")
+    clone.stop()
+    clone.setup_command("leave", "--keep-token", "--yes")
+    clone.set_up("join", clinic.c1.invite("clone"))
+    clinic.machines.append(clone)
+    clinic.assert_healthy()
+
+
+@pytest.fixture
+def forward(clinic):
+    """Takes keys for the controllers and for the worker, and returns the port of a forward to an echo server."""
+    def configure(server="", client=""):
+        clinic.w1.stop()
+        for machine in clinic.controllers:
+            reload_with(clinic, machine, server)
+        clinic.drop_in(clinic.w1, f'forwards: [{{listen: "{LOOPBACK}:{port}", service: web}}], {client}', "carried")
+        clinic.w1.start()
+        wait_for("w1 is ready", clinic.w1.admin.is_ready)
+        return port
+
+    port = free_ports(1)[0]
+    clinic.run(clinic.c1, "service", "add", "web", Echo("web").port)
+    return configure
+
+
+def is_served(port, connections):
+    """The connection stays open."""
+    with suppress(ConnectionError):
+        return connections.enter_context(socket.create_connection((LOOPBACK, port), TIMEOUT)).recv(3) == b"web"
+    return False
+
+
+@pytest.mark.parametrize(("fault", "remedy", "code"), [
+    ("clients: {w1: {services: []}}", "clients: {w1: {services: [web]}}", "forbidden"),
+    ("limits: {streams_per_client: 1}", "limits: {streams_per_client: 10}", "busy"),
+], ids=["policy", "limit"])
+def test_refused_streams(clinic, forward, fault, remedy, code):
+    with ExitStack() as connections:
+        port = forward(server=fault)
+        assert not all(is_served(port, connections) for _ in range(4))
+        log = clinic.children.log_path("w1")
+        wait_for("w1 logs the refusal", lambda: re.search(f"stream refused.*code=.?{code}", log.read_text()))
+        forward(server=remedy)
+        assert all(is_served(port, connections) for _ in range(4))
+    clinic.assert_healthy()
+
+
+@pytest.mark.parametrize("remedy", ["end-the-readers", "raise-the-budget"])
+def test_memory_budget(clinic, forward, remedy):
+    port = forward(client="replay_buffer: 1MiB, limits: {memory_budget: 1MiB}")
+    with ExitStack() as readers:
+        def is_refused():
+            with suppress(ConnectionError), suppress(TimeoutError):
+                reader = readers.enter_context(socket.create_connection((LOOPBACK, port), 0.5))
+                reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4_096)
+                reader.sendall(bytes(32 << 20))
+            return clinic.w1.ctl("status")["process"]["memory_bytes"] >= 1 << 20
+
+        wait_for("readers that have stalled use up the budget", is_refused)
+        clinic.finding(clinic.w1, "fault limits", "stalled readers with gotunnelctl streams, or raise limits.memory_budget")
+        assert clinic.w1.ctl("streams")
+        if remedy == "end-the-readers":
+            readers.close()
+        else:
+            reload_with(clinic, clinic.w1, f'forwards: [{{listen: "{LOOPBACK}:{port}", service: web}}], replay_buffer: 1MiB')
+        clinic.assert_healthy()
+        assert is_served(port, readers)
 
 
 def test_exposure_whose_target_is_down(clinic):

@@ -20,10 +20,13 @@ class Site:
     def machine(self, name, role):
         return Machine(self.directory / name, role, self.programs, self.children)
 
-    def controller(self, name):
+    def host(self, name):
+        return LOOPBACK
+
+    def controller(self, name, *options):
         machine, self.ports[name] = self.machine(name, "server"), free_ports(1)[0]
         command = ["join", self.controllers[0].invite("--controller")] if self.controllers else ["init"]
-        machine.set_up(*command, "--advertise", f"{LOOPBACK}:{self.ports[name]}", "--listen", LOOPBACK)
+        machine.set_up(*command, "--advertise", f"{self.host(name)}:{self.ports[name]}", "--listen", self.host(name), *options)
         self.controllers.append(machine)
         return machine
 
@@ -77,7 +80,7 @@ class Site:
     def doctor(self, machine):
         """The warnings and faults as `STATUS CHECK SUBJECT: MESSAGE; REMEDY`, except about this kernel's congestion control."""
         options = ["--json", "--timeout", 3, "--config", machine.configuration]
-        result = attempt(self.programs / "gotunnelctl", "doctor", *options, timeout=120)
+        result = attempt(*machine.launcher, self.programs / "gotunnelctl", "doctor", *options, timeout=120)
         return [
             f"{line['status']} {line['check']} {line.get('subject', '')}: {line['message']}; {line.get('remedy', '')}"
             for daemon in json.loads(result.stdout)["daemons"] for line in daemon["checks"]
