@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from support import ROOT
 from support.processes import wait_for
 
 from .site import installed_site
@@ -41,4 +42,16 @@ def test_each_daemon_names_what_it_lacks_in_one_line_and_starts_with_it(site):
     assert_start_fails(site, "gotunnel-server", "server.egress.socket", ["systemctl enable", "gotunnel-server-egress.socket"])
     assert_start_fails(site, "gotunnel-client", "client.kubernetes", ["intercept.conf"])
     site.enable()
+    site.start()
+
+
+def test_code_243_means_that_the_secrets_are_missing(site):
+    site.enable()
+    saved = site.secrets.rename(site.etc / "saved")
+    site.sandbox.attempt("systemctl", "start", "gotunnel-server")
+    wait_for("systemd reports the code", lambda: "status=243" in site.sandbox.journal("--unit=gotunnel-server"))
+    site.run("systemctl stop gotunnel-server")
+    site.sandbox.run("systemd-tmpfiles", "--create", ROOT / "systemd/gotunnel.tmpfiles")
+    for file in saved.iterdir():
+        file.rename(site.secrets / file.name)
     site.start()
