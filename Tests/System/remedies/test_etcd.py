@@ -63,7 +63,7 @@ def test_lost_leader_and_then_lost_quorum(clinic, etcd):
     clinic.children.kill(next(name for name in etcd.urls if name != leader))
     for machine in clinic.controllers:
         clinic.finding(machine, "fault quorum", "etcd is unavailable", "check etcd's health")
-    clinic.assert_only("fault quorum .*etcd is unavailable")
+    clinic.assert_only("fault quorum .*check etcd's health")
     etcd.start(leader)
     clinic.assert_healthy()
 
@@ -71,6 +71,6 @@ def test_lost_leader_and_then_lost_quorum(clinic, etcd):
 def test_server_that_is_cut_off_from_etcd(clinic):
     run("nft", "table ip fault { chain input { type filter hook input priority 0; iif c2 drop; }; }")
     clinic.finding(clinic.c2, "fault quorum", "etcd is unavailable", "the network between it and this server")
-    clinic.assert_only("fault quorum .*etcd")
+    clinic.assert_only("fault quorum .*check etcd's health")
     run("nft", "delete table ip fault")
     clinic.assert_healthy()

@@ -146,9 +146,13 @@ def test_starved_server(clinic):
 
 
 def test_reset_links(clinic):
+    def resumes():
+        return clinic.w1.ctl("status")["sessions"]["resumes"]
+
+    before = resumes()
     for name in clinic.hosts:
         run("ss", "--net", name, "--tcp", "--kill", "state", "established")
-    wait_for("the worker has resumed", lambda: clinic.w1.ctl("status")["sessions"]["resumes"] > 0)
+    wait_for("the worker has resumed", lambda: resumes() > before)
     clinic.assert_healthy()
 
 

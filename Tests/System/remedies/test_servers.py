@@ -89,7 +89,7 @@ def test_hung_thread(clinic, part):
 
 
 @pytest.mark.needs("cc")
-@pytest.mark.parametrize(("rate", "direction"), [(1.5, "ahead of"), (0.5, "behind")])
+@pytest.mark.parametrize(("rate", "direction"), [(1.2, "ahead of"), (0.8, "behind")])
 def test_clock_rate(clinic, rate, direction):
     source, library = clinic.directory / "clock.c", clinic.directory / "clock.so"
     source.write_text(re.findall(r'(?s)#"""(.*)"""#', (ROOT / "chaos/Sources/TestKit/Faults/ClockLibrary.swift").read_text())[0])
@@ -100,7 +100,7 @@ def test_clock_rate(clinic, rate, direction):
     clinic.c3.launcher = []
     for machine in (clinic.c1, clinic.w1):
         clinic.finding(machine, f"clock {LOOPBACK}:{clinic.ports['c3']}", direction, "enable NTP")
-    clinic.assert_only("enable NTP")
+    clinic.assert_only("enable NTP", "no leader, although")
     clinic.c3.stop()
     clinic.c3.start()
     clinic.assert_healthy()

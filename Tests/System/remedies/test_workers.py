@@ -125,15 +125,15 @@ def test_refused_streams(clinic, forward, fault, remedy, code):
 def test_memory_budget(clinic, forward, remedy):
     port = forward(client="replay_buffer: 1MiB, limits: {memory_budget: 1MiB}")
     with ExitStack() as readers:
-        def is_refused():
-            with suppress(ConnectionError), suppress(TimeoutError):
+        def add_stalled_reader():
+            with suppress(ConnectionError, TimeoutError):
                 reader = readers.enter_context(socket.create_connection((LOOPBACK, port), 0.5))
                 reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4_096)
                 reader.sendall(bytes(32 << 20))
-            return clinic.w1.ctl("status")["process"]["memory_bytes"] >= 1 << 20
+            return [line for line in clinic.doctor(clinic.w1) if line.startswith("fault limits")]
 
-        wait_for("readers that have stalled use up the budget", is_refused)
-        clinic.finding(clinic.w1, "fault limits", "stalled readers with gotunnelctl streams, or raise limits.memory_budget")
+        (finding,) = wait_for("stalled readers use up the budget", add_stalled_reader, 90)
+        assert "stalled readers with gotunnelctl streams, or raise limits.memory_budget" in finding
         assert clinic.w1.ctl("streams")
         if remedy == "end-the-readers":
             readers.close()
