@@ -1,4 +1,5 @@
 import AdminModel
+import ClusterAPI
 import Foundation
 import Identity
 import NIOCore
@@ -181,6 +182,17 @@ private struct Cluster {
         let ledger = try #require(cluster.servers["c2"]?.ledger)
         #expect(ledger.histories.values.count { $0.totalTraffic.received == 1 } == 9_999)
         #expect(ledger.page(ListQuery(filter: "state=offline")).rows.map(\.name) == ["worker-1"])
+    }
+
+    @Test func aPageCanBeginAfterAName() throws {
+        var (cluster, query) = (Cluster(), ListQuery(limit: 1))
+        cluster.enrolled = ["a", "c", "d"]
+        try cluster.run(seconds: 1)
+        for name in ["a", "b"] {
+            query.after = name
+            let page = try #require(cluster.servers["c1"]?.ledger.page(query))
+            #expect(page.rows.map(\.name) == ["c"] && page.total == 2)
+        }
     }
 
     @Test func aKeyedFilterIsExact() throws {
