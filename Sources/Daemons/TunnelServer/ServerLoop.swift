@@ -20,24 +20,27 @@ final class ServerLoop {
     private let index: Int
     private let shared: SharedState
 
-    /// One for each loop of the group.
-    static func make(on group: any EventLoopGroup, _ shared: SharedState) async throws -> PerLoop<ServerLoop> {
+    /// One for each loop of the group, and the pinger that they share.
+    static func make(on group: any EventLoopGroup, _ shared: SharedState) async throws -> (PerLoop<ServerLoop>, WorkerPinger) {
         let (eventLoops, loops, tables) = (Array(group.makeIterator()), PerLoop<ServerLoop>(), PerLoop<SessionTable>())
+        let relays = PerLoop<RelayService>()
+        let pinger = WorkerPinger(directory: shared.directory, sessions: tables, relays: relays)
         var made: [NIOLoopBound<ServerLoop>] = []
         for (index, eventLoop) in eventLoops.enumerated() {
             let loop = eventLoop.submit {
                 NIOLoopBound(
-                    ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, loops, tables), eventLoop: eventLoop)
+                    ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, pinger, tables), eventLoop: eventLoop)
             }
             made.append(try await loop.get())
         }
         loops.fill(with: made)
         tables.fill(with: await loops.bound { $0.sessions })
-        return loops
+        relays.fill(with: await loops.bound { $0.relay })
+        return (loops, pinger)
     }
 
     private init(
-        on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ loops: PerLoop<ServerLoop>,
+        on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ pinger: WorkerPinger,
         _ tables: PerLoop<SessionTable>
     ) {
         let (rules, directory, logger) = (shared.rules, shared.directory, shared.logger)
@@ -75,7 +78,7 @@ final class ServerLoop {
         ) { message, peer in
             switch message.readableBytesView.first {
             case FleetReport.kind: shared.fleetInbox.add(report: message, from: peer)
-            case PingMessage.kind: shared.pinger.received(message, from: peer, loops)
+            case PingMessage.kind: pinger.received(message, from: peer)
             default: shared.cluster.post(.received(message, from: peer))
             }
         }

@@ -33,7 +33,6 @@ final class SharedState: Sendable {
     let enrolment: EnrolmentStore
     let missing = MissingClients()
     let fleetInbox = FleetInbox()
-    let pinger = WorkerPinger()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()
     let egressMetrics = EgressMetrics()

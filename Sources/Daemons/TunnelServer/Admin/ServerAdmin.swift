@@ -113,7 +113,8 @@ struct ServerAdmin: AdminSource {
 
     func ping(worker: String?) async throws -> [PingProbe] {
         guard let worker else { throw AdminError(400, "name the worker to ping; see gotunnelctl workers") }
-        return try await self.shared.pinger.ping(worker, self.shared, self.loops)
+        try self.shared.expectSession(with: worker)
+        return try await self.server.pinger.ping(worker)
     }
 
     func administer(_ change: ClusterChange) async throws -> ActionResult {

@@ -80,12 +80,3 @@ struct KnownPeers: Equatable, Sendable {
         try StateFile.write(Array(bytes) + [UInt8(ascii: "\n")], to: Self.path(in: directory), mode: 0o600)
     }
 }
-
-extension GotunnelServer {
-    /// Where a server with this state directory last saw the others, for the commands that dial in its place. Nil if it has not
-    /// stored that.
-    package static func knownPeers(stateDirectory: String) -> [String: [HostPort]]? {
-        guard SystemFiles().exists(KnownPeers.path(in: stateDirectory)) else { return nil }
-        return KnownPeers.load(directory: stateDirectory).servers.mapValues { $0.peer.compactMap { HostPort.server($0.text) } }
-    }
-}

@@ -25,6 +25,7 @@ package final class GotunnelServer: Service {
     let access: AccessEnforcer
     let enrolment: EnrolmentService
     let fleet: FleetMonitor
+    let pinger: WorkerPinger
     let startedAt = Timestamp.now()
     private let announcer: Announcer
     private let group: MultiThreadedEventLoopGroup
@@ -83,7 +84,7 @@ package final class GotunnelServer: Service {
         engine: ClusterService, shared: SharedState, egress: EgressListeners, lock: StateLock, threads: Int
     ) async throws {
         let (settings, group) = (shared.settings.current, MultiThreadedEventLoopGroup(numberOfThreads: threads))
-        let loops = try await ServerLoop.make(on: group, shared)
+        let (loops, pinger) = try await ServerLoop.make(on: group, shared)
         let key = credentials.clusterSecrets.isEmpty ? nil : try PeerKey.loadOrCreate(directory: settings.stateDirectory)
         let turns = ReloadQueue()
         self.access = AccessEnforcer(shared, credentials: credentials, loops: loops, control: engine.eventLoop)
@@ -111,7 +112,7 @@ package final class GotunnelServer: Service {
             path: path, configEnvironment: configEnvironment, shared: shared, access: self.access, turns: turns,
             links: links,
             egress: egress, cluster: self.cluster, announcer: self.announcer)
-        self.fleet = FleetMonitor(shared, loops: loops)
+        (self.fleet, self.pinger) = (FleetMonitor(shared, loops: loops), pinger)
         self.listener = LinkListener(links, settings: shared.settings)
         self.interception = ServerInterception(shared: shared, loops: loops)
         (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)

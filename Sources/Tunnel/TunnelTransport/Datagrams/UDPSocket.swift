@@ -4,6 +4,8 @@ import Synchronization
 
 /// A UDP socket on an event loop. It is closed with its last reference, or by `close` once it is being read.
 final class UDPSocket {
+    /// What `ECONNREFUSED` means here.
+    static let closedPort = "port unreachable"
     /// One wake-up reads at most this many datagrams, or about this many bytes, so that other sockets get their turn.
     private static let batch = (count: 64, bytes: 128 << 10)
     /// Absorbs bursts while the loop is busy. The kernel caps it at `net.core.rmem_max`, and allocates only what is queued.

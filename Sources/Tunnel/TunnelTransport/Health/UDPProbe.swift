@@ -6,8 +6,6 @@ import TunnelWire
 
 /// A health check that sends an empty datagram, and passes unless the target's host reports that the port is closed.
 package enum UDPProbe {
-    static let closedPort = "port unreachable"
-
     /// Nil if an address of the target is not refused within `timeout`, otherwise the printable reason.
     package static func check(_ target: DialTarget, timeout: Duration, group: any EventLoopGroup) async -> String? {
         var failure: (any Error)?
@@ -19,7 +17,7 @@ package enum UDPProbe {
                 } catch { failure = failure ?? error }
             }
         } catch { failure = error }
-        return failure.map { ($0 as? IOError)?.errnoCode == ECONNREFUSED ? Self.closedPort : ConnectFailure($0).reason }
+        return failure.map { ($0 as? IOError)?.errnoCode == ECONNREFUSED ? UDPSocket.closedPort : ConnectFailure($0).reason }
     }
 
     private static func check(_ address: SocketAddress, sendsHeader: Bool, timeout: Duration) async throws {

@@ -1,24 +1,6 @@
 import NIOCore
 import Support
 
-/// An operator's probe that waits for its PONG.
-final class PendingPing {
-    fileprivate let sent: Instant
-    fileprivate var completion: ((PingResult) -> Void)?
-
-    fileprivate init(sent: Instant, completion: @escaping (PingResult) -> Void) {
-        (self.sent, self.completion) = (sent, completion)
-    }
-}
-
-package enum PingResult: Sendable {
-    case answered(after: Duration)
-    case failed(String)
-
-    package var roundTrip: Duration? { if case .answered(let time) = self { time } else { nil } }
-    package var reason: String? { if case .failed(let reason) = self { reason } else { nil } }
-}
-
 extension SessionDriver {
     /// Measures one round trip with a PING. `completion` is called once, possibly before this returns.
     package func ping(completion: @escaping (PingResult) -> Void) {
