@@ -19,15 +19,15 @@ LATE_RENEWAL = RENEWAL_INTERVAL + 2
 @contextlib.contextmanager
 def narrow_link(host, interface):
     """Limits what `host` sends. Otherwise the link would be as fast as the flood, and nothing would queue."""
-    run(host, "tc", "qdisc", "add", "dev", interface, "root", "tbf", "rate", "5mbit", "burst", "64k", "latency", "50ms")
+    run(host, "tc", "qdisc", "add", "dev", interface, "root", "tbf", "rate", "5mbit", "burst", "3k", "latency", "100ms")
     try:
         yield
     finally:
         run(host, "tc", "qdisc", "delete", "dev", interface, "root")
 
 
-def _flood(source, target, is_over):
-    """About 100 Mbit/s, from more ports than a client may have flows. Returns the datagrams sent and received."""
+def _flood(source, target, mbit, is_over):
+    """Every 120 kbit come from a new port. Returns the datagrams sent and received."""
     sent = received = 0
     with target.socket(UDP, PORT, timeout=0) as sink:
         while not is_over():
@@ -38,17 +38,17 @@ def _flood(source, target, is_over):
             with contextlib.suppress(BlockingIOError):
                 while sink.recv(1):
                     received += 1
-            time.sleep(0.001)
+            time.sleep(0.12 / mbit)
     return sent, received
 
 
-def assert_harmless(lab, source, target):
+def assert_harmless(lab, source, target, mbit):
     """Floods for two renewals of w1's lease, which must be on time. Returns a measurement."""
     before = {host: tunnel.resident_mib(host) for host in lab.nodes}
     with follow_leases("c1") as leases:
         first = wait_for("w1 renews its lease", partial(renewals, leases, "w1"))[-1]
         deadline = first + 2 * LATE_RENEWAL + 1
-        sent, received = _flood(source, target, lambda: len(renewals(leases, "w1")) > 2 or time.monotonic() > deadline)
+        sent, received = _flood(source, target, mbit, lambda: len(renewals(leases, "w1")) > 2 or time.monotonic() > deadline)
         growth = {host: tunnel.resident_mib(host) - before[host] for host in lab.nodes}
         gaps = [b - a for a, b in itertools.pairwise(renewals(leases, "w1"))]
     shown = (

@@ -89,4 +89,4 @@ def test_exec_survives_a_crash_of_its_server(lab, report):
 )
 def test_flood_delays_no_lease(lab, source, target, narrow, report):
     with flood.narrow_link(*narrow):
-        report(flood.assert_harmless(lab, podnet.pod(source), podnet.pod(target)))
+        report(flood.assert_harmless(lab, podnet.pod(source), podnet.pod(target), mbit=25))

@@ -112,7 +112,8 @@ def test_udp_flood_does_not_starve_the_kubelet(lab, report):
     source = podnet.pod("w1")
     dropped = tunnel.metric("w1", QUEUE_DROPS)
     with flood.narrow_link("w1", "eth0"):
-        report(flood.assert_harmless(lab, source, podnet.pod("c1")))
+        # At this rate it uses more ports than a client may have flows.
+        report(flood.assert_harmless(lab, source, podnet.pod("c1"), mbit=120))
     assert tunnel.metric("w1", QUEUE_DROPS) > dropped, "the flood did not fill the queue"
     # The flood's flows have not expired yet, and must not lock others out.
     wait_for("DNS works after the flood", partial(podnet.time_query, source, 1), timeout=podnet.REPLY_TIMEOUT)
