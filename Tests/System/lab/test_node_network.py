@@ -62,6 +62,7 @@ def test_daemons_run_hardened(lab):
         assert int(status["CapEff"], 16) == 1 << 12, "it needs only CAP_NET_ADMIN"
 
 
+@pytest.mark.labs(QUICK, CALICO, FLANNEL)
 def test_doctor_is_content(lab):
     for node in lab.nodes:
         node_network.assert_doctor_is_content(node)

@@ -9,12 +9,17 @@ from labkit import manual
 from labkit.lab import HOME, WORKERS, get, host_path, kubectl, run
 
 KUBECONFIG = f"{HOME}/cluster.yaml"
+SUBSTITUTES = f"{HOME}/substitutes"
+"""Has the directories that gotunnelctl sees instead of kubeadm's."""
 
-HIDE = """
+HIDE = f"""
 for directory in /etc/kubernetes /var/lib/kubelet /etc/default; do
-    if [ -d $directory ]; then mount -t tmpfs -o ro tmpfs $directory; fi
+    mkdir -p $directory {SUBSTITUTES}$directory
+    mount --bind {SUBSTITUTES}$directory $directory
 done
-PATH=/usr/sbin:/usr/bin
+mkdir -p {HOME}/bin
+ln -sf "$(command -v kubectl)" {HOME}/bin/
+PATH={HOME}/bin:/usr/sbin:/usr/bin
 """
 
 
