@@ -70,6 +70,8 @@ def test_a_full_range(hosts):
         hosts.put_node(f"other{number}", f"198.19.0.{number}")
     for server in SERVERS:
         hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
+    for server in SERVERS:
+        hosts.wait_for_nodes(server)
     hosts.start("w1")
     hosts.wait_for_path("c1", "w1")
     assert hosts.address("w1") == "198.19.0.3"
