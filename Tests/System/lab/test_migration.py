@@ -1,14 +1,15 @@
 """Moves a running cluster from the egress selector and the pod network to the node network, by the documented steps."""
 
 import dataclasses
+from functools import partial
 
 import pytest
 from labkit import manual, probes, tunnel
-from labkit.lab import WORKERS, get, host_path, kubectl, run
+from labkit.lab import WORKERS, get, host_path, kubectl, run, wait_for
 from labkit.probes import Probe
 
 from . import node_network, pod_network, podnet, workloads
-from .health import wait_until_settled
+from .health import read_log, wait_until_settled
 from .labs import MIGRATION, Stage
 
 pytestmark = [pytest.mark.labs(MIGRATION), pytest.mark.stage(Stage.DISRUPTIVE)]
@@ -57,3 +58,16 @@ def test_cluster_works_after_each_step(lab):
     assert tunnel.metric("w1", 'gotunnel_packets_total{direction="out"}') > 0
     for node in lab.nodes:
         node_network.assert_doctor_is_content(node)
+
+
+@pytest.mark.stage(Stage.REMOVAL)
+def test_way_back(lab):
+    assert node_network.device("w1"), "the cluster has not been moved"
+    manual.switch(lab.controllers, "--egress")
+    manual.switch(reversed(lab.nodes), "--no-node-network")
+    wait_for("w1 reports its LAN address", lambda: node_network.internal_ips()["w1"] == "192.168.1.10")
+    for node in lab.nodes:
+        assert node_network.DEVICE not in run(node, "ip", "link")
+    wait_until_settled(lab)
+    for worker in WORKERS:
+        wait_for(f"the new kubelet of {worker} serves its pod", partial(read_log, Probe(worker).name, "c1"))

@@ -14,7 +14,6 @@ from . import podnet
 from .podnet import PORT
 
 CONNECTIONS = 4
-"""Each flow keeps to one path, so it takes several to use most of them."""
 BLOCK = 4096
 INTERVAL = 0.02
 """Seconds between two blocks. It is the resolution of a pause, and leaves the CPU to the cluster."""
