@@ -45,12 +45,18 @@ import Testing
         }
     }
 
+    /// Counts attempts, not time: the property tests of the same run can keep a task waiting for any number of minutes.
+    private func poll(until what: String, _ condition: () -> Bool) async throws {
+        for _ in 0..<3_000 where !condition() { try await Task.sleep(for: .milliseconds(20)) }
+        try #require(condition(), "\(what)")
+    }
+
     @Test func theLatestRulesAreInstalledAndRemovedAtTheEnd() async throws {
         let isMarked = try await running { enforcer in
             #expect(enforcer.set(first))
             #expect(!enforcer.set(first))
             #expect(enforcer.set(second))
-            try await eventually("the rules are installed", within: .seconds(600)) { kernel.has(second) }
+            try await poll(until: "the rules are installed") { kernel.has(second) }
         }
         #expect(!kernel.has(second))
         #expect(!isMarked)
@@ -59,9 +65,9 @@ import Testing
     @Test func flushedRulesComeBack() async throws {
         try await running { enforcer in
             enforcer.set(first)
-            try await eventually("the rules are installed", within: .seconds(600)) { kernel.has(first) }
+            try await poll(until: "the rules are installed") { kernel.has(first) }
             try kernel.remove()
-            try await eventually("the rules are restored", within: .seconds(600)) { kernel.has(first) }
+            try await poll(until: "the rules are restored") { kernel.has(first) }
         }
     }
 
@@ -69,9 +75,9 @@ import Testing
         try await running { enforcer in
             kernel.failure.withLock { $0 = InterceptError("no module") }
             enforcer.set(first)
-            try await eventually("the failure shows", within: .seconds(600)) { enforcer.problem(with: "a") == "no module" }
+            try await poll(until: "the failure shows") { enforcer.problem(with: "a") == "no module" }
             kernel.failure.withLock { $0 = nil }
-            try await eventually("the failure is gone", within: .seconds(600)) { enforcer.problem(with: "a") == nil }
+            try await poll(until: "the failure is gone") { enforcer.problem(with: "a") == nil }
             #expect(kernel.has(first))
         }
     }
