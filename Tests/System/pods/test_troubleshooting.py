@@ -4,10 +4,11 @@ import pytest
 from tunnelkit import kubeapi
 from tunnelkit.kubeapi import NODES
 
+from support.hosts import ask, run
 from support.namespaces import network_namespace
 from support.processes import attempt, wait_for
 
-from .network import address, ask, pod, run
+from .network import address, pod
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("site")]
 
