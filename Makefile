@@ -64,7 +64,7 @@ upgrade: build  ## upgrades and restarts a server with 5000 streams (needs root 
 	@scripts/rehearse-upgrade exec --streams 5000 --who both
 	@scripts/rehearse-upgrade restart --streams 5000 --limit 2000
 
-bench: build  ## measures beside two HAProxy and no relay, 10 minutes (BENCH="--all", "--only bulk", ...)
+bench: build  ## measures beside two HAProxy and no relay, 15 minutes (BENCH="--all", "--only bulk", ...)
 	@scripts/setup bench
 	@bench/run $(BENCH)
 

@@ -102,7 +102,7 @@ def _stage(name: str, title: str, lay: Callable[[Site], cable.Cable], short: Pac
 
         label = "1 download" if count == 1 else f"{count} downloads"
         return Measure(f"{name}-{count}", f"{label} over the node network, beside streams, no tunnel and wireguard-go",
-                       (Figure(f"{name}{count}_mbit", label, "Mbit/s", more_is_better=True, digits=1),), run, _obstacle)
+                       (Figure(f"{name}{count}_mbit", label, "Mbit/s", more_is_better=True),), run, _obstacle)
 
     return Stage(title, (NONE, WIREGUARD, STREAMS, PACKETS), (PACKETS, WIREGUARD), (downloads(1), downloads(8)),
                  partial(_start_sides, lay=lay), short=short, long=Pace(5, 30.0))

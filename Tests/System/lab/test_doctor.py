@@ -1,11 +1,13 @@
 """`gotunnelctl doctor` in a healthy cluster, and with faults that only Kubernetes has."""
 
 import json
+from contextlib import ExitStack
 from functools import partial
 
 import pytest
 from labkit.lab import WORKERS, kubectl, kubelab, run, wait_for
 
+from . import podnet
 from .labs import ADDRESS, MIGRATION, NAME, PODS, Stage
 
 
@@ -24,7 +26,17 @@ def _wait_for_fault(check, text):
     wait_for(f"doctor reports {text} for {check}", is_reported)
 
 
+@pytest.fixture
+def listening_pods(lab):
+    """doctor dials a Service's endpoint on a worker. In the pod network, a closed port there looks like a broken path."""
+    with ExitStack() as listeners:
+        for worker in WORKERS if lab.pod_network else ():
+            listeners.enter_context(podnet.pod(worker).socket(podnet.TCP, podnet.PORT)).listen()
+        yield
+
+
 @pytest.mark.labs(ADDRESS, MIGRATION, NAME, PODS)
+@pytest.mark.usefixtures("listening_pods")
 def test_healthy_cluster(lab):
     for host in lab.nodes:
         findings = _findings(host, code=0)

@@ -44,7 +44,7 @@ struct WorkloadDiagnosis {
                 .workloads, .fault, about: "pod \(address)",
                 "its address is in no Node's podCIDR, so the pod network does not route it: the CNI"
                     + "\(self.neighbours.cni.map { " (\($0))" } ?? "") has address pools of its own",
-                remedy: "make it use host-local IPAM")
+                remedy: "move to the node network (docs/node-network.md), or make it use host-local IPAM")
         }
         let attempts = [
             ("the apiserver", facts.apiserver), ("cluster DNS", facts.dns), ("a pod across the tunnel", facts.remote),
@@ -96,6 +96,7 @@ struct WorkloadDiagnosis {
         if let cni = self.neighbours.cni, cni.contains("cilium") {
             return "the CNI (\(cni)) can bypass netfilter with eBPF: see docs/hosts.md"
         }
-        return "nothing on this host is known to be in the way: check NetworkPolicies, kube-proxy, and doctor on the other Node"
+        return
+            "nothing on this host is known to be in the way: check that port, NetworkPolicies, kube-proxy, and doctor on the other Node"
     }
 }
