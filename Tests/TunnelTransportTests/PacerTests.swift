@@ -12,7 +12,7 @@ import Testing
     }
 
     /// Without pacing, the window would keep 200 ms of data in the queue.
-    @Test(arguments: [(100.0, 20, 4), (300, 2, 3.5), (20, 20, 6), (50, 200, 30), (2, 40, 35)])
+    @Test(arguments: [(100.0, 20, 4), (300, 2, 3.5), (20, 20, 6), (50, 200, 30), (500, 200, 30), (2, 40, 35)])
     func aLinkThatIsAloneFillsTheBottleneckAndNotItsQueue(megabits: Double, roundTrip: Int, delay: Double) {
         var link = Bottleneck(megabits: megabits, roundTrip: roundTrip)
         link.run(seconds: 10)
@@ -75,6 +75,13 @@ import Testing
         #expect(link.pacer.limit == nil)
     }
 
+    @Test func waitingARoundTripForCreditIsNotTheEndOfTheTransfer() {
+        var link = Bottleneck(megabits: 100, roundTrip: 400)
+        link.run(seconds: 10)
+        link.pacer.wrote(isFull: false, now: link.now + .milliseconds(400)) { nil }
+        #expect(link.pacer.limit != nil)
+    }
+
     @Test func aLinkThatIsNotFullAsksTheKernelNothing() {
         var pacer = Pacer()
         pacer.wrote(isFull: false, now: Instant(nanoseconds: 0)) {
@@ -83,7 +90,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [(50, 12e6), (20_000, 100e6), (20_000, 0)])
+    @Test(arguments: [(50, 12e6), (20_000, 100e6), (200_000, 2e9), (20_000, 0)])
     func nearFastAndStuckLinksAreLeftAlone(microseconds: Int, rate: Double) {
         let path = PathSample(
             roundTrip: .seconds(1), shortestRoundTrip: .microseconds(microseconds), delivered: 0, segment: 1_448,

@@ -5,6 +5,9 @@ import Support
 ///
 /// The kernel's congestion control still applies; the limit only lowers the rate. A delay-based sender is starved by loss-based
 /// ones, so the limit is lifted as soon as it costs throughput, and retried with exponential backoff.
+///
+/// BBR needs it too. It leaves its startup phase only after three round trips without a pause in the data, and at the rate of that
+/// phase a session reaches its own limits in every one. Unpaced, the link would overflow the queue for as long as it is busy.
 struct Pacer {
     private enum State {
         /// No limit, and none before this time. Can transition to: suspecting.
@@ -27,7 +30,7 @@ struct Pacer {
     /// A round is one round trip, but at least this long and this many segments, so that the rate is meaningful.
     private static let shortestRound = Duration.milliseconds(20)
     private static let fewestSegments = 24
-    /// A link that has not been full for this long is idle or stalled.
+    /// A link that has not been full for this long, and for a whole round, is idle or stalled.
     private static let idleTime = Duration.milliseconds(250)
 
     /// In bytes per second, below 2^31; nil means no limit.
@@ -38,7 +41,9 @@ struct Pacer {
     /// Call after each write; `isFull` means the link is no longer writable. `sample` is called only for a full link at the end
     /// of a round.
     mutating func wrote(isFull: Bool, now: Instant, sample: () -> PathSample?) {
-        if let lastFull = self.lastFull, now - lastFull > Self.idleTime { self.forget(now: now) }
+        if let lastFull = self.lastFull, now - lastFull > max(Self.idleTime, self.round?.length ?? .zero) {
+            self.forget(now: now)
+        }
         guard isFull else { return }
         self.lastFull = now
         if let round = self.round, now - round.began < round.length { return }

@@ -17,8 +17,8 @@ struct PacingControl {
     ///
     /// - Parameter rate: the delivery rate of the last round, in bytes per second.
     init?(_ path: PathSample, rate: Double) {
-        // Within one site, or at such rates, delay comes from hosts waiting for a CPU rather than from a router.
-        guard path.shortestRoundTrip >= .milliseconds(1), (32e3..<50e6).contains(rate) else { return nil }
+        // The target grows with the path, and must exceed the time that hosts wait for a CPU, which is longer at high rates.
+        guard path.shortestRoundTrip >= .milliseconds(rate < 50e6 ? 1 : 40), (32e3..<1.25e9).contains(rate) else { return nil }
         self.shortestRoundTrip = path.shortestRoundTrip
         (self.capacity, self.firstCapacity, self.limit) = (rate, rate, rate)
         guard path.roundTrip - path.shortestRoundTrip > self.target(segment: path.segment) * 2 else { return nil }
