@@ -89,6 +89,9 @@ class FakeAPI:
         self.requests: list[Request] = []
         self.throttled: set[str] = set()
         """The next request for each of these paths is answered with 429."""
+        self.responsive = threading.Event()
+        """While it is cleared, requests wait for their answer."""
+        self.responsive.set()
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.tls.load_cert_chain(certificate, key)
         self._changed = threading.Condition()
@@ -168,6 +171,7 @@ class FakeAPI:
         return item
 
     def answer(self, handler: "_Handler") -> None:
+        self.responsive.wait()
         url = urlsplit(handler.path)
         path, query = url.path, dict(parse_qsl(url.query))
         with self._changed:

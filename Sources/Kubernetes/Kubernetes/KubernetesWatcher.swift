@@ -8,7 +8,7 @@ package final class KubernetesWatcher: Sendable {
     package enum Event: Sendable {
         /// A whole list was loaded.
         case loaded(resource: String, count: Int)
-        /// A Node or an address of the apiserver has changed.
+        /// A Node, an address of the apiserver or ``isLoading`` may have changed.
         case nodesOrApiserverChanged
         /// Another Service or its endpoints have changed.
         case servicesChanged
@@ -18,6 +18,7 @@ package final class KubernetesWatcher: Sendable {
     }
 
     private let state = Mutex(KubernetesView())
+    private let failedResources = Mutex<Set<String>>([])
     private let path: String
     private let files: any FileAccess
 
@@ -30,6 +31,15 @@ package final class KubernetesWatcher: Sendable {
 
     /// `body` runs under the view's lock and must not keep the view: the next change would have to copy all of it.
     package func withView<Value: Sendable>(_ body: (KubernetesView) -> Value) -> Value { self.state.withLock { body($0) } }
+
+    /// Whether the first attempt to list the Nodes or the Services is still in progress.
+    package var isLoading: Bool {
+        let failed = self.failedResources.withLock { $0 }
+        return self.withView {
+            !$0.nodes.isLoaded && !failed.contains(Node.resource)
+                || !$0.services.isLoaded && !failed.contains(KubernetesService.resource)
+        }
+    }
 
     /// Runs until it is cancelled.
     package func run(group: any EventLoopGroup, report: @escaping @Sendable (Event) -> Void) async {
@@ -77,6 +87,7 @@ package final class KubernetesWatcher: Sendable {
                 if failure.status != 410 {
                     isFailing = true
                     report(.failed(resource: resource, failure))
+                    if self.failedResources.withLock({ $0.insert(resource).inserted }) { report(.nodesOrApiserverChanged) }
                 }
                 wait = reflector.failed(failure, using: &rng)
             }

@@ -68,9 +68,6 @@ class Site:
     def wait(self, what, condition):
         wait_until(what, condition, self.children, TIMEOUT, pause=0.1)
 
-    def wait_for_nodes(self, server):
-        self.wait(f"{server} has read the Nodes", lambda: "resource=nodes" in self.children.log_path(server).read_text())
-
     def rows(self, host):
         return [row for row in self.admin(host).get_json("/v1/routes") or [] if row["kind"] == "node_network"]
 

@@ -3,6 +3,7 @@
 import shutil
 
 import pytest
+from tunnelkit import kubeapi
 from tunnelkit.network import make_certificate
 
 from support.hosts import run
@@ -70,8 +71,6 @@ def test_a_full_range(hosts):
         hosts.put_node(f"other{number}", f"198.19.0.{number}")
     for server in SERVERS:
         hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
-    for server in SERVERS:
-        hosts.wait_for_nodes(server)
     hosts.start("w1")
     hosts.wait_for_path("c1", "w1")
     assert hosts.address("w1") == "198.19.0.3"
@@ -91,6 +90,35 @@ def test_a_range_that_overlaps_the_controllers_network(hosts):
     for host in ("c1", "w1"):
         hosts.wait(f"{host} says so", lambda host=host: line in hosts.reasons(host))
         assert "gotunnel0" not in kernel_state(host)
+
+
+def test_no_address_is_assigned_before_a_slow_apiserver_has_answered(hosts):
+    for api in hosts.apis:
+        api.put(kubeapi.SERVICES, kubeapi.service("web", "198.19.3.4"))
+        api.responsive.clear()
+    for server in SERVERS:
+        hosts.start(server)
+    hosts.wait("a leader is elected", lambda: (hosts.admin("c1").get_json("/v1/status") or {}).get("leader"))
+    hosts.wait("c1 says what it waits for", lambda: "waiting for the apiserver" in hosts.reasons("c1"))
+    for api in hosts.apis:
+        api.responsive.set()
+    for server in SERVERS:
+        hosts.wait(f"{server} refuses", lambda server=server: "overlaps the cluster's 198.19.3.4" in hosts.reasons(server))
+        assert "gotunnel0" not in kernel_state(server)
+
+
+def test_an_overlap_that_appears_later_is_reported(hosts):
+    for api in hosts.apis:
+        api.stop()
+    for server in SERVERS:
+        hosts.start(server)
+    hosts.wait("c1 has an address without an apiserver", lambda: hosts.node_address("c1"))
+    hosts.apis[0].put(kubeapi.SERVICES, kubeapi.service("web", "198.19.3.4"))
+    with network_namespace("c1"):
+        hosts.apis[0].start()
+    hosts.wait("c1 says so", lambda: "overlaps the cluster's 198.19.3.4" in hosts.reasons("c1"))
+    hosts.apis[0].delete(kubeapi.SERVICES, "web")
+    hosts.wait("the report ends", lambda: "overlaps" not in hosts.reasons("c1"))
 
 
 def test_a_range_that_overlaps_a_workers_network(hosts):

@@ -35,8 +35,6 @@ def test_join_names_a_full_range_gives_the_kubelet_its_address_and_leave_undoes_
     for server in SERVERS:
         hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
     hosts.wait("the servers have addresses", lambda: all(map(hosts.node_address, SERVERS)))
-    for server in SERVERS:
-        hosts.wait_for_nodes(server)
     join = ["join", json.loads(hosts.ctl("c1", "invite", "edge", "--json"))["invitation"], "--name", "edge"]
     assert "Then repeat this command" in ctl(*join).stdout
     with network_namespace("w1"):

@@ -51,8 +51,13 @@ struct ServerNodeNetwork: Sendable {
         }
     }
 
-    /// Returns why some workers got none; nil if this server itself has none.
+    /// Returns why some workers got none; nil if this server failed to get its own.
     private func assignAddresses(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR) async -> [String: String]? {
+        // An address is permanent, so it must not be one that the cluster uses. An apiserver that is down is not waited for.
+        guard self.shared.routing.watcher?.isLoading != true else {
+            device.explainAbsence("no node address yet: waiting for the apiserver to list Nodes and Services", isRefused: false)
+            return [:]
+        }
         let (own, table) = (AddressHolder.server(self.shared.name), nodes.current)
         if table.assignment.map({ range.contains($0.address) }) != true {
             if let overlap = self.overlap(of: range) {
@@ -95,7 +100,11 @@ struct ServerNodeNetwork: Sendable {
     /// With the machine's networks, or with the cluster's as far as its objects show them.
     private func overlap(of range: CIDR) -> String? {
         if let host = try? HostNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: host) { return overlap }
-        let used = self.shared.routing.watcher?.withView { view in
+        return Self.overlap(of: range, withClusterOf: self.shared.routing.watcher)
+    }
+
+    private static func overlap(of range: CIDR, withClusterOf watcher: KubernetesWatcher?) -> String? {
+        let used = watcher?.withView { view in
             view.nodes.objects.values.flatMap(\.podCIDRs) + view.services.objects.values.flatMap(\.clusterIPs).map { CIDR($0) }
         }
         return (used ?? []).first(where: range.overlaps).map { "\(range) overlaps the cluster's \($0); choose another node_cidr" }
@@ -144,7 +153,13 @@ struct ServerNodeNetwork: Sendable {
 
     /// For `gotunnelctl routes`.
     static func rows(_ shared: SharedState) -> [RouteRow] {
-        guard let table = shared.routing.nodes?.current, let rows = shared.nodeDevice?.rows else { return [] }
+        guard let table = shared.routing.nodes?.current, var rows = shared.nodeDevice?.rows else { return [] }
+        // The cluster may grow into the range long after the addresses were assigned.
+        if let range = shared.settings.current.kubernetes?.nodeCIDR,
+            let index = rows.firstIndex(where: { $0.destination == "\(range)" && $0.reason == nil })
+        {
+            rows[index].reason = Self.overlap(of: range, withClusterOf: shared.routing.watcher).map { "node_cidr \($0)" }
+        }
         let reported = shared.routing.watcher?.withView { $0.nodes.objects.compactMapValues(\.internalIPv4) } ?? [:]
         return rows
             + table.owners.sorted { $0.key < $1.key }.compactMap { number, owner in
