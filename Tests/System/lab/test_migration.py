@@ -50,6 +50,9 @@ def test_cluster_works_after_each_step(lab):
     assert not host_path("c1", "/etc/kubernetes/egress-selector.yaml").exists()
     selector = get("-n", "kube-system", "deployment", "coredns")["spec"]["template"]["spec"]["nodeSelector"]
     assert selector == {"kubernetes.io/os": "linux"}
+    # The only apiserver removed its endpoint when it stopped, and kube-proxy rejects the Service until its own backoff ends.
+    for node in lab.nodes:
+        wait_for(f"pods on {node} reach the new apiserver", partial(probes.user_of, Probe(node).name))
     _assert_cluster_works(lab)
 
     source, target = podnet.pod("w1"), podnet.pod("w2")
