@@ -70,13 +70,13 @@ final class DelayedLink: Sendable {
             // poll(2) counts whole milliseconds. Sleep through a remainder in short steps, since packets may arrive meanwhile.
             if wait < 1_000_000 { usleep(UInt32(min(wait / 1_000, 200))) }
             poll(&polls, 2, Int32(wait / 1_000_000))
-            let arrival = DispatchTime.now().uptimeNanoseconds
-            let delays = [self.delayNanoseconds.load(ordering: .relaxed), 0]
             for side in 0...1 where polls[side].revents & Int16(POLLIN) != 0 {
                 while queues[side].count < Self.queueLimit {
                     let count = read(ends[side], &buffer, buffer.count)
                     guard count > 0 else { break }
-                    queues[side].append((arrival + delays[side], Array(buffer[..<count])))
+                    // Timed after each read: this thread may have been preempted since the poll, before the packet was sent.
+                    let delay = side == 0 ? self.delayNanoseconds.load(ordering: .relaxed) : 0
+                    queues[side].append((DispatchTime.now().uptimeNanoseconds + delay, Array(buffer[..<count])))
                 }
             }
         }
