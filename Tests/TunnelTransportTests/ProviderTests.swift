@@ -65,10 +65,12 @@ extension Transport {
                     let failure: HandshakeFailure? = if case .failure(let error) = result { error.failure } else { nil }
                     try #require(attempt.outcomes.contains(failure), "handshake \(number): \(result)")
                 }
+                @Sendable func succeeded() -> Int { bed.hostEvents.entries.count { $0 == .began(name: "worker-1") } }
+                // A connection that was reset may still be in the accept queue, where it no longer counts as connected.
+                try await eventually("every handshake has an outcome") { succeeded() + bed.observer.failures.count >= count }
                 try await bed.noConnectionIsLeft()
-                let succeeded = bed.hostEvents.entries.count { $0 == .began(name: "worker-1") }
-                #expect(succeeded + bed.observer.failures.count == count)
-                print("\(count) handshakes: \(succeeded) succeeded, \(bed.observer.failures.count) failed")
+                #expect(succeeded() + bed.observer.failures.count == count)
+                print("\(count) handshakes: \(succeeded()) succeeded, \(bed.observer.failures.count) failed")
             }
         }
 
