@@ -112,8 +112,10 @@ final class LinkHandler: ChannelInboundHandler {
     }
 
     /// Flushes pending writes. `bytes` is the size of the frames written, used to measure the link's rate.
-    /// - Parameter isPathFull: the session holds data back, so the pacer has work to do even if the socket has room.
-    func flush(bytes: Int = 0, isPathFull: Bool = false, now: Instant? = nil) {
+    /// - Parameters:
+    ///   - isPathFull: the session holds data back, so the pacer has work to do even if the socket has room.
+    ///   - isPathNarrow: the session's limit is below the initial unsent bound, so the socket never becomes unwritable.
+    func flush(bytes: Int = 0, isPathFull: Bool = false, isPathNarrow: Bool = false, now: Instant? = nil) {
         self.writeJoined()
         self.context?.flush()
         guard let now else { return }
@@ -121,7 +123,9 @@ final class LinkHandler: ChannelInboundHandler {
         self.heldAtMost += bytes + bytes / 256 + 64
         self.holdBack()
         let isFull = !self.isWritable
-        self.apply(self.unsent.wrote(bytes, isFull: isFull, now: now))
+        // Behind a proxy the socket has no backlog. A lower bound would then only shorten the frames, and keep the path fuller.
+        let isBacklogged = isFull || isPathFull && isPathNarrow && self.heldByKernel ?? 0 > UnsentBound.range.lowerBound
+        self.apply(self.unsent.wrote(bytes, isFull: isBacklogged, now: now))
         if self.isPaced { self.pace(isFull: isFull || isPathFull, now: now) }
     }
 

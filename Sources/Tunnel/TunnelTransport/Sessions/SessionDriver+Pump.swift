@@ -70,7 +70,7 @@ extension SessionDriver {
         }
         guard written > 0 else { return false }
         self.environment.metrics.bytesOut.increment(by: Int64(written))
-        link.flush(bytes: written, isPathFull: self.session.isPathFull(), now: now)
+        link.flush(bytes: written, isPathFull: self.session.isPathFull(), isPathNarrow: self.session.isPathNarrow(), now: now)
         return written >= batch
     }
 
