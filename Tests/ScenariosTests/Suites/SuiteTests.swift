@@ -38,6 +38,14 @@ struct SuiteTests {
             rounds == Schedule.sequence(scenario, seed: 1) && (rounds.isEmpty || rounds != Schedule.sequence(scenario, seed: 2)))
     }
 
+    @Test(arguments: [(500, true), (5_000, false)])
+    func onlyAnUpgradeThatOverflowsMayLogErrors(streams: Int, checksLogs: Bool) throws {
+        var plan = UpgradePlan()
+        (plan.method, plan.streams) = (.restart, streams)
+        let scenario = try ScenarioReader.read(text: plan.scenario, name: "upgrade", file: "built-in")
+        #expect(scenario.expectations.contains(.cleanLogs) == checksLogs)
+    }
+
     @Test func aReportSeparatesSkipsFromFailures() async throws {
         var report = SuiteReport(machine: "")
         for experiment in [

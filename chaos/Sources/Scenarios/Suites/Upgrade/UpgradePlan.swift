@@ -49,7 +49,8 @@ package struct UpgradePlan: Sendable {
     }
 
     var scenario: String {
-        // If the handoff cannot carry everything, `handoff` checks that failed requests are among the reported resets.
+        // If the handoff cannot carry everything, it logs the excess as an error, and `handoff` checks that failed requests are
+        // among the reported resets.
         let overflows = HandoffChecker.overflows(self.capacity, streams: self.streams + self.bulk)
         return """
             title: Upgrade by \(self.method.rawValue)
@@ -62,6 +63,7 @@ package struct UpgradePlan: Sendable {
             settle: \(self.milliseconds(1))
             \(self.faults)
             expectations: {failed_new: \(overflows ? "in_flight" : "0"), handoff: \(self.capacity.map(String.init) ?? "all")}
+            \(overflows ? "without: [clean_logs]" : "")
             """
     }
 
