@@ -9,15 +9,20 @@ pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 
 def test_old_machines_stay_linked_and_carry_no_packets(versions):
-    # 0.1.0 has no `kubernetes` section.
-    kubernetes = None if versions.is_first_release else "pod_network: false"
+    # 0.1.0 has no `kubernetes` section, without which a client keeps two links.
+    kubernetes, old_links = (None, 2) if versions.is_first_release else ("pod_network: false", 3)
     with empty_site(versions.new) as site:
         for host in ("c3", "w2"):
             site.start(host, kubernetes, programs=versions.old)
-        for host in ("c1", "c2", "w1"):
+        site.start("c1")
+        if versions.is_first_release:
+            # It could not read a cluster state with addresses, so none is assigned until it is upgraded. c2 starts later, or the
+            # new servers might form a cluster without the old one.
+            site.wait("routes names the old server", lambda: "c3 runs version 0.1.0" in site.reasons("c1"))
+            site.restart("c3", None)
+        for host in ("c2", "w1"):
             site.start(host)
-        for worker in ("w1", "w2"):
-            site.wait(f"{worker} has all its links", lambda worker=worker: len(site.linked(worker)) == 3)
+        site.wait("the workers have all their links", lambda: (len(site.linked("w1")), len(site.linked("w2"))) == (3, old_links))
         site.wait_for_path("w1", "c1")
         with Transfer("w1", site.address("c1")) as transfer:
             for host in ("c2", "c1"):
