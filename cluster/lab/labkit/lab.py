@@ -245,13 +245,7 @@ def save_logs(target: Path) -> None:
 
 def obstacle() -> str | None:
     """Why the lab cannot run on this machine, if it cannot."""
-    if os.geteuid() != 0:
-        return "the lab needs root"
-    if not Path("/sys/fs/cgroup/memory").is_dir():
-        return "the lab needs cgroups v1 or hybrid"
-    if subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode != 0:
-        return "the lab needs permission to make namespaces"
-    return None
+    return "; ".join(subprocess.check_output([SOURCES / "cluster/lab/obstacles"], text=True).splitlines()) or None
 
 
 @contextlib.contextmanager
