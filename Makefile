@@ -14,6 +14,14 @@ else ifneq ($(target),$(machine))
 $(error ARCH=$(ARCH) cannot be built on $(machine); use ARCH=arm64 on x86-64, or leave it out)
 endif
 
+# As scripts/environment.sh sets it.
+export PATH := $(CURDIR)/.build-toolchain/bin:$(PATH):/usr/sbin:/sbin
+# sudo asks once for all steps of a target (scripts/as-root).
+export GOTUNNEL_MAKE_PID := $(shell echo $$PPID)
+
+# Sets up for the build and for these groups at once, so that no obstacle is reported after the build.
+release_build = scripts/setup build $(cross) $(1) && scripts/build $(cross:%=--%)
+
 .PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb tarball image release deb-upgrade
 
 help:  ## lists the targets (this text)
@@ -23,24 +31,24 @@ setup:  ## installs missing dependencies, or says what to install
 	@scripts/setup
 
 build:  ## builds the release programs into ./bin (ARCH=arm64: into ./bin/arm64; also for deb, tarball and image)
-	@scripts/setup build $(cross)
-	@scripts/build $(cross:%=--%)
+	@$(call release_build)
 
 demo:  ## three servers and a client: a link breaks, the leader is killed; under a minute
 	@scripts/setup build demo
 	@scripts/build --debug gotunnelctl
 	@demo/run --programs .build/debug
 
-demo-kubernetes: build  ## workers behind NAT join a kubeadm cluster on this machine (needs root)
+demo-kubernetes:  ## workers behind NAT join a kubeadm cluster on this machine, and their pods talk (uses sudo)
 	@scripts/setup kubernetes
-	@cluster/lab/demo
+	@scripts/build --debug gotunnelctl
+	@GOTUNNEL_PROGRAMS=.build/debug scripts/as-root cluster/lab/demo
 
 test:  ## runs the fast tier: one debug build and the suites on it (docs/testing.md)
 	@scripts/setup test
 	@scripts/test
 
 test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the full lab, test-compat
-	@scripts/setup test packages dashboard image cross
+	@scripts/setup test packages dashboard image cross guest
 	@scripts/test all
 
 test-compat:  ## runs this version beside each released one, and upgrades from it under traffic
@@ -51,21 +59,21 @@ test-platforms:  ## runs a tunnel with glibc 2.34, with an emulated arm64 client
 	@scripts/setup test cross
 	@scripts/test platforms
 
-test-kubernetes: build  ## tests a kubeadm cluster with three controllers and workers behind NAT (needs root)
-	@scripts/setup kubernetes
+test-kubernetes:  ## tests a kubeadm cluster with three controllers and workers behind NAT (needs root)
+	@$(call release_build,kubernetes)
 	@scripts/test --no-build kubernetes-full
 
 test-systemd:  ## tests services, watchdog and upgrades under a real systemd (needs root)
 	@scripts/setup test
 	@scripts/test systemd upgrade
 
-upgrade: build  ## upgrades and restarts a server with 5000 streams (needs root for restart)
-	@scripts/setup deb-upgrade
+upgrade:  ## upgrades and restarts a server with 5000 streams (needs root for restart)
+	@$(call release_build,deb-upgrade)
 	@scripts/rehearse-upgrade exec --streams 5000 --who both
 	@scripts/rehearse-upgrade restart --streams 5000 --limit 2000
 
-bench: build  ## measures beside two HAProxy and no relay, 15 minutes (BENCH="--all", "--only bulk", ...)
-	@scripts/setup bench
+bench:  ## measures beside two HAProxy and no relay, 15 minutes (BENCH="--all", "--only bulk", ...)
+	@$(call release_build,bench)
 	@bench/run $(BENCH)
 
 microbench:  ## times the frame codec, the session and the registry without sockets (MICROBENCH="--filter ACK ...")
@@ -73,36 +81,34 @@ microbench:  ## times the frame codec, the session and the registry without sock
 	@scripts/build Microbenchmarks
 	@.build-release/release/Microbenchmarks times $(MICROBENCH)
 
-profile: build  ## profiles client and server under each load (needs root)
-	@scripts/setup bench profile
+profile:  ## profiles client and server under each load (needs root)
+	@$(call release_build,bench profile)
 	@bench/profile
 
 hot-functions:
 	@echo "hot-functions: no longer needed: the programs are linked without a symbol order"
 
-continuity: build  ## removes servers under traffic and checks what clients notice (CONTINUITY="--only kill ...")
-	@scripts/setup continuity
+continuity:  ## removes servers under traffic and checks what clients notice (CONTINUITY="--only kill ...")
+	@$(call release_build,continuity)
 	@bin/gotunnel-chaos continuity $(CONTINUITY)
 
-cluster: build  ## kills, stops and cuts off servers of a cluster and measures it (CLUSTER="--only leader ...")
-	@scripts/setup continuity
+cluster:  ## kills, stops and cuts off servers of a cluster and measures it (CLUSTER="--only leader ...")
+	@$(call release_build,continuity)
 	@bin/gotunnel-chaos cluster $(CLUSTER)
 
-chaos: build  ## injects faults under apiserver traffic: five scenarios in about five minutes
-	@scripts/setup chaos
+chaos:  ## injects faults under apiserver traffic: five scenarios in about five minutes
+	@$(call release_build,chaos)
 	@scripts/chaos short
 
-chaos-long: build  ## everything at once for an hour, and every scenario for two minutes (needs root for all)
-	@scripts/setup chaos
-	@scripts/setup test
-	@swift build
+chaos-long:  ## everything at once for an hour, and every scenario for two minutes (needs root for all)
+	@$(call release_build,chaos test)
+	@scripts/build --debug
 	@scripts/chaos long
 
 chaos-mutants:  ## breaks the programs on purpose: a scenario must catch each bug
-	@scripts/setup chaos
-	@scripts/setup test
+	@scripts/setup chaos test
 	@scripts/build
-	@swift build
+	@scripts/build --debug
 	@scripts/chaos mutants
 
 simulate: build  ## runs simulated clusters under faults (SIMULATE="--seeds 300 ...")
@@ -126,15 +132,15 @@ install:  ## installs programs, units and documentation below PREFIX (/usr/local
 uninstall:  ## removes what install has installed; configuration and state stay
 	@DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" scripts/install-files uninstall
 
-deb: build  ## makes the Debian packages in ./dist (VERSION=0.3.1)
-	@scripts/setup deb
+deb:  ## makes the Debian packages in ./dist (VERSION=0.4.1)
+	@$(call release_build,deb)
 	@$(programs) VERSION="$(VERSION)" scripts/make-deb
 
 tarball: build  ## makes a tarball with an installer in ./dist, for other distributions
 	@$(programs) VERSION="$(VERSION)" scripts/make-tarball
 
-image: build  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.3.0)
-	@scripts/setup image
+image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.4.0)
+	@$(call release_build,image)
 	@$(programs) IMAGE="$(IMAGE)" scripts/make-image
 
 release:  ## makes the packages, tarballs and images for x86-64 and arm64, and SHA256SUMS, in ./dist/release
@@ -143,8 +149,8 @@ release:  ## makes the packages, tarballs and images for x86-64 and arm64, and S
 	@scripts/build --cross
 	@VERSION="$(VERSION)" IMAGE="$(IMAGE)" scripts/make-release bin bin/arm64
 
-deb-upgrade: build  ## upgrades the packages under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
-	@scripts/setup deb-upgrade
+deb-upgrade:  ## upgrades the packages under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
+	@$(call release_build,deb-upgrade)
 	@scripts/rehearse-deb-upgrade $(DEB_UPGRADE)
 
 clean:  ## removes everything that was built

@@ -1,7 +1,6 @@
 """A tunnel with old libraries, and with a client of another architecture."""
 
 import platform
-import shutil
 from pathlib import Path
 
 import pytest
@@ -51,11 +50,9 @@ def test_glibc_2_34_and_gcc_11(machine, programs):
     libraries = [sysroot / "libc.so.6", sysroot / "libm.so.6", prefix / "lib/libstdc++.so.6.0.29"]
     if not all(library.exists() for library in libraries):
         packages = ["sysroot_linux-64=2.34", "libstdcxx-ng=11", "libgcc-ng=11"]
-        if not shutil.which("micromamba"):
-            pytest.skip("micromamba is missing; put it in PATH")
-        installed = attempt("micromamba", "create", "-q", "-y", "-p", prefix, "-c", "conda-forge", *packages, timeout=None)
+        installed = attempt(ROOT / "scripts/conda-install", prefix, *packages, timeout=None)
         if installed.returncode != 0:
-            pytest.skip(f"cannot install {' '.join(packages)}: {installed.stderr}")
+            pytest.skip(installed.stderr)
     loader = [sysroot / "ld-linux-x86-64.so.2", "--library-path", f"{sysroot}:{prefix / 'lib'}"]
     assert_tunnel_works(machine("c1", "server", programs, loader), machine("w1", "client", programs, loader), libraries)
 
