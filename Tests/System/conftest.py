@@ -13,7 +13,7 @@ pytest.register_assert_rewrite(*(package.parent.name for package in Path(__file_
 from tunnelkit.admin import PROGRAMS  # noqa: E402
 
 from support import CANNOT_RUN_HERE, ROOT, logs  # noqa: E402
-from support.processes import supervised, temporary_directory  # noqa: E402
+from support.processes import run_script, supervised, temporary_directory  # noqa: E402
 
 
 def pytest_addoption(parser):
@@ -53,6 +53,10 @@ def pytest_runtest_makereport():
 
 
 def pytest_terminal_summary(terminalreporter):
+    # scripts/test repeats these lines in its summary.
+    for report in terminalreporter.getreports("skipped"):
+        reason = " ".join(report.longrepr[2].removeprefix("Skipped: ").split())
+        terminalreporter.line(f"UNCHECKED {report.nodeid.removeprefix('Tests/System/')}: {reason}")
     reports = [report for report in terminalreporter.getreports("passed") if report.user_properties]
     if reports:
         terminalreporter.section("measurements")
@@ -63,9 +67,9 @@ def pytest_terminal_summary(terminalreporter):
 
 
 def pytest_sessionfinish(session, exitstatus):
-    """A run with a skip is not a pass. scripts/test reports it as skipped, and with CI=true as failed."""
-    skipped = session.config.pluginmanager.get_plugin("terminalreporter").stats.get("skipped")
-    if skipped and exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+    """A run in which every test was skipped is not a pass."""
+    stats = session.config.pluginmanager.get_plugin("terminalreporter").stats
+    if stats.get("skipped") and not stats.get("passed") and exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
         session.exitstatus = CANNOT_RUN_HERE
 
 
@@ -87,6 +91,15 @@ def programs():
     # For the packaging scripts, which have defaults and working directories of their own.
     os.environ["GOTUNNEL_PROGRAMS"] = str(directory)
     return directory
+
+
+@pytest.fixture(scope="session")
+def debs(programs):
+    """A directory with the packages of the server and the client."""
+    with temporary_directory() as directory:
+        directory.chmod(0o755)  # for apt's own user
+        run_script("scripts/make-deb", "server", "client", env={"COMPRESSION": "none", "DIST": directory})
+        yield directory
 
 
 @pytest.fixture

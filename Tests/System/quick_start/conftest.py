@@ -1,28 +1,11 @@
 import platform
-import re
 
 import pytest
 
 from support import ROOT
-from support.processes import attempt, run_script, temporary_directory
+from support.processes import attempt
+from support.readme import Terminal
 from support.sandbox import systemd_sandbox
-
-
-class Terminal:
-    """The controller and the worker share the sandbox, which takes the host name of each command's prompt."""
-
-    def __init__(self, sandbox, directory):
-        self._sandbox = sandbox
-        self._directory = directory
-        self._invitation = ""
-
-    def enter(self, host, line):
-        """Runs a line as the operator would type it. STRING stands for the last invitation that was printed."""
-        self._sandbox.run("hostname", host)
-        command = line.replace("STRING", self._invitation)
-        output = self._sandbox.run("env", "--chdir", self._directory, "bash", "-c", command, timeout=300)
-        if invitation := re.search(r"gtj1_[\w-]+", output):
-            self._invitation = invitation[0]
 
 
 def unpack_systemd_247():
@@ -34,14 +17,6 @@ def unpack_systemd_247():
     if unpacked.returncode != 0:
         pytest.skip(f"cannot download the systemd of Debian 11: {unpacked.stderr}")
     return overlay
-
-
-@pytest.fixture(scope="package")
-def debs(programs):
-    with temporary_directory() as directory:
-        directory.chmod(0o755)  # for apt's own user
-        run_script("scripts/make-deb", "server", "client", env={"COMPRESSION": "none", "DIST": directory})
-        yield directory
 
 
 @pytest.fixture(scope="module", params=["own-systemd", pytest.param("systemd-247", marks=pytest.mark.platforms)])
@@ -57,4 +32,9 @@ def sandbox(request, debs):
 
 @pytest.fixture(scope="module")
 def terminal(sandbox, debs):
-    return Terminal(sandbox, debs)
+    """The controller and the worker share the sandbox, which takes the host name of each command's prompt."""
+    def run(host, line):
+        sandbox.run("hostname", host)
+        return sandbox.run("env", "--chdir", debs, "bash", "-c", line, timeout=300)
+
+    return Terminal(run)

@@ -1,28 +1,19 @@
 """The tests share one installation, which the last one removes."""
 
 import json
-import re
 from pathlib import Path
 
 import pytest
 from tunnelkit.network import LOOPBACK
 
-from support import ROOT
 from support.processes import temporary_directory, wait_for
+from support.readme import readme_commands
 from support.ssh import install_key, make_key, start_sshd
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("ssh", "sshd")]
 
 UNITS = ("gotunnel-server", "gotunnel-client")
 FORWARD_PORT = 8080
-
-
-def readme_commands():
-    """Each with the host of its prompt."""
-    block = re.search(r"(?ms)^<!-- quick start: tunnel -->$(.*?)^```$", (ROOT / "README.md").read_text())
-    commands = re.findall(r"(?m)^([a-z0-9]+)# (.*)$", block[1]) if block else []
-    assert commands, "README.md has no block after <!-- quick start: tunnel -->"
-    return commands
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -1,0 +1,85 @@
+"""Guests on a network that leads nowhere."""
+
+import os
+import shlex
+from pathlib import Path
+
+from support.processes import attempt, run, wait_for
+
+IMAGE = Path(os.environ.get("GOTUNNEL_GUEST_CACHE", "/var/tmp/gotunnel-guest"))
+ROUTER = "203.0.113.1"
+ADDRESSES = {"c1": "203.0.113.11", "w1": "203.0.113.21"}
+FILES = "/mnt"
+"""Where each guest has its own copy of the tests' files."""
+TIMEOUT = 900
+"""Seconds. Emulation is about twenty times as slow as the machine."""
+
+
+def _mac(name):
+    return f"52:54:00:00:00:{ADDRESSES[name][-2:]}"
+
+
+def start_network(children):
+    run("ip", "link", "add", "lan", "up", "address", "52:54:00:00:00:01", "type", "bridge")
+    run("ip", "address", "add", f"{ROUTER}/24", "dev", "lan")
+    children.start("dhcp", [
+        "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--no-ping", "--leasefile-ro",
+        "--dhcp-authoritative", f"--dhcp-range={ROUTER},static",
+        *(f"--dhcp-host={_mac(name)},{address}" for name, address in ADDRESSES.items())])
+
+
+class Guest:
+    def __init__(self, name, files, children):
+        """Powers it on. `files` is the image of a file system."""
+        self.name = name
+        self.address = ADDRESSES[name]
+        self._children = children
+        self._boot_id = None
+        for device in name, f"{name}-control":
+            run("ip", "tuntap", "add", device, "mode", "tap")
+            run("ip", "link", "set", device, "up")
+        run("ip", "link", "set", name, "master", "lan")
+        run("ip", "address", "add", "fe80::1/64", "dev", f"{name}-control", "nodad")
+        options = "console=ttyS0 quiet mitigations=off cryptomgr.notests net.ifnames=0 systemd.ssh_auto=no"
+        tap = "tap,script=no,downscript=no"
+        children.start(name, [
+            "qemu-system-x86_64", "-accel", "tcg", "-m", "2048", "-nodefaults", "-display", "none", "-serial", "stdio",
+            "-kernel", IMAGE / "kernel", "-initrd", IMAGE / "initrd", "-append", f"{options} systemd.hostname={name}",
+            "-snapshot", "-drive", f"file={IMAGE}/disk,format=raw,if=virtio", "-drive", f"file={files},format=raw,if=virtio",
+            "-netdev", f"{tap},id=lan,ifname={name}", "-device", f"virtio-net-pci,netdev=lan,romfile=,mac={_mac(name)}",
+            "-netdev", f"{tap},id=control,ifname={name}-control", "-device", "virtio-net-pci,netdev=control,romfile=",
+            "-device", "virtio-rng-pci"])
+
+    def _ssh(self, *words):
+        options = [
+            "BatchMode=yes", "ConnectTimeout=30", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null",
+            "ServerAliveInterval=30", "KexAlgorithms=curve25519-sha256", "ControlMaster=auto", "ControlPersist=120",
+            f"ControlPath=/run/ssh-{self.name}"]
+        login = f"user@fe80::2%{self.name}-control"
+        return ["ssh", "-F", "none", "-q", "-i", IMAGE / "key", *(f"-o{option}" for option in options), login, *words]
+
+    def run(self, script):
+        """By sudo. The output of a script that has to succeed."""
+        return run(*self._ssh("sudo", "bash", "-ec", shlex.quote(script)), timeout=TIMEOUT)
+
+    def write(self, path, text):
+        self.run(f"printf %s {shlex.quote(text)} | install -D -m 644 /dev/stdin {path}")
+
+    def wait_for_boot(self):
+        def new_boot_id():
+            if self._children.process(self.name).poll() is not None:
+                raise RuntimeError(f"the qemu of {self.name} has exited")
+            self.hang_up()
+            boot_id = self.run("cat /proc/sys/kernel/random/boot_id")
+            return boot_id != self._boot_id and boot_id
+
+        self._boot_id = wait_for(f"{self.name} has booted", new_boot_id, TIMEOUT)
+        self.run(f"mount /dev/vdb {FILES}; nm-online --timeout {TIMEOUT}")
+
+    def reboot(self):
+        """Only begins it. The connection may end before the command does."""
+        attempt(*self._ssh("sudo", "systemctl", "reboot"), timeout=TIMEOUT)
+        self.hang_up()
+
+    def hang_up(self):
+        attempt(*self._ssh("-O", "exit"))
