@@ -117,6 +117,7 @@ def test_what_another_program_removes_comes_back(site, host, damage):
     site.wait_for_path("c1", "w1")
 
 
+@pytest.mark.load
 def test_a_flood_is_bounded_and_other_flows_pass(site, report):
     def flood():
         with connect("w1", site.address("w2"), CLOSED_PORT, socket.SOCK_DGRAM) as sender:

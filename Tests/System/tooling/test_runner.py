@@ -1,0 +1,65 @@
+"""scripts/test, with suites of shell commands."""
+
+import pytest
+from testrunner.execution import Executor
+from testrunner.model import Job, Load, Suite
+from testrunner.report import summarise
+from testrunner.schedule import run_suites
+
+from support import ROOT
+from support.processes import attempt, wait_for
+
+
+def summary(*jobs, timeout=60, may_skip=True):
+    suites = [Suite("sample", "its subject", [], timeout, list(jobs))]
+    with Executor(suites) as executor:
+        return summarise(run_suites(suites, executor, may_build=False), may_skip)
+
+
+@pytest.fixture
+def pytest_job(directory, monkeypatch):
+    (directory / "test_sample.py").write_text("import pytest\ndef test_runs(): pass\ndef test_not(): pytest.skip('no moon')\n")
+    monkeypatch.setenv("PYTHONPATH", f"{ROOT}/Tests/System:{ROOT}/scripts")
+    return lambda selected: Job(f"cd {directory}; /usr/bin/pytest-3 -p conftest -k {selected}")
+
+
+def test_one_skipped_test_is_named_and_its_suite_passes(pytest_job):
+    text, has_passed = summary(pytest_job("test"))
+    assert has_passed
+    assert "Not checked:\n  sample: test_sample.py::test_not: no moon\n" in text
+    assert text.endswith("\n1 passed, 0 failed")
+
+
+def test_a_suite_that_ran_nothing_is_skipped(pytest_job):
+    text, has_passed = summary(pytest_job("test_not"))
+    assert not has_passed
+    assert "sample: its subject: no moon" in text
+    assert text.endswith("\n0 passed, 0 failed, 1 skipped")
+
+
+@pytest.mark.parametrize(("reason", "passes"), [(': "needs root"', False), (".", False), (': "runs in make test-all"', True)])
+def test_in_ci_a_skipped_swift_test_fails_unless_it_is_long(reason, passes):
+    assert summary(Job(f"echo '➜ Test one() skipped{reason}'"), may_skip=False)[1] == passes
+
+
+def test_a_failure_is_quoted_and_later_jobs_run(directory):
+    text, has_passed = summary(Job("echo error: broken; echo more; exit 1"), Job(f"touch {directory}/ran"))
+    assert not has_passed
+    assert "What failed:\n  sample: error: broken\n" in text
+    assert (directory / "ran").exists()
+
+
+def test_an_exclusive_job_runs_after_those_that_run_side_by_side(directory):
+    def meet(own, other, load):
+        return Job(f"cd {directory}; touch {own}; until test -e {other}; do sleep 0.1; done; sleep 0.5; touch {own}.done", load)
+
+    exclusive = Job(f"cd {directory}; ls a.done b.done")
+    assert summary(exclusive, meet("a", "b", Load.WAITING), meet("b", "a", Load.COMPUTING))[1]
+
+
+def test_a_timeout_also_ends_what_the_job_has_detached(directory):
+    text, has_passed = summary(Job(f"setsid flock {directory}/lock sleep 100 & wait"), timeout=10)
+    assert not has_passed
+    assert "timed out after 10 s" in text
+    assert (directory / "lock").exists()
+    wait_for("the lock is free", lambda: attempt("flock", "--nonblock", directory / "lock", "true").returncode == 0)

@@ -1,0 +1,65 @@
+"""Suites, their jobs, and the results."""
+
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+CANNOT_RUN_HERE = 75
+"""The exit code of a job that this machine cannot run at all."""
+
+
+class Load(Enum):
+    """Decides what a job may run beside."""
+
+    WAITING = auto()
+    """It mostly waits for timers, so several run side by side."""
+    COMPUTING = auto()
+    """Its result does not depend on time. It gets the CPU time that the waiting jobs leave."""
+    EXCLUSIVE = auto()
+    """It loads the machine, measures, or has short deadlines."""
+
+
+class Root(Enum):
+    UNUSED = auto()
+    OPTIONAL = auto()
+    """Without root, some of its tests skip themselves."""
+    REQUIRED = auto()
+
+
+@dataclass(frozen=True)
+class Job:
+    command: str
+    """For bash, in the root of the checkout."""
+    load: Load = Load.EXCLUSIVE
+    root: Root = Root.UNUSED
+    name: str = ""
+    """Tells it from the other jobs of its suite."""
+
+
+@dataclass(frozen=True)
+class Suite:
+    name: str
+    title: str
+    builds: list[str]
+    """The first is that of the programs under test."""
+    timeout: int
+    """Seconds for each job: several times what it takes. It ends a hang, and says nothing about speed."""
+    jobs: list[Job]
+
+
+@dataclass(frozen=True)
+class Result:
+    code: int
+    output: str
+    seconds: float = 0
+
+
+@dataclass
+class Run:
+    suites: list[Suite]
+    results: dict[str, list[Result]]
+    """By the suite's name."""
+    builds: dict[str, Result] = field(default_factory=dict)
+    seconds: float = 0

@@ -1,0 +1,69 @@
+"""The summary of a run: what failed, what was left unchecked, and a row for each suite."""
+
+import re
+from collections import Counter
+
+from .model import CANNOT_RUN_HERE, Result, Run, Suite
+
+FAILURE = re.compile(r"^✘ |FAIL|BROKEN|^ERROR |^test: |^lint: |rror:")
+SKIPPED_BY_PYTEST = re.compile(r"(?m)^UNCHECKED (.*?): (.*)$")
+SKIPPED_BY_SWIFT = re.compile(r'(?m)^\S+ +Test (.*) skipped(?:: "(.*)"|\.)$')
+LONG_TEST = "runs in make test-all"
+"""The reason that the trait `long` gives."""
+
+
+def unchecked(suite: Suite, result: Result) -> list[str]:
+    """A line for each test that was skipped, or one for a job that ran none."""
+    skips = SKIPPED_BY_PYTEST.findall(result.output) + SKIPPED_BY_SWIFT.findall(result.output)
+    if result.code == CANNOT_RUN_HERE:
+        return [f"{suite.title}: {skips[0][1] if skips else _last_line(result)}"]
+    return [f"{test}: {reason or 'no reason given'}" for test, reason in skips if reason != LONG_TEST]
+
+
+def summarise(run: Run, may_skip: bool) -> tuple[str, bool]:
+    """The text, and whether the run has passed. Nobody reads the output of a CI run that passes, so there a skip must not."""
+    failures = [f"{kind} build: {line}" for kind, build in run.builds.items() for line in _causes(build)]
+    skips: list[str] = []
+    rows = [_row("suite", "what", "seconds", "outcome")]
+    rows += [_row("(build)", kind, f"{build.seconds:.0f}") for kind, build in run.builds.items()]
+    counts: Counter[str] = Counter()
+    for suite in run.suites:
+        results = run.results[suite.name]
+        skipped = [line for result in results for line in unchecked(suite, result)]
+        failures += [f"{suite.name}: {line}" for result in results for line in _causes(result)]
+        skips += [f"{suite.name}: {line}" for line in dict.fromkeys(skipped)]
+        outcome, remark = _outcome(results, len(skipped), may_skip)
+        counts[outcome] += 1
+        rows.append(_row(suite.name, suite.title, f"{sum(result.seconds for result in results):.0f}", outcome + remark))
+    rows.append(_row("(all)", "elapsed, with suites side by side", f"{run.seconds:.0f}"))
+    total = f"{counts['passed']} passed, {counts['FAILED']} failed" + f", {counts['skipped']} skipped" * bool(counts["skipped"])
+    sections = ["\n  ".join([title, *lines]) for title, lines in (("What failed:", failures), ("Not checked:", skips)) if lines]
+    return "\n" + "\n\n".join([*sections, "\n".join(rows), total]), counts["FAILED"] == 0 and counts["passed"] > 0
+
+
+def _outcome(results: list[Result], skips: int, may_skip: bool) -> tuple[str, str]:
+    if any(map(_has_failed, results)):
+        return "FAILED", ""
+    if skips and not may_skip:
+        return "FAILED", " (no skips with CI=true)"
+    if all(result.code == CANNOT_RUN_HERE for result in results):
+        return "skipped", ""
+    return "passed", f" ({skips} not checked)" if skips else ""
+
+
+def _has_failed(result: Result) -> bool:
+    return result.code not in (0, CANNOT_RUN_HERE)
+
+
+def _causes(result: Result) -> list[str]:
+    if not _has_failed(result):
+        return []
+    return [line[:400] for line in result.output.splitlines() if FAILURE.search(line)][:12] or [_last_line(result)]
+
+
+def _last_line(result: Result) -> str:
+    return result.output.rstrip().rpartition("\n")[2]
+
+
+def _row(name: str, title: str, seconds: str, outcome: str = "") -> str:
+    return f"{name:<20} {title:<52} {seconds:>7}  {outcome}".rstrip()

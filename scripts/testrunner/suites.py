@@ -1,0 +1,165 @@
+"""The suites. docs/testing.md says what each one checks."""
+
+import os
+import shlex
+
+from .model import Job, Load, Root, Suite
+
+FUZZ_SECONDS = int(os.environ.get("FUZZ_SECONDS", "12"))
+SIMULATE_SECONDS = int(os.environ.get("SIMULATE_SECONDS", "150"))
+
+BUILD_TIMEOUT = 3600
+BUILDS = {
+    "debug": "scripts/build --debug",
+    "release": "scripts/build",
+    "arm64": "scripts/build --cross gotunnelctl",
+    "tsan": "GOTUNNEL_TEST_TARGET=TunnelTransportTests swift build --product gotunnelPackageTests --sanitize thread"
+            " --scratch-path .build-tsan",
+    "fuzz": "scripts/fuzz build",
+}
+DEBUG, RELEASE, BOTH = ["debug"], ["release"], ["release", "debug"]
+
+# Patterns for the IDs of Swift tests. The jobs named "others" run whatever no pattern names, so a new test cannot be missed.
+PURE = r"^(ClusterCore|Simulation|TunnelSession|TunnelWire)Tests\."
+SOCKETS = r"^(Admin|TunnelTransport|Workloads)Tests\."
+SCENARIOS = r"^ScenariosTests\."
+TEST_KIT = r"^TestKitTests\."
+INTEGRATION = r"^IntegrationTests\."
+CLUSTER = "Integration/Cluster/"
+SERVERS = (
+    "Integration/(Rolling|Links|Move|Learning|Alias|ServerFailure|Installation|ServiceHealth|Access|ClusterLife|SetupCommand)"
+    "Tests/")
+# The test of a malicious server only waits for the client's backoff.
+LOADS = "Integration/(LoadTests|HostileTests/(?!maliciousServer)|ThroughputTests|GroupDrainTests)"
+ENGINES = "Integration/Engines/"
+# These wait for etcd's leases to expire. One stays in the fast tier.
+SLOW_ENGINES = ENGINES + "(?!EtcdTests/twoServersCanLoseOne)"
+UNDER_SYSTEMD = "Service(Life|Watchdog|Handoff)Tests|journaldKeepsTheFields"
+SYSTEMD_CLUSTER = "SystemdClusterTests"
+KUBECTL = r"^WorkloadsTests\.KubernetesTests/(traffic|brokenEtcd)"
+# Not tests, but what other tests run in a process of its own.
+CHILD_PROCESSES = r"/childProcess\("
+
+CHAOS = '"$GOTUNNEL_PROGRAMS/gotunnel-chaos"'
+LAB_PROGRAMS = 'PATH="${KUBELAB_CACHE:-/var/tmp/kubelab-cache}/kubeadm/bin:$PATH" '
+IN_FULL = "GOTUNNEL_LONG=1 "
+
+
+def swift(selected: str, *skipped: str, width: int = 1) -> str:
+    """`width` tests run at a time. Hundreds would wait for the CPU, and take that for a peer that does not answer."""
+    skip = "|".join([*skipped, UNDER_SYSTEMD, SYSTEMD_CLUSTER, CHILD_PROCESSES])
+    command = shlex.join(["scripts/run-tests", "--filter", selected, "--skip", skip])
+    return f"{command} --no-parallel" if width == 1 else f"SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH={width} {command}"
+
+
+def system(arguments: str) -> str:
+    """Debian's pytest, because its Python has Selenium. Without its cache, which jobs of several users would share."""
+    return f"/usr/bin/pytest-3 --verbose -p no:cacheprovider Tests/System/{arguments}"
+
+
+def as_root(command: str, load: Load = Load.EXCLUSIVE, name: str = "") -> Job:
+    return Job(command, load, Root.REQUIRED, name)
+
+
+def upgrade(way: str) -> Job:
+    return as_root(f"scripts/rehearse-upgrade {way} --times 10 $(scripts/upgrade-load)", name=way)
+
+
+# Jobs start in this order, so the long ones stand first.
+FAST = [
+    Suite("lint", "format, syntax and types", [], 1800, [Job("scripts/lint", Load.COMPUTING)]),
+    Suite("integration", "real programs and processes", DEBUG, 2400, [
+        Job(swift(CLUSTER), Load.WAITING, Root.OPTIONAL, "cluster"),
+        Job(swift(SERVERS), Load.WAITING, name="servers"),
+        Job(swift(INTEGRATION, CLUSTER, SERVERS, LOADS, SLOW_ENGINES), Load.WAITING, Root.OPTIONAL, "others"),
+        Job(swift(LOADS), name="loads"),
+    ]),
+    Suite("node-network", "the node network in namespaces, without Kubernetes", DEBUG, 1200, [
+        as_root(system("node_network -m 'not load'"), Load.WAITING),
+        as_root(system("node_network -m load"), name="loads"),
+    ]),
+    Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
+        as_root(f"scripts/test-systemd '{UNDER_SYSTEMD}'", Load.WAITING, "services"),
+        as_root(system("quick_start -m 'not platforms'"), Load.WAITING, "quick start"),
+    ]),
+    Suite("unit", "unit and property tests, fuzz corpora", DEBUG, 1800, [
+        Job(swift(PURE, width=4), Load.COMPUTING, name="state machines"),
+        Job(swift(".", PURE, SOCKETS, SCENARIOS, TEST_KIT, INTEGRATION, width=16), name="others"),
+        Job(swift(SOCKETS, KUBECTL, width=4), name="sockets"),
+        Job(swift(SCENARIOS, width=4), root=Root.OPTIONAL, name="scenarios"),
+        Job(swift(TEST_KIT, width=4), root=Root.OPTIONAL, name="test kit"),
+    ]),
+    Suite("node", "egress and interception under the units", DEBUG, 600, [as_root(system("node"), Load.WAITING)]),
+    Suite("stored", "machines that a release set up", DEBUG, 600, [as_root(system("stored"), Load.WAITING)]),
+    Suite("pods", "the pod network in namespaces, without Kubernetes", DEBUG, 600, [as_root(system("pods"), Load.WAITING)]),
+    Suite("everyday", "workers, expose, forward, connect and ping", DEBUG, 600, [Job(system("everyday"), Load.WAITING)]),
+    Suite("monitoring", "alerts and Grafana queries in a real Prometheus", DEBUG, 300, [Job(system("monitoring"), Load.WAITING)]),
+    Suite("golden", "released admin keys, metrics and log fields", DEBUG, 300, [Job(system("golden"), Load.WAITING)]),
+    Suite("packaging", "contents and requirements of the packages", DEBUG, 600, [
+        Job("COMPRESSION=none " + system("packages -m 'not release_build'"), Load.WAITING, Root.OPTIONAL),
+    ]),
+    Suite("tooling", "the set-up and the test runner", [], 300, [Job(system("tooling"), Load.WAITING)]),
+    Suite("simulate", "a few simulated clusters", DEBUG, 1800, [Job(f"{CHAOS} simulate --seeds 4 --minutes 5", Load.COMPUTING)]),
+    Suite("chaos", "one scenario under an apiserver's traffic", DEBUG, 600, [
+        Job(f'{CHAOS} run scripts/test-chaos.yaml --programs "$GOTUNNEL_PROGRAMS" --seed 1 --report reports/chaos/fast-tier'),
+    ]),
+    Suite("kubernetes", "kubeadm cluster with one controller", DEBUG, 1500, [as_root(system("lab --lab quick"))]),
+]
+
+LONG = [
+    Suite("demo", "demonstration", RELEASE, 180, [Job("demo/run")]),
+    Suite("allocations", "what frames, sessions and registry allocate", RELEASE, 120, [Job("scripts/allocations")]),
+    Suite("properties", "unit tests with all seeds and long cases", DEBUG, 3600, [
+        Job(IN_FULL + swift(PURE, width=4), name="state machines"),
+        Job(IN_FULL + swift(".", PURE, SCENARIOS, TEST_KIT, INTEGRATION, KUBECTL, width=4), name="others"),
+    ]),
+    Suite("integration-release", "all integration tests, with the full volumes", BOTH, 3600, [
+        Job(IN_FULL + swift(INTEGRATION, ENGINES), root=Root.OPTIONAL),
+    ]),
+    Suite("kubectl", "kubectl and real apiservers while servers are killed", DEBUG, 900, [Job(LAB_PROGRAMS + swift(KUBECTL))]),
+    Suite("upgrade", "upgrades and restarts under many streams", RELEASE, 720, [upgrade("exec"), upgrade("restart")]),
+    Suite("packages", "packages and tarball: contents and upgrades", RELEASE, 1800, [as_root(system("packages"))]),
+    Suite("platforms", "glibc 2.34, emulated arm64, systemd 247", ["release", "arm64"], 900, [
+        as_root(system("platforms Tests/System/quick_start -m platforms")),
+    ]),
+    Suite("guest", "Debian 13 with its own kernel, under qemu", DEBUG, 5400, [as_root(system("guest"))]),
+    Suite("chaos-release", "five scenarios under an apiserver's traffic", RELEASE, 1500, [
+        as_root("DURATION=40s scripts/chaos short"),
+    ]),
+    Suite("networks", "real balancers, proxies and other fronts", DEBUG, 1800, [as_root(system("networks"))]),
+    Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [Job(system("dashboard"))]),
+    Suite("ssh", "ssh, scp and rsync between four systemds", DEBUG, 900, [as_root(system("ssh"))]),
+    Suite("remedies", "following doctor ends each fault", DEBUG, 3600, [as_root(system("remedies"))]),
+    Suite("engines", "both cluster engines, with a real etcd", DEBUG, 1800, [Job(IN_FULL + swift(ENGINES))]),
+    Suite("fleet", "10 000 workers join by invitation", BOTH, 1800, [Job("GOTUNNEL_FLEET=10000 " + swift("EnrolledFleetTests"))]),
+    Suite("chaos-etcd", "three scenarios with faults of etcd", RELEASE, 1200, [
+        Job("DURATION=70s scripts/chaos repeat 1 etcd-kill-leader etcd-quorum-loss etcd-cut-off", root=Root.OPTIONAL),
+    ]),
+    Suite("chaos-systemd", "chaos tests of a cluster that systemd runs", DEBUG, 900, [
+        as_root(f"scripts/test-systemd {SYSTEMD_CLUSTER}"),
+    ]),
+    # As many seeds as fit; fewer than 100 would say too little.
+    Suite("simulate-release", "simulated clusters, 10 min each", RELEASE, 900, [
+        Job(f"{CHAOS} simulate --seeds 100000 --at-least 100 --budget {SIMULATE_SECONDS}"),
+    ]),
+    # The first data race ends the run: a warning alone would not fail the suite.
+    Suite("threads", "TunnelTransport under Thread Sanitizer", ["tsan"], 480, [
+        Job("TSAN_OPTIONS=halt_on_error=1 SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=8 "
+            "scripts/run-tests --scratch-path .build-tsan --filter TunnelTransportTests"),
+    ]),
+    Suite("tls-other", "transport and hostile peers, other TLS library", DEBUG, 1800, [
+        Job(IN_FULL + "GOTUNNEL_OTHER_TLS_PROVIDER=1 " + swift("TunnelTransportTests|Integration/(Hostile|Certificate)Tests/")),
+    ]),
+    Suite("leaks", "10 000 handshakes under AddressSanitizer", DEBUG, 1500, [Job("scripts/test-leaks")]),
+    Suite("fuzz", f"fuzz targets, {FUZZ_SECONDS} s each", ["fuzz"], FUZZ_SECONDS * 17 + 300, [
+        Job(f"scripts/fuzz {FUZZ_SECONDS}"),
+    ]),
+    Suite("mutants", "the simulator notices injected bugs (builds)", [], 5400, [Job("scripts/mutants")]),
+    Suite("chaos-mutants", "the scenarios notice injected bugs", BOTH, 2700, [as_root("scripts/chaos mutants")]),
+    Suite("kubernetes-full", "kubeadm clusters in each mode, with faults", RELEASE, 7200, [as_root(system("lab"))]),
+    # The first job builds the releases, as the user.
+    Suite("compat", "beside the released versions (builds them)", DEBUG, 7200, [
+        Job(system("compat -m 'not root'"), name="on loopback"),
+        as_root(system("compat -m root"), name="in namespaces"),
+    ]),
+]
