@@ -21,6 +21,10 @@ class Versions:
         """It has no enrolment, and no `client.addresses`, whose records it must never be sent."""
         return self.release == "0.1.0"
 
+    @property
+    def has_node_network(self):
+        return self.release not in ("0.1.0", "0.2.0")
+
     def folder(self, version):
         return self.old if version == "old" else self.new
 
@@ -31,7 +35,8 @@ def build_release(version):
     if not source.exists():
         releases.extract_source(version, source)
     for program in PROGRAMS:
-        run("swift", "build", "--package-path", source, "--product", program, timeout=None)
+        if not (source / ".build/debug" / program).exists():
+            run("swift", "build", "--package-path", source, "--disable-index-store", "--product", program, timeout=None)
     return source / ".build/debug"
 
 

@@ -1,14 +1,37 @@
-"""The node network beside a server and a client of a release that has none."""
+"""The node network beside a server and a client of a release."""
 
 import pytest
 
+from node_network.network import SERVERS, WORKERS
 from node_network.site import empty_site
 from node_network.transfer import Transfer
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 
-def test_old_machines_stay_linked_and_carry_no_packets(versions):
+def test_beside_old_machines(versions):
+    (check_old_machines_carry_packets if versions.has_node_network else check_old_machines_stay_linked)(versions)
+
+
+def check_old_machines_carry_packets(versions):
+    """Also while each machine changes its version and back, and so takes over the other version's device and rules."""
+    def programs(host, is_swapped=False):
+        return versions.old if (host in ("c3", "w2")) != is_swapped else versions.new
+
+    with empty_site(versions.new) as site:
+        for host in (*SERVERS, *WORKERS):
+            site.start(host, programs=programs(host))
+        site.wait_until_whole()
+        with Transfer("w1", site.address("w2")) as transfer:
+            for is_swapped in True, False:
+                for host in (*SERVERS, *WORKERS):
+                    assert site.admin(host).counter("gotunnel_protocol_violations_total") == 0
+                    site.restart(host, programs=programs(host, is_swapped))
+                    transfer.progress()
+                site.wait_until_whole()
+
+
+def check_old_machines_stay_linked(versions):
     # 0.1.0 has no `kubernetes` section, without which a client keeps two links.
     kubernetes, old_links = (None, 2) if versions.is_first_release else ("pod_network: false", 3)
     with empty_site(versions.new) as site:

@@ -10,7 +10,10 @@ from tunnelkit.admin import output_of
 from tunnelkit.network import LOOPBACK, is_listening
 from tunnelkit.processes import wait_until
 
+from support import hosts
 from support.machines import Machine
+from support.namespaces import network_namespace
+from support.processes import run
 from support.traffic import Echo
 
 WORK = Path("/run/golden")
@@ -21,6 +24,8 @@ TARGET = f'target: "{LOOPBACK}:{SSH_PORT}"'
 DYNAMIC = f"{{name: dynamic, {TARGET}, remote_port: 0}}"
 FIXED = f"{{name: fixed, {TARGET}, remote_port: {FIXED_PORT}}}"
 UDP = f"{{name: udp, {TARGET}, remote_port: {UDP_PORT}, protocol: udp}}"
+NODE_LAN = {"n1": "198.51.100.1", "n2": "198.51.100.2", "n-worker": "198.51.100.3"}
+FORWARD_PORT = 2022
 
 
 def listening_at(port):
@@ -28,13 +33,18 @@ def listening_at(port):
 
 
 class Site:
-    """c1 and c2 are a cluster with Kubernetes, and e1 is one with etcd. The files of c1, exposer and e1-worker are edited."""
+    """c1 and c2 are a cluster with Kubernetes, e1 is one with etcd, and n1 and n2 are one with the node network.
+
+    The files of c1, exposer, e1-worker and n1 are edited.
+    """
 
     def __init__(self, programs, children):
         self.programs, self.children = programs, children
         self.c1, self.c2, self.e1 = (self.machine(name, "server") for name in ("c1", "c2", "e1"))
         self.proxied, self.exposer, self.node, self.revoked, self.e1_worker = (
             self.machine(name) for name in ("proxied", "exposer", "node", "revoked", "e1-worker"))
+        self.n1, self.n2 = (self.machine(name, "server") for name in ("n1", "n2"))
+        self.n_worker = self.machine("n-worker")
         self.ssh = Echo("ssh", port=SSH_PORT)
         self.commands = {}
         """What set up each machine."""
@@ -52,6 +62,20 @@ class Site:
         api.put(kubeapi.NODES, kubeapi.node("node", "192.0.2.7"))
         api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
         api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", ["192.0.2.10"], API_PORT))
+
+    def connect_nodes(self):
+        """The machines of the node network each need a network namespace, for their device."""
+        run("ip", "link", "add", "switch", "up", "type", "bridge")
+        for machine in self.n1, self.n2, self.n_worker:
+            name = machine.name
+            run("ip", "netns", "add", name)
+            run("ip", "link", "add", name, "up", "master", "switch", "type", "veth", "peer", "name", "eth0", "netns", name)
+            hosts.run(name, "ip link set lo up", "ip link set eth0 up", f"ip address add {NODE_LAN[name]}/24 dev eth0")
+            machine.launcher = ["nsenter", f"--net=/run/netns/{name}"]
+        for server in self.n1, self.n2:
+            with network_namespace(server.name):
+                self.start_apiserver()
+                Echo(self.ssh.name, port=SSH_PORT)
 
     def start_etcd(self):
         url = f"http://{LOOPBACK}:{ETCD_PORT}"
@@ -82,5 +106,17 @@ def enrolment(server):
     return server.ctl("enrolment", "list")
 
 
-def transfer_enrolment(server, direction):
-    output_of([server.programs / "gotunnelctl", "enrolment", direction, MACHINES / "export.json", "--socket", server.admin.path])
+def text_of(machine, *arguments):
+    return output_of([machine.programs / "gotunnelctl", *arguments, "--socket", machine.admin.path])
+
+
+def transfer_enrolment(server, direction, file="export.json"):
+    text_of(server, "enrolment", direction, MACHINES / file)
+
+
+def node_address(machine):
+    def addresses():
+        return [row["destination"] for row in machine.ctl("routes") if (row["kind"], row["via"]) == ("node_network", "local")]
+
+    machine.wait(f"{machine.name} has a node address", addresses)
+    return addresses()[0]

@@ -3,6 +3,7 @@
 import base64
 import json
 import shutil
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -17,19 +18,30 @@ from .site import (
     DYNAMIC,
     ETCD_PORT,
     FIXED,
+    FORWARD_PORT,
     MACHINES,
+    NODE_LAN,
     PROXY_PORT,
     RECORDED_AT,
+    SSH_PORT,
     UDP,
     dynamic_port,
     enrolment,
     etcd,
     listening_at,
+    node_address,
+    text_of,
     to_base64,
     transfer_enrolment,
 )
 
 pytestmark = [pytest.mark.recorder, pytest.mark.root]
+
+
+def write_kubeconfig(server):
+    kubeconfig = server.root / "etc/gotunnel/secrets/kubeconfig"
+    kubeconfig.touch(0o600)
+    kubeconfig.write_text(kubeapi.kubeconfig(API_PORT, MACHINES / "api.crt", {"token": "token"}))
 
 
 def record_cluster(site):
@@ -42,11 +54,9 @@ def record_cluster(site):
     c1.ctl("revoke", "revoked")
 
     # Machines that join a server with a kubeconfig are set up for Kubernetes.
-    certificate, _ = make_certificate(MACHINES, "api")
+    make_certificate(MACHINES, "api")
     site.start_apiserver()
-    kubeconfig = c1.root / "etc/gotunnel/secrets/kubeconfig"
-    kubeconfig.touch(0o600)
-    kubeconfig.write_text(kubeapi.kubeconfig(API_PORT, certificate, {"token": "token"}))
+    write_kubeconfig(c1)
     c1.configuration.write_text(c1.configuration.read_text().replace("bind: 127.0.0.1", "bind: 127.0.0.2"))
     c1.configure("kubernetes: {kubeconfig: $CREDENTIALS_DIRECTORY/secret_kubeconfig}")
     c1.wait("c1 leads again", lambda: c1.ctl("status")["leader"])
@@ -81,11 +91,46 @@ def record_etcd(site):
     return facts | {"keys": {base64.b64decode(row["key"]).decode(): row["value"] for row in rows if "lease" not in row}}
 
 
+def record_node_network(site):
+    """Also cluster settings, drop-ins, a rotated secret, the workers' history, and on n2 a journal."""
+    n1, n2, worker = site.n1, site.n2, site.n_worker
+    site.connect_nodes()
+    site.set_up(n1, "init", "--advertise", NODE_LAN["n1"])
+    write_kubeconfig(n1)
+    n1.configure("kubernetes: {kubeconfig: $CREDENTIALS_DIRECTORY/secret_kubeconfig, node_network: true}")
+    node_address(n1)
+    site.set_up(n2, "join", n1.invite("--controller"), "--advertise", NODE_LAN["n2"])
+    # Enough for a journal, which then holds the worker's enrolment and address.
+    services = [f'  {name}: {{targets: ["{LOOPBACK}:{SSH_PORT}"]}}\n' for name in ["ssh", *(f"unused-{n:050}" for n in range(190))]]
+    policies = [f"  unused-{n:050}: {{services: [ssh]}}\n" for n in range(190)]
+    settings = MACHINES.with_name("settings.yaml")
+    settings.write_text("".join(["services:\n", *services, "clients:\n", *policies, '  n-worker: {services: ["*"], exposures: ["*"]}\n']))
+    text_of(n1, "settings", "apply", settings)
+    site.set_up(worker, "join", n1.invite(worker.name))
+    text_of(worker, "forward", str(FORWARD_PORT), "ssh")
+    text_of(n1, "cluster", "rotate-secret")
+    facts = {
+        "addresses": {machine.name: node_address(machine) for machine in (n1, n2, worker)},
+        "settings_digest": sha256(text_of(n1, "settings", "show").encode()).hexdigest(),
+        "enrolment": enrolment(n1),
+    }
+    transfer_enrolment(n1, "export", "node-export.json")
+    worker.stop()
+    # A server that stops replaces its journal with a snapshot.
+    site.children.kill(n2.name)
+    n1.stop()
+    assert (n2.state / "cluster.state").read_bytes().startswith(b"gotunnel cluster state 3\n")
+    for file in "workers.history", "peers.json", "peer.key", "cluster-secrets.json", "node-network.json":
+        assert (n1.state / file).exists()
+    return facts
+
+
 def test_record(site, set_clock):
     set_clock(RECORDED_AT)
     facts = {"embedded": record_cluster(site)}
     site.children.stop_together(["proxied", "exposer", "node", "c1", "c2"])
     facts["etcd"] = record_etcd(site)
+    facts["nodes"] = record_node_network(site)
     site.children.stop_all()
     # git keeps neither modes nor empty directories.
     paths = sorted(path for path in MACHINES.rglob("*") if not path.is_socket())

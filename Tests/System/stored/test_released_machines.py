@@ -2,30 +2,39 @@
 
 import json
 import shutil
+from hashlib import sha256
 
 import pytest
 from tunnelkit.network import LOOPBACK, is_listening
 
-from support import GOLDEN
-from support.processes import attempt
+from support import GOLDEN, hosts
+from support.namespaces import network_namespace
+from support.processes import attempt, wait_for
 
 from .site import (
     FIXED,
     FIXED_PORT,
+    FORWARD_PORT,
     MACHINES,
     RECORDED_AT,
     dynamic_port,
     enrolment,
     etcd,
     listening_at,
+    node_address,
+    text_of,
     to_base64,
     transfer_enrolment,
 )
 
 pytestmark = pytest.mark.root
 
+RECORDINGS = sorted(GOLDEN.glob("*/machines"))
+with_node_network = pytest.mark.parametrize(
+    "recording", [path for path in RECORDINGS if (path / "n1").exists()], ids=lambda path: path.parent.name, indirect=True)
 
-@pytest.fixture(params=sorted(GOLDEN.glob("*/machines")), ids=lambda path: path.parent.name)
+
+@pytest.fixture(params=RECORDINGS, ids=lambda path: path.parent.name)
 def recording(request, site, set_clock):
     """Restores the machines' files, and returns the facts that were recorded with them."""
     facts = json.loads((request.param / "facts.json").read_text())
@@ -137,3 +146,51 @@ def test_etcd_cluster_continues(site, recording, has_state_directory):
     site.ssh.connect_through(LOOPBACK, facts["dynamic_port"]).close()
     site.machine("edge-1").set_up("join", facts["worker_invitation"])
     repeat_setup(site, site.e1)
+
+
+def assert_knows_nodes(server, facts):
+    wait_for_enrolment(server, facts["enrolment"])
+    route = (facts["addresses"]["n-worker"], "client n-worker")
+    server.wait(f"{server.name} has {route}", lambda: route in [(row["destination"], row["via"]) for row in server.ctl("routes")])
+    assert sha256(text_of(server, "settings", "show").encode()).hexdigest() == facts["settings_digest"]
+
+
+@with_node_network
+def test_node_network_continues(site, recording):
+    n1, n2, worker, facts = site.n1, site.n2, site.n_worker, recording["nodes"]
+    site.connect_nodes()
+    # Each alone, so that it cannot have learned anything from the others. n2 has a journal, and n1 a snapshot.
+    for machine in worker, n2, n1:
+        machine.start()
+        assert node_address(machine) == facts["addresses"][machine.name]
+        if machine != worker:
+            assert_knows_nodes(machine, facts)
+        if machine != n1:
+            machine.stop()
+    (history,) = n1.admin.get_json("/v1/workers")
+    assert history["last_seen"].startswith("2026-01-01T00:0")
+
+    # With the rotated secret as its configured one, n2 links only if n1 has read that secret from its state.
+    rotation = n2.state / "cluster-secrets.json"
+    (n2.root / "etc/gotunnel/secrets/cluster-secret").write_text(json.loads(rotation.read_text())["current"]["secrets"][0])
+    n2.start()
+    n1.wait("the servers are linked", lambda: [peer["state"] for peer in n1.ctl("status")["peers"]] == ["alive"])
+    worker.start()
+    hosts.serve(worker.name, 10250)
+    for server in n1, n2:
+        answer = f"{worker.name} {facts['addresses'][server.name]}"
+        wait_for(answer, lambda s=server, a=answer: hosts.ask(s.name, facts["addresses"][worker.name], 10250, timeout=1) == a)
+    with network_namespace(worker.name):
+        site.ssh.connect_through(LOOPBACK, FORWARD_PORT).close()
+    repeat_setup(site, worker)
+
+
+@with_node_network
+def test_export_with_addresses_and_settings_is_imported(site, recording):
+    site.connect_nodes()
+    shutil.rmtree(site.n1.state)
+    site.n1.start()
+    text_of(site.n1, "cluster", "init")
+    node_address(site.n1)
+    transfer_enrolment(site.n1, "import", "node-export.json")
+    assert_knows_nodes(site.n1, recording["nodes"])
