@@ -109,25 +109,33 @@ package struct RegistryEntry: Equatable, Sendable {
 
     /// The encoded size in bytes.
     package var size: Int {
+        var buffer = self.encodedBuffer()
+        return self.size(completing: &buffer)
+    }
+
+    private func encodedBuffer() -> ByteBuffer {
         // Enough for most, so that it does not grow step by step.
         var buffer = ByteBufferAllocator().buffer(capacity: 512)
         self.write(into: &buffer)
-        // It stands at the end of the delta, but takes room there.
+        return buffer
+    }
+
+    /// The credential stands at the end of the delta, but takes room there.
+    private func size(completing buffer: inout ByteBuffer) -> Int {
         if case .client(let client)? = self.record { ClientCredential.write(client.credential, into: &buffer) }
-        return buffer.readableBytes
+        return buffer.writerIndex
     }
 
     /// The encoded size, or nil if a peer would reject the entry: for an invalid name, a record of the wrong kind, or its length.
     package var sendableSize: Int? {
         guard self.record.map({ $0.kind == self.key.kind }) ?? true else { return nil }
-        var buffer = ByteBuffer()
-        self.write(into: &buffer)
+        var buffer = self.encodedBuffer()
         guard buffer.readableBytes <= RegistryLimits.entry, var decoded = try? RegistryEntry(reading: &buffer) else { return nil }
         if case .client(var client)? = decoded.record, case .client(let own)? = self.record {
             client.credential = own.credential
             decoded.record = .client(client)
         }
-        return decoded == self ? self.size : nil
+        return decoded == self ? self.size(completing: &buffer) : nil
     }
 
     fileprivate func write(into buffer: inout ByteBuffer) {
