@@ -83,7 +83,7 @@ extension SystemdTests {
 
         /// Run by the test above in a process of its own.
         @Test(.enabled(if: ActivatedProcess.reportPath != nil))
-        func reportWhatThisProcessWasGiven() throws {
+        func childProcess() throws {
             let report = try #require(ActivatedProcess.reportPath)
             var lines = try ListenDescriptors.receive().all.map { one in
                 let flag = Descriptors.isCloseOnExec(one.descriptor) ? "close-on-exec" : "inherited"
@@ -118,7 +118,8 @@ enum ActivatedProcess {
         let program = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         // Only the shell knows the pid before the program runs.
         let script = "LISTEN_PID=$$ exec \"$0\" \"$@\""
-        let arguments = ["/bin/sh", "-c", script, program] + Self.ownArguments + ["--filter", "reportWhatThisProcessWasGiven"]
+        let arguments =
+            ["/bin/sh", "-c", script, program] + Self.ownArguments + ["--filter", "ListenDescriptorsTests/childProcess"]
         let variables = ProcessInfo.processInfo.environment.merging([
             Self.variable: report, "LISTEN_FDS": "\(descriptors.count)", "LISTEN_FDNAMES": names,
         ]) { $1 }

@@ -51,7 +51,7 @@ extension KernelFaults {
 
         @Test(
             "the later of two limits applies, whichever ends first, and no cgroup is left behind",
-            .enabled(if: isRoot && ControlGroup.cpu()?.version == .one))
+            .enabled(if: isRoot && ControlGroup.cpu() != nil, "needs root"))
         func two() async throws {
             try await withProgram(["sleep", "60"]) { process, _ in
                 let hierarchy = try #require(ControlGroup.cpu())
@@ -61,8 +61,10 @@ extension KernelFaults {
                     let first = try #require(ControlGroup.group(of: process.pid, in: hierarchy))
                     let other = try CPULimit(of: process.pid, share: 0.005)
                     let second = try #require(ControlGroup.group(of: process.pid, in: hierarchy))
-                    #expect(first != second && readFile("\(second)/cpu.cfs_quota_us") == "1000\n")
-                    #expect(readFile("\(second)/cpu.cfs_period_us") == "200000\n")
+                    #expect(first != second)
+                    let files = hierarchy.version == .one ? ["cpu.cfs_quota_us", "cpu.cfs_period_us"] : ["cpu.max"]
+                    let limit = files.compactMap { readFile("\(second)/\($0)") }.joined()
+                    #expect(limit.split(whereSeparator: \.isWhitespace) == ["1000", "200000"])
                     (isFirstFirst ? one : other).end()
                     #expect(ControlGroup.group(of: process.pid, in: hierarchy) == (isFirstFirst ? second : first))
                     (isFirstFirst ? other : one).end()

@@ -35,7 +35,7 @@ struct ClockRateTests {
     }
 
     @Test("(the sleeper)", .enabled(if: isSleeper, "is for the other test to start"))
-    func sleeper() async throws {
+    func childProcess() async throws {
         let (continuous, suspending) = (ContinuousClock.now, SuspendingClock.now)
         try await Task.sleep(for: .seconds(1_800))
         try await Task.sleep(until: .now + .seconds(1_800), clock: .suspending)
@@ -52,7 +52,7 @@ struct ClockRateTests {
             var environment = try ClockRate(1_000, folder: "\(folder)/clock").environment
             environment[Self.sleeperVariable] = "yes"
             let own = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-            let command = [own, "--testing-library", "swift-testing", "--filter", "ClockRateTests/sleeper"]
+            let command = [own, "--testing-library", "swift-testing", "--filter", "ClockRateTests/childProcess"]
             try await withProgram(command, environment: environment) { process, log in
                 // It sleeps for an hour and a half.
                 #expect(await process.waitForEnd(within: .seconds(120)))

@@ -15,7 +15,7 @@ extension KernelFaults {
         private static let folder = ProcessInfo.processInfo.environment[folderVariable]
 
         @Test("(the run)", .enabled(if: folder != nil, "is for the other test to start"))
-        func run() async throws {
+        func childProcess() async throws {
             let folder = try #require(Self.folder)
             let leftovers = try Leftovers.begin(in: "\(folder)/notes")
             let network = try Network(TestHost.allocate(2, .namespaces), roundTrip: .milliseconds(2), leftovers: leftovers)
@@ -42,7 +42,7 @@ extension KernelFaults {
         func killed() async throws {
             try await withFolder { folder in
                 let own = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-                let command = [own, "--testing-library", "swift-testing", "--filter", "KilledRunTests/run"]
+                let command = [own, "--testing-library", "swift-testing", "--filter", "KilledRunTests/childProcess"]
                 try await withProgram(command, environment: [Self.folderVariable: folder]) { run, log in
                     try await eventually("the run to be ready", within: .seconds(60)) {
                         readFile("\(folder)/ready").hasSuffix("\n") || !run.isRunning

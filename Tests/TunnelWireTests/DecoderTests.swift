@@ -174,7 +174,11 @@ import TunnelWire
         #expect(decoder.heldBytes == 5)
         let frames = try decoder.take(frame.dropFirst(13))
         #expect(frames.count == 1)
-        guard case .frame(_, var payload)? = frames.first else { return }
+        guard case .frame(let header, var payload)? = frames.first else {
+            Issue.record("\(frames) is no whole frame")
+            return
+        }
+        #expect(header.code == FrameType.goAway.rawValue)
         #expect(try GoAway(reading: &payload).reason == "drain")
     }
 

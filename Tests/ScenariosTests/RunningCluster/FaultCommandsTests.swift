@@ -93,7 +93,7 @@ struct FaultCommandsTests {
 
     @Test(
         "the kernel understands the rules",
-        .enabled(if: getuid() == 0 && FileManager.default.isExecutableFile(atPath: "/usr/sbin/nft")))
+        .enabled(if: getuid() == 0 && FileManager.default.isExecutableFile(atPath: "/usr/sbin/nft"), "needs root and nft"))
     func syntax() async throws {
         for isOneWay in [false, true] {
             for cut in try LinkCut.cuts(of: Self.one, from: [Self.two, Self.six, Self.worker], isOneWay: isOneWay) {
