@@ -8,7 +8,9 @@ struct ReplayTests {
         SimulationPlan(seed: seed, duration: .seconds(40), traces: traces)
     }
 
-    @Test("A seed gives the same run again, event for event, with and without a readable trace", arguments: [3, 4] as [UInt64])
+    @Test(
+        "A seed gives the same run again, event for event, with and without a readable trace",
+        arguments: sampled([3, 4] as [UInt64]))
     func replay(seed: UInt64) {
         let first = Simulation.run(self.plan(seed))
         let second = Simulation.run(self.plan(seed, traces: true))
@@ -26,7 +28,7 @@ struct ReplayTests {
         #expect(digests.count == 4)
     }
 
-    @Test("No invariant is violated, ports are assigned, and all servers converge", arguments: 1...6 as ClosedRange<UInt64>)
+    @Test("No invariant is violated, ports are assigned, and all servers converge", arguments: sampled(UInt64(1)...6))
     func holds(seed: UInt64) {
         let report = Simulation.run(self.plan(seed))
         #expect(report.violations.map(\.text) == [])
@@ -35,7 +37,7 @@ struct ReplayTests {
         #expect(report.coverage.messages > 1_000)
     }
 
-    @Test("Running seeds in parallel gives the same results as running them in sequence")
+    @Test("Running seeds in parallel gives the same results as running them in sequence", .long)
     func lanes() async {
         var digests: [UInt64: UInt64] = [:]
         await Simulation.run(seeds: 1...4, lanes: 2, plan: { self.plan($0) }) { report in

@@ -9,7 +9,8 @@ struct AgreementExplorerTests {
         var told = 0
         var terms = 0
         var passedOn = 0
-        for seed in 1...240 as ClosedRange<UInt64> {
+        let seeds = sampled(UInt64(1)...240)
+        for seed in seeds {
             let plan = AgreementExplorer.plan(seed: seed)
             var explorer = AgreementExplorer(seed: seed, plan: plan)
             explorer.run()
@@ -23,13 +24,13 @@ struct AgreementExplorerTests {
             }
         }
         #expect(
-            told > 400 && terms > 300 && passedOn > 5,
+            told > seeds.count * 5 / 3 && terms > seeds.count * 5 / 4 && passedOn > seeds.count / 48,
             "too little happened to say anything: \(told) ports given, \(terms) terms, \(passedOn) ports given to another client")
     }
 
     #if FAULTS
     /// A checker that never fails would prove nothing. The rarer mutants are left to the scripts and the simulator.
-    @Test(arguments: [ClusterMutant.voteTwice, .answerEarly, .ignoreBase, .skipFetch, .quorumOfLiveView, .reuseEarly])
+    @Test(arguments: sampled([ClusterMutant.voteTwice, .answerEarly, .ignoreBase, .skipFetch, .quorumOfLiveView, .reuseEarly]))
     func aFaultIsNoticed(mutant: ClusterMutant) {
         let isNoticed = (1...60 as ClosedRange<UInt64>).contains { seed in
             var explorer = AgreementExplorer(seed: seed, plan: AgreementExplorer.plan(seed: seed), mutant: mutant)

@@ -137,7 +137,7 @@ struct MembershipWorldTests {
         #expect(run(1) != run(2))
     }
 
-    @Test("In 100 servers, a killed and a silent one are detected by all, and no other is declared dead")
+    @Test("In 100 servers, a killed and a silent one are detected by all, and no other is declared dead", .long)
     func hundred() {
         let world = MembershipWorld(servers: 100, seed: 6_000)
         world.run(milliseconds: 2_000)

@@ -43,7 +43,7 @@ import TunnelWire
         return trips
     }
 
-    @Test func aColdJoinOfAHundredThousandEntriesIsOneTransfer() {
+    @Test(.long) func aColdJoinOfAHundredThousandEntriesIsOneTransfer() {
         let net = RegistryNet(5)
         for owner in net.names.dropFirst() { self.fill(net, owner, 25_000) }
         let trips = self.join(net)

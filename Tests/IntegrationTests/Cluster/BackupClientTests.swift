@@ -37,7 +37,7 @@ extension Integration.Cluster {
             }
         }
 
-        @Test func aBackupReplacesASilentHolderAndKeepsTheName() async throws {
+        @Test(.long) func aBackupReplacesASilentHolderAndKeepsTheName() async throws {
             try await Self.with(servers: 3) { group in
                 let first = try await Self.startPod(0, at: 1, group)
                 let ports = [group.mapped, try await group.pickedPort()]

@@ -73,7 +73,7 @@ extension Integration.Cluster {
             }
         }
 
-        @Test(.needsMounting) func aChangeThatAFullDiskPreventsNamesIt() async throws {
+        @Test(.long, .needsMounting) func aChangeThatAFullDiskPreventsNamesIt() async throws {
             try await Self.withSmallDisk(servers: 1) { group, disk in
                 try await group.start(group.servers)
                 try await group.agreement(voters: group.servers)

@@ -41,7 +41,7 @@ extension Integration.Cluster {
         }
 
         /// A server that stops waiting, or whose drain is cancelled meanwhile, does not get a turn later.
-        @Test(arguments: [true, false]) func aDrainThatIsNotWaitedForDoesNotCome(isCalledOff: Bool) async throws {
+        @Test(.long, arguments: [true, false]) func aDrainThatIsNotWaitedForDoesNotCome(isCalledOff: Bool) async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
                 let others = group.others(than: try await group.agreement(voters: group.servers).leader)
                 #expect(try await others[0].admin.ctl("drain", "--wait").end == .exit(0))

@@ -53,7 +53,7 @@ extension Integration.Cluster {
             }
         }
 
-        @Test func aFleetNeedsNoFilesAndOutlivesItsCluster() async throws {
+        @Test(.long) func aFleetNeedsNoFilesAndOutlivesItsCluster() async throws {
             try await ServerGroup.with(GroupSetup(isCluster: true)) { group in
                 try await group.agreement(voters: group.servers)
                 let (first, state) = (group.servers[0], group.deployment.topology.stateDirectory)

@@ -31,7 +31,7 @@ extension Integration {
             }
         }
 
-        @Test func behindABalancerOnlyTheDeathOfTheServerEndsAStream() async throws {
+        @Test(.long) func behindABalancerOnlyTheDeathOfTheServerEndsAStream() async throws {
             let setup = GroupSetup(client: "resume_window: [10m, 10m]", isCluster: true)
             try await ServerGroup.with(setup, waits: false) { group in
                 let first = try await group.deployment.insertBalancer()

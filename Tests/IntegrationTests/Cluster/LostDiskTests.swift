@@ -9,7 +9,7 @@ import Glibc
 extension Integration.Cluster {
     /// A voter that lost its state directory has lost its Raft state, so it may not vote until it is made a voter again.
     @Suite struct LostDiskTests {
-        @Test func aVoterWithoutItsDiskHasNoVote() async throws {
+        @Test(.long) func aVoterWithoutItsDiskHasNoVote() async throws {
             let setup = GroupSetup(hasExposure: true, hasPicked: true, isCluster: true)
             try await ServerGroup.with(setup) { group in
                 let first = try await group.agreement(voters: group.servers)

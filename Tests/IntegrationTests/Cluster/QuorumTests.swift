@@ -58,7 +58,7 @@ extension Integration.Cluster {
             }
         }
 
-        @Test func twoServersAgreeOnNothingNewAlone() async throws {
+        @Test(.long) func twoServersAgreeOnNothingNewAlone() async throws {
             let setup = GroupSetup(servers: 2, hasExposure: true, hasPicked: true, isCluster: true)
             try await ServerGroup.with(setup) { group in
                 let agreement = try await group.agreement(voters: group.servers)

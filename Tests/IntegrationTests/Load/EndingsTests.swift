@@ -75,7 +75,7 @@ extension Integration.LoadTests {
     }
 
     /// Sources with stalled readers all close at once: what they wrote has been read or still arrives, in bounded memory.
-    @Test("1 000 stalled sources close at once", .timeLimit(.minutes(5)))
+    @Test("1 000 stalled sources close at once", .long, .timeLimit(.minutes(5)))
     func stalledSources() async throws {
         let listener = try PlainSocket.listen()
         defer { listener.close() }

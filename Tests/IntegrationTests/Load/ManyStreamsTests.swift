@@ -5,7 +5,7 @@ import Testing
 
 extension Integration.LoadTests {
     /// A thousand streams at once, each with a pattern of its own, while the link breaks.
-    @Test("1 000 streams survive 20 cuts", .timeLimit(.minutes(5)))
+    @Test("1 000 streams survive 20 cuts", .long, .timeLimit(.minutes(5)))
     func manyStreams() async throws {
         let (count, each) = (1_000, isLongRun ? 512 << 10 : 64 << 10)
         let echo = try await TestServer.echo()

@@ -37,7 +37,7 @@ extension Integration {
         }
 
         /// The server sends some data, idles for a long time, then finishes: the connection must survive the idle period.
-        @Test func anIdleStreamDeliversItsEnd() async throws {
+        @Test(.long) func anIdleStreamDeliversItsEnd() async throws {
             let idle: Duration = isLongRun ? .seconds(120) : .seconds(20)
             let curl = try Programs.installed("curl")
             let backend = try await TestListener.start()

@@ -9,7 +9,7 @@ extension Integration {
     /// Rolling restarts of the servers, as in an upgrade, and links that go silent.
     @Suite struct RollingTests {
         /// By SIGTERM, which drains, and by SIGKILL. Each server comes back as a new instance at the same address.
-        @Test(arguments: [SIGTERM, SIGKILL])
+        @Test(.long, arguments: [SIGTERM, SIGKILL])
         func everyServerIsRestartedInTurn(signal: Int32) async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true)) { group in
                 // The active one first, then whichever has taken over.

@@ -37,7 +37,7 @@ extension Integration {
             }
         }
 
-        @Test func aServerThatIsStoppedAndGoesOn() async throws {
+        @Test(.long) func aServerThatIsStoppedAndGoesOn() async throws {
             try await ServerGroup.with { group in
                 let (active, standby) = (try await group.active(), try await group.standby())
                 let shaken = try await group.streams(3, at: active)
@@ -62,7 +62,7 @@ extension Integration {
             }
         }
 
-        @Test func linksThatAreResetTwentyTimes() async throws {
+        @Test(.long) func linksThatAreResetTwentyTimes() async throws {
             try await ServerGroup.with(GroupSetup(servers: 2, hasProxies: true)) { group in
                 let (active, standby) = (try await group.active(), try await group.standby())
                 var streams = try await CountedStream.open(3, port: group.forward)

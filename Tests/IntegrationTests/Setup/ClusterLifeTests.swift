@@ -14,7 +14,7 @@ extension Integration {
             try await machine.start()
         }
 
-        @Test("controllers are added, readdressed and replaced while one worker is linked and another is off")
+        @Test("controllers are added, readdressed and replaced while one worker is linked and another is off", .long)
         func lifeOfACluster() async throws {
             try await Deployment.with { deployment, _ in
                 let c1 = try await SetupMachine.controllers(1, in: deployment)[0]
@@ -53,7 +53,7 @@ extension Integration {
             }
         }
 
-        @Test("a controller that drops a removed peer from its stored addresses during a live upgrade links again")
+        @Test("a controller that drops a removed peer from its stored addresses during a live upgrade links again", .long)
         func upgradeAfterARemoval() async throws {
             try await Deployment.with { deployment, _ in
                 let controllers = try await SetupMachine.controllers(3, in: deployment)
@@ -142,7 +142,7 @@ extension Integration {
             }
         }
 
-        @Test("join --wait outlasts a controller that is down; a forward whose port is taken stops nothing else")
+        @Test("join --wait outlasts a controller that is down; a forward whose port is taken stops nothing else", .long)
         func firstBoot() async throws {
             try await Deployment.with { deployment, _ in
                 let (c1, w1) = (try await SetupMachine.controllers(1, in: deployment)[0], try SetupMachine("w1", in: deployment))
