@@ -69,7 +69,8 @@ def pytest_terminal_summary(terminalreporter):
 def pytest_sessionfinish(session, exitstatus):
     """A run in which every test was skipped is not a pass."""
     stats = session.config.pluginmanager.get_plugin("terminalreporter").stats
-    if stats.get("skipped") and not stats.get("passed") and exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+    only_skips = stats.get("skipped") and not stats.get("passed")
+    if only_skips and exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
         session.exitstatus = CANNOT_RUN_HERE
 
 

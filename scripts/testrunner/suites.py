@@ -53,8 +53,8 @@ def swift(selected: str, *skipped: str, width: int = 1) -> str:
 
 
 def system(arguments: str) -> str:
-    """Debian's pytest, because its Python has Selenium. Without its cache, which jobs of several users would share."""
-    return f"/usr/bin/pytest-3 --verbose -p no:cacheprovider Tests/System/{arguments}"
+    """Debian's pytest, because its Python has Selenium."""
+    return f"/usr/bin/pytest-3 --verbose Tests/System/{arguments}"
 
 
 def as_root(command: str, load: Load = Load.EXCLUSIVE, name: str = "") -> Job:

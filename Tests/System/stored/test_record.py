@@ -101,10 +101,12 @@ def record_node_network(site):
     node_address(n1)
     site.set_up(n2, "join", n1.invite("--controller"), "--advertise", NODE_LAN["n2"])
     # Enough for a journal, which then holds the worker's enrolment and address.
-    services = [f'  {name}: {{targets: ["{LOOPBACK}:{SSH_PORT}"]}}\n' for name in ["ssh", *(f"unused-{n:050}" for n in range(190))]]
-    policies = [f"  unused-{n:050}: {{services: [ssh]}}\n" for n in range(190)]
+    unused = [f"unused-{n:050}" for n in range(190)]
+    services = [f'  {name}: {{targets: ["{LOOPBACK}:{SSH_PORT}"]}}\n' for name in ["ssh", *unused]]
+    policies = [f"  {name}: {{services: [ssh]}}\n" for name in unused]
+    policies.append('  n-worker: {services: ["*"], exposures: ["*"]}\n')
     settings = MACHINES.with_name("settings.yaml")
-    settings.write_text("".join(["services:\n", *services, "clients:\n", *policies, '  n-worker: {services: ["*"], exposures: ["*"]}\n']))
+    settings.write_text("".join(["services:\n", *services, "clients:\n", *policies]))
     text_of(n1, "settings", "apply", settings)
     site.set_up(worker, "join", n1.invite(worker.name))
     text_of(worker, "forward", str(FORWARD_PORT), "ssh")
