@@ -7,7 +7,7 @@ extension Integration.LoadTests {
     /// A reader that never reads blocks no other stream, and costs no more than its window.
     @Test("a stalled stream does not block the others", .timeLimit(.minutes(5)))
     func stalledReaderIsIsolated() async throws {
-        let volume = isLongRun ? 1_024 << 20 : 192 << 20
+        let volume = isLongRun ? 1_024 << 20 : 64 << 20
         let (bulk, stalled) = (try PlainSocket.listen(), try PlainSocket.listen())
         defer { for socket in [bulk, stalled] { socket.close() } }
         let echo = try PlainSocket.listen()

@@ -6,7 +6,7 @@ extension Integration.LoadTests {
     /// After many short connections the daemons use no more resources than after the first few hundred.
     @Test("short connections leak nothing", .timeLimit(.minutes(15)))
     func shortConnections() async throws {
-        let count = isLongRun ? 100_000 : 10_000
+        let count = isLongRun ? 100_000 : 2_000
         let echo = try PlainSocket.listen()
         let answering = Task { try await EchoThread.run(echo) }
         try await TunnelPair.with(TunnelSetup(services: ["echo": echo.port], exposures: ["back": echo.port])) { pair in

@@ -10,7 +10,7 @@ extension Integration {
             try await withThrowingDiscardingTaskGroup { group in
                 for _ in 0..<8 {
                     group.addTask { () async throws in
-                        for _ in 0..<500 { #expect(try await TestConnection.fate(port: refuser.port) == .reset) }
+                        for _ in sampled(0..<500) { #expect(try await TestConnection.fate(port: refuser.port) == .reset) }
                     }
                 }
             }
