@@ -242,7 +242,7 @@ let package = Package(
             "gotunnelctl", in: .programs,
             [
                 "Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
-                "Identity", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient",
+                "Identity", "Intercept", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient",
                 "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
             ]),
 

@@ -34,6 +34,16 @@ import Testing
         #expect(self.assign("w5") == "node_cidr 10.0.0.0/29 is full")
     }
 
+    @Test(arguments: [(4, 4), (1, 2), (0, 2), (7, 2), (9, 2)])
+    mutating func anEarlierAddressIsKeptIfItIsFree(earlier: Int, assigned: Int) throws {
+        _ = self.assign("w1")
+        let range = try #require(CIDR("10.0.0.0/29"))
+        let address = try self.commit {
+            try $0.assignAddress(to: .worker("w2"), in: range, preferring: IPAddress("10.0.0.\(earlier)"))
+        }
+        #expect("\(address)" == "10.0.0.\(assigned)")
+    }
+
     @Test mutating func aNewRangeMovesServersButNoWorker() {
         _ = (self.assign("w1"), self.assign("@c1"))
         #expect(["w1", "@c1", "w2"].map { self.assign($0, in: "10.1.0.0/24") } == ["10.0.0.1", "10.1.0.254", "10.1.0.1"])

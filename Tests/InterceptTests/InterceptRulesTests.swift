@@ -19,14 +19,16 @@ import Testing
         #expect(ruleset.sets.map(\.elements) == [.endpoints([self.targets[0]]), .endpoints([self.targets[1]])])
         #expect(
             ruleset.chains[0].rules == [
-                [.setConnectionMark(0x20), .setMark(0x20)], [.tproxy(.ipv4, port: 9)], [.tproxy(.ipv6, port: 9)],
+                [.setConnectionMark(0x20), .setMark(0x20)],
+                [.transport(.tcp), .tproxy(.ipv4, port: 9)], [.transport(.udp), .tproxy(.ipv4, port: 9)],
+                [.transport(.tcp), .tproxy(.ipv6, port: 9)], [.transport(.udp), .tproxy(.ipv6, port: 9)],
             ])
     }
 
     @Test func ipv6IsLeftOutWhereThereIsNone() {
         for ruleset in self.rulesets(hasIPv6: false) {
             #expect(ruleset.sets.allSatisfy { $0.family == .ipv4 })
-            #expect(ruleset.chains[0].rules.count == 2)
+            #expect(ruleset.chains[0].rules.count == 3)
         }
     }
 

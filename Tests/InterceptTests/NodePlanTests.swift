@@ -21,26 +21,75 @@ import Testing
         NodePlan(self.assignment, side: side, intercept: InterceptSettings(), host: self.host)
     }
 
+    private var serversMainRoutes: [Route] { self.plan(.server).routes(through: 9).filter { $0.table == Route.mainTable } }
+
     @Test func aWorkerNeverRoutesItsOwnAddressOrGateway() {
-        let routes = self.plan().routes(through: 9)
+        let routes = self.plan().routes(through: 9).filter { $0.table == 17_002 }
         #expect(routes.map(\.destination.description) == ["198.19.0.0/16", "10.0.0.1/32", "192.168.1.77/32"])
-        #expect(routes.map { $0.table == Route.mainTable } == [true, false, false])
-        #expect(self.plan().rows.filter { $0.state == .refused }.map(\.destination) == ["192.168.1.1", "192.168.1.10"])
+        #expect(self.plan().rows().filter { $0.state == .refused }.map(\.destination) == ["192.168.1.1", "192.168.1.10"])
     }
 
     @Test func linksAndDNSPassTheHostsTable() {
         let rules = self.plan().rules.sorted { $0.priority < $1.priority }
-        #expect(rules.prefix(2).map(\.destinationPort) == [53, 17_000])
-        #expect(rules.prefix(2).allSatisfy { $0.action == .goto(rules[rules.count - 1].priority) })
-        #expect(self.plan(.server).rules.isEmpty)
+        let exemptions = rules.prefix { $0.action == .goto(rules[rules.count - 1].priority) }
+        #expect(exemptions.compactMap(\.destinationPorts?.lowerBound) == [53, 17_000])
+        #expect(self.plan(.server).rules.filter { $0.table != nil }.map(\.destination) == [NodeNetworkSettings.defaultCIDR])
+    }
+
+    @Test(
+        arguments: [
+            ("10.0.0.1", 0, false, true), ("10.0.0.1", 0, true, false), ("10.0.0.1", 8, false, false),
+            ("203.0.113.1", 0, false, false),
+            ("203.0.113.1", nil, false, true),
+        ] as [(String, Int?, Bool, Bool)])
+    mutating func allTrafficEntersOnlyForAHostThatWasOutOfReach(
+        text: String, route: Int?, isDialled: Bool, isTunnelled: Bool
+    ) throws {
+        let address = try #require(IPAddress(text))
+        self.assignment.hosts = [address]
+        var plan = self.plan(.worker(linkPorts: [], linkAddresses: isDialled ? [address] : []))
+        plan.ownRoutes[address] = route
+        #expect(plan.tunnelledHosts.contains(address) == isTunnelled)
+    }
+
+    @Test func anOverlaysNextHopIsNoGateway() throws {
+        var route = Route(
+            destination: try #require(CIDR("192.168.7.0/26")), table: 0, interface: 5, gateways: [self.assignment.hosts[0]])
+        #expect(HostNetworks.gateways(of: route, device: 9) == route.gateways)
+        #expect(HostNetworks.gateways(of: route, device: 5).isEmpty)
+        route.isOnLink = true
+        #expect(HostNetworks.gateways(of: route, device: 9).isEmpty)
+        route.destination = AddressFamily.ipv4.everything
+        #expect(HostNetworks.gateways(of: route, device: 9) == route.gateways)
+    }
+
+    @Test(arguments: [([], 90), ([5_270], 90), ([88, 89], 84), ([7, 8], 3), ([11], 5), ([2, 50], 46)] as [([UInt32], UInt32)])
+    func theRulesMoveAheadOfAVPN(vpn: [UInt32], first: UInt32) {
+        let cilium = RoutingRule(priority: 9, action: .lookUp(table: 2_004), mark: 0x200, mask: 0xF00)
+        let others = vpn.map { RoutingRule(priority: $0, action: .lookUp(table: 51_820), isProtected: false) } + [cilium]
+        var plan = self.plan()
+        plan.priorities = RulePriorities(among: others + plan.rules, table: 17_000)
+        #expect(plan.priorities.interception == first)
+        #expect(RulePriorities(among: others + plan.rules, table: 17_000) == plan.priorities)
+    }
+
+    @Test func refusalsAreCountedAcrossANewTableAndHaveBoundedSeries() {
+        var refused = RefusedPorts()
+        let port = RefusedPorts.Port(transport: .tcp, number: 9_100)
+        for count in [3, 5, 1] { refused.update([port: count]) }
+        #expect(refused.takeUncounted() == [port: 6])
+        for number in 1...100 { refused.update([.init(transport: .tcp, number: number): 1]) }
+        let counts = refused.takeUncounted()
+        #expect(counts.count == RefusedPorts.seriesLimit + 1)
+        #expect(counts.values.reduce(0, +) == 100)
     }
 
     @Test mutating func aNetworkOfTheHostInsideTheRangeStaysTheHosts() throws {
         let network = try #require(CIDR("198.19.128.0/17"))
         self.host.addresses.insert(.init(network.network, subnet: network))
         #expect(self.plan().problem == nil)
-        #expect(self.plan(.server).routes(through: 9).map(\.destination.description) == ["198.19.0.0/17"])
-        #expect(self.plan(.server).rows.filter { $0.state == .refused }.map(\.destination) == ["198.19.128.0/17"])
+        #expect(self.serversMainRoutes.map(\.destination.description) == ["198.19.0.0/17"])
+        #expect(self.plan(.server).rows().filter { $0.state == .refused }.map(\.destination) == ["198.19.128.0/17"])
         self.assignment.address = IPAddress(ipv4: 0xC613_8001)
         #expect(self.plan().problem?.contains("overlaps this machine's network 198.19.128.0/17") == true)
     }
@@ -48,15 +97,15 @@ import Testing
     @Test mutating func aServerFallsBackToTheFirstControllerOnItsSubnet() {
         let (remote, own, neighbour) = (self.assignment.hosts[0], self.assignment.hosts[2], self.assignment.hosts[3])
         (self.assignment.internalIP, self.assignment.fallbacks) = (own, [remote, own, neighbour])
-        let routes = self.plan(.server).routes(through: 9)
+        let routes = self.serversMainRoutes
         #expect(routes.map(\.gateways) == [[], [neighbour]])
         #expect(routes.allSatisfy { $0.source == own } && routes[0].metric < routes[1].metric)
         // Once it is installed, the route makes that controller one of the host's gateways.
         self.host.gateways.insert(neighbour)
-        #expect(self.plan(.server).routes(through: 9) == routes)
+        #expect(self.serversMainRoutes == routes)
         self.assignment.fallbacks = [remote]
-        #expect(self.plan(.server).routes(through: 9).count == 1)
-        #expect(self.plan(.server).rows[0].reason?.contains("no other controller is on this machine's subnet") == true)
+        #expect(self.serversMainRoutes.count == 1)
+        #expect(self.plan(.server).rows()[0].reason?.contains("no other controller is on this machine's subnet") == true)
     }
 
     @Test func theStoredFormatOpens() throws {

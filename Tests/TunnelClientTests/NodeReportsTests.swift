@@ -22,6 +22,19 @@ import TunnelWire
             NodeReports.merge([info], into: self.current)?.hosts.map(\.ipv4) == (isComplete ? [] : [Self.host]) + [Self.host + 1])
     }
 
+    @Test func eachServersPortsApplyToItsOwnMachineAndToOrdinaryNodes() {
+        let hosts = [Self.host, Self.host + 1, Self.host + 2]
+        func ports(second: NodeNetworkInfo.Details?) -> [[String]] {
+            let infos = zip(hosts, [.init(ownPorts: [22...22]), second]).map {
+                NodeNetworkInfo(address: Self.first, hosts: hosts, own: [$0], details: $1)
+            }
+            let merged = NodeReports.merge(infos, into: nil)
+            return hosts.map { merged?.hostPorts[IPAddress(ipv4: $0)]?.map(\.description).sorted() ?? [] }
+        }
+        #expect(ports(second: .init()) == [["22"], [], ["22"]])
+        #expect(ports(second: nil)[1] == ["1-65535"], "version 0.3.0 may admit any port")
+    }
+
     @Test func aServerCannotTakeTheDefaultRouteOrLoopback() {
         let ranges: [(NodeAddress, UInt8)] = [(0, 0), (0x8000_0000, 1), (0x7F00_0000, 8), (Self.first, 16), (Self.second, 200)]
         let info = NodeNetworkInfo(

@@ -42,6 +42,17 @@ import TunnelWire
         try self.route("198.19.0.1", destination, from: .worker(0xC613_0001))
     }
 
+    @Test mutating func anApiserversEndpointLeadsToItsMachine() throws {
+        self.input.apiservers = try ["203.0.113.1", "203.0.113.2", "203.0.113.9", "10.5.0.1"].map(Self.address)
+        self.input.nodes = [try Self.node("c1", "10.0.0.1", isControlPlane: true)]
+        self.input.nodes?[0].addresses.append(.address(try Self.address("203.0.113.1")))
+        self.input.ownAddresses = [self.input.apiservers[1]]
+        #expect(try self.fromWorker(to: "203.0.113.1") == .server("c1", orDevice: false))
+        #expect(try self.fromWorker(to: "203.0.113.2") == .device)
+        #expect(try self.fromWorker(to: "203.0.113.9") == .drop(.forbidden))
+        #expect(try self.fromWorker(to: "10.5.0.1") == .device)
+    }
+
     @Test func aWorkerReachesNodesAndNothingElse() throws {
         let expected: [String: NodeTable.Decision] = [
             "198.19.0.2": .worker("w2", mayRelay: true), "10.9.0.1": .worker("old", mayRelay: true), "198.19.9.2": .device,

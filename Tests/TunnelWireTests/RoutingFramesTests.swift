@@ -13,6 +13,15 @@ import TunnelWire
                 "0001 01 61 01bb 0001 01 62"
             ),
             (.routes(RouteClaims(isNode: true, carriesPackets: true)), 0x98, "03 0000"),
+            (.routes(RouteClaims(isNode: true, device: .init(address: 1, problem: "a"))), 0x98, "05 0000 00000001 0161"),
+            (
+                .nodeNetwork(
+                    NodeNetworkInfo(
+                        details: .init(
+                            clusterPorts: [1...2], ownPorts: [3...3], podRanges: [.init(network: 4, length: 5)], isDualStack: true
+                        ))),
+                0xB1, "00000000 02 00 0000 0000 0000 0001 00010002 0001 00030003 0001 00000004 05 01"
+            ),
             (
                 .nodeNetwork(
                     NodeNetworkInfo(

@@ -20,8 +20,8 @@ package struct RouteRow: Codable, Sendable, Equatable {
 
     package var destination: String
     package var kind: Kind
-    /// `direct`, `client NAME` or `service NAME`; for pods `node NAME`, `local` or `cni`; in the node network also `server NAME`
-    /// or `tunnel`; `null` if there is no route.
+    /// `direct`, `client NAME` or `service NAME`; for pods `node NAME`, `local` or `cni`; in the node network also `server NAME`,
+    /// `tunnel`, or `filter` for a port that was refused; `null` if there is no route.
     @OrNull package var via: String?
     package var state: State
     /// Why the state is not `ok`; left out otherwise.

@@ -46,6 +46,9 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     /// 0.0.0.0 or ::.
     package var isAny: Bool { bytes.allSatisfy { $0 == 0 } }
 
+    /// Whether it is in one of the IPv4 ranges of RFC 1918.
+    package var isPrivate: Bool { ipv4.map { $0 >> 24 == 10 || $0 >> 20 == 0xAC1 || $0 >> 16 == 0xC0A8 } ?? false }
+
     /// 127.0.0.0/8 or ::1.
     package var isLoopback: Bool { isIPv6 ? bytes.dropLast().allSatisfy { $0 == 0 } && bytes.last == 1 : bytes.first == 127 }
 

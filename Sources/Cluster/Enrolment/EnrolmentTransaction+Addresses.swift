@@ -6,9 +6,12 @@ import Support
 extension EnrolmentTransaction {
     /// A worker keeps the address that it has, even if the range has changed since. A server moves into its own range, and so does
     /// a worker that returns after a revocation.
-    /// - Parameter isAvoided: for the addresses that something else uses, such as another Node.
+    /// - Parameters:
+    ///   - earlier: the address that a worker still has after the cluster has lost its records. It gets that if it is free.
+    ///   - isAvoided: for the addresses that something else uses, such as another Node.
     package mutating func assignAddress(
-        to holder: AddressHolder, in range: CIDR, avoiding isAvoided: (IPAddress) -> Bool = { _ in false }
+        to holder: AddressHolder, in range: CIDR, preferring earlier: IPAddress? = nil,
+        avoiding isAvoided: (IPAddress) -> Bool = { _ in false }
     ) throws(EnrolmentError) -> IPAddress {
         let isServer = if case .server = holder { true } else { false }
         let old = NodeAddressRecord(self.read(holder.key))
@@ -16,9 +19,11 @@ extension EnrolmentTransaction {
             self.write(holder.key, NodeAddressRecord(address: old.address).bytes)
             return old.address
         }
+        let kept: IPAddress? = earlier.flatMap { self.isUnused($0, in: range) && !isAvoided($0) ? $0 : nil }
         // Servers count down from the top, so that those of a new cluster leave room for the workers of an import.
         guard
-            let address = self.unusedAddress(in: range, fromTop: isServer, isAvoided) ?? self.reclaimAddress(in: range, isAvoided)
+            let address = kept ?? self.unusedAddress(in: range, fromTop: isServer, isAvoided)
+                ?? self.reclaimAddress(in: range, isAvoided)
         else {
             throw EnrolmentError(
                 .refused,
@@ -53,6 +58,14 @@ extension EnrolmentTransaction {
     private mutating func record(_ address: IPAddress, of holder: AddressHolder) throws(EnrolmentError) {
         try self.add(Self.key(of: address), Array(holder.description.utf8))
         try self.add(holder.key, NodeAddressRecord(address: address).bytes)
+    }
+
+    /// The first and the last address of the range are never assigned.
+    private func isUnused(_ address: IPAddress, in range: CIDR) -> Bool {
+        guard let number = address.ipv4, [number &- 1, number &+ 1].allSatisfy({ range.contains(IPAddress(ipv4: $0)) }) else {
+            return false
+        }
+        return self.records[Self.key(of: address)] == nil
     }
 
     private func unusedAddress(in range: CIDR, fromTop: Bool, _ isAvoided: (IPAddress) -> Bool) -> IPAddress? {

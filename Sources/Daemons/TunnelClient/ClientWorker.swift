@@ -40,8 +40,11 @@ package final class ClientWorker: ServerLinksDelegate {
             logger: logger)
         self.forwards = ForwardListeners(
             client: settings.name, environment: environment, logger: logger, opener: self.opener, inherited: inherited)
-        self.intercepted = InterceptListeners(environment: environment, inherited: inherited) { [forwards = self.forwards] in
-            forwards.accepted($0, Open(destination: .service(ServiceSettings.apiserverName), source: $1))
+        self.intercepted = InterceptListeners(environment: environment, inherited: inherited) {
+            [forwards = self.forwards, links = self.links] socket, source in
+            // A k3s agent opens a reverse tunnel to each apiserver, so an address must lead to its own while that is healthy.
+            let open = Open(destination: .service(ServiceSettings.apiserverName), source: source)
+            forwards.accepted(socket, open, preferring: links.path(toHost: socket.localAddress))
         }
         self.destinations = LocalDestinations(settings: settings)
         self.links.delegate = self

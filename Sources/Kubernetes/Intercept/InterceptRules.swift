@@ -59,8 +59,12 @@ package struct InterceptRules: Sendable {
             matches.map { (ifMarked ? [.mark(self.settings.mark)] : []) + $0 + action }
         }
         let exemptingOwnSockets: [Ruleset.Rule] = [[.transparentSocket, .return]]
+        // nft(8) loads a saved ruleset only if each TPROXY rule names its protocol.
+        let assignments: [Ruleset.Rule] = self.families.flatMap { family in
+            [Statement.Transport.tcp, .udp].map { [.transport($0), .tproxy(family, port: port)] }
+        }
         return [
-            .init("divert", [marking] + self.families.map { [.tproxy($0, port: port)] }),
+            .init("divert", [marking] + assignments),
             .init("bridged", .filter, .prerouting, priority: .min, rules([.goto("divert")], ifMarked: true)),
             .init("prerouting", .filter, .prerouting, priority: -90, rules([.goto("divert")]) + otherwise),
             // A route that is changing must not make a loop.

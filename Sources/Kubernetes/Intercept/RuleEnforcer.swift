@@ -53,7 +53,7 @@ package final class RuleEnforcer: Sendable {
                     for ruleset in self.wanted.withLock({ $0 }).values { await self.enforce(ruleset, by: &rules) }
                 }
             }
-            while (try? await Task.sleep(for: Self.checkInterval)) != nil { self.checksDue.continuation.yield() }
+            await RoutingChanges.watch(alsoEvery: Self.checkInterval) { self.checksDue.continuation.yield() }
         }
         do {
             try self.rules.remove()

@@ -9,6 +9,32 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package init(network: NodeAddress, length: UInt8) { (self.network, self.length) = (network, length) }
     }
 
+    /// What servers add since version 0.4.0.
+    package struct Details: Sendable, Equatable {
+        /// `allow_ports` of the cluster settings.
+        package let clusterPorts: [ClosedRange<UInt16>]
+        /// `allow_ports` of the server's own file.
+        package let ownPorts: [ClosedRange<UInt16>]
+        /// Where the CNI takes the pods' addresses from, as far as the server knows.
+        package let podRanges: [Range]
+        /// Whether the pods have IPv6 addresses too.
+        package let isDualStack: Bool
+
+        private static let portLimit: Int = 256
+        private static let podRangeLimit: Int = 16
+
+        package init(
+            clusterPorts: [ClosedRange<UInt16>] = [], ownPorts: [ClosedRange<UInt16>] = [], podRanges: [Range] = [],
+            isDualStack: Bool = false
+        ) {
+            self.clusterPorts = Array(clusterPorts.prefix(Self.portLimit))
+            // The server's own filter still decides, so too wide a list is safe.
+            self.ownPorts = ownPorts.count <= Self.portLimit ? ownPorts : [1...65_535]
+            self.podRanges = Array(podRanges.prefix(Self.podRangeLimit))
+            self.isDualStack = isDualStack
+        }
+    }
+
     package static let frameType = FrameType.nodeNetwork
     /// Together they fit into a frame.
     private static let (rangeLimit, hostLimit, ownLimit) = (4_000, 10_000, 16)
@@ -25,11 +51,13 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     package private(set) var hosts: [NodeAddress]
     /// Those of `hosts` that are this server's machine.
     package private(set) var own: [NodeAddress]
+    package var details: Details?
 
     package init(
         address: NodeAddress? = nil, problem: String = "", isComplete: Bool = false, ranges: [Range] = [],
-        hosts: [NodeAddress] = [], own: [NodeAddress] = []
+        hosts: [NodeAddress] = [], own: [NodeAddress] = [], details: Details? = nil
     ) {
+        self.details = details
         (self.address, self.problem, self.isComplete) = (address, WireText.clean(problem), isComplete)
         self.ranges = Array(ranges.prefix(Self.rangeLimit))
         self.hosts = Array(hosts.prefix(Self.hostLimit))
@@ -37,24 +65,25 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(self.address ?? 0, UInt8(self.isComplete ? 1 : 0))
+        buffer.writeMultipleIntegers(self.address ?? 0, UInt8(self.isComplete ? 1 : 0) | UInt8(self.details == nil ? 0 : 2))
         buffer.writeWireText(self.problem)
-        buffer.writeInteger(UInt16(self.ranges.count))
-        for range in self.ranges { buffer.writeMultipleIntegers(range.network, range.length) }
+        buffer.writeRanges(self.ranges)
         for addresses in [self.hosts, self.own] {
             buffer.writeInteger(UInt16(addresses.count))
             for address in addresses { buffer.writeInteger(address) }
         }
+        guard let details else { return }
+        buffer.writePorts(details.clusterPorts)
+        buffer.writePorts(details.ownPorts)
+        buffer.writeRanges(details.podRanges)
+        buffer.writeInteger(UInt8(details.isDualStack ? 1 : 0))
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         let (address, flags) = (try buffer.readWire(UInt32.self, "address"), try buffer.readWire(UInt8.self, "flags"))
         let problem = try buffer.readWireText("problem")
-        var (ranges, lists): ([Range], [[NodeAddress]]) = ([], [[], []])
-        for _ in 0..<(try buffer.readWire(UInt16.self, "range count")) {
-            ranges.append(
-                Range(network: try buffer.readWire(UInt32.self, "range"), length: try buffer.readWire(UInt8.self, "length")))
-        }
+        let ranges = try buffer.readRanges()
+        var lists: [[NodeAddress]] = [[], []]
         for index in lists.indices {
             for _ in 0..<(try buffer.readWire(UInt16.self, "host count")) {
                 lists[index].append(try buffer.readWire(UInt32.self, "host"))
@@ -63,5 +92,41 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         self.init(
             address: address == 0 ? nil : address, problem: problem, isComplete: flags & 1 != 0, ranges: ranges, hosts: lists[0],
             own: lists[1])
+        guard flags & 2 != 0 else { return }
+        self.details = Details(
+            clusterPorts: try buffer.readPorts(), ownPorts: try buffer.readPorts(), podRanges: try buffer.readRanges(),
+            isDualStack: try buffer.readWire(UInt8.self, "cluster flags") & 1 != 0)
+    }
+}
+
+extension ByteBuffer {
+    fileprivate mutating func writeRanges(_ ranges: [NodeNetworkInfo.Range]) {
+        self.writeInteger(UInt16(ranges.count))
+        for range in ranges { self.writeMultipleIntegers(range.network, range.length) }
+    }
+
+    fileprivate mutating func readRanges() throws(WireError) -> [NodeNetworkInfo.Range] {
+        var ranges: [NodeNetworkInfo.Range] = []
+        for _ in 0..<(try self.readWire(UInt16.self, "range count")) {
+            ranges.append(
+                .init(network: try self.readWire(UInt32.self, "range"), length: try self.readWire(UInt8.self, "length")))
+        }
+        return ranges
+    }
+
+    fileprivate mutating func writePorts(_ ports: [ClosedRange<UInt16>]) {
+        self.writeInteger(UInt16(ports.count))
+        for range in ports { self.writeMultipleIntegers(range.lowerBound, range.upperBound) }
+    }
+
+    /// Skips a range that ends before it begins.
+    fileprivate mutating func readPorts() throws(WireError) -> [ClosedRange<UInt16>] {
+        var ports: [ClosedRange<UInt16>] = []
+        for _ in 0..<(try self.readWire(UInt16.self, "port count")) {
+            let first = try self.readWire(UInt16.self, "port")
+            let last = try self.readWire(UInt16.self, "port")
+            if first <= last { ports.append(first...last) }
+        }
+        return ports
     }
 }

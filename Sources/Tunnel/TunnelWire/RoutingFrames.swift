@@ -3,6 +3,19 @@ import NIOCore
 /// ROUTES: the destinations that a client claims. It replaces the client's earlier claims. The part that its server allows is
 /// also a record of the registry.
 package struct RouteClaims: WirePayload, Equatable {
+    /// What a client that has a node address says about its device.
+    package struct Device: Sendable, Equatable {
+        /// A cluster that has lost its records gives it this address again, if that is free.
+        package let address: NodeAddress
+        /// Why its packets do not enter the device; empty if they do.
+        package let problem: String
+
+        package init(address: NodeAddress, problem: String = "") {
+            self.address = address
+            self.problem = WireText.clean(problem)
+        }
+    }
+
     package static let frameType = FrameType.routes
 
     /// The client is the Kubernetes node of its name.
@@ -11,9 +24,12 @@ package struct RouteClaims: WirePayload, Equatable {
     package var carriesPackets: Bool
     /// Host names, IP addresses and ranges in CIDR notation.
     package private(set) var destinations: [String]
+    /// Never in the registry.
+    package var device: Device?
 
     /// Truncates the list to what fits into a registry entry.
-    package init(isNode: Bool = false, carriesPackets: Bool = false, destinations: [String] = []) {
+    package init(isNode: Bool = false, carriesPackets: Bool = false, destinations: [String] = [], device: Device? = nil) {
+        self.device = device
         var room = 48 << 10
         self.isNode = isNode
         self.carriesPackets = isNode && carriesPackets
@@ -27,13 +43,19 @@ package struct RouteClaims: WirePayload, Equatable {
     package var isEmpty: Bool { !self.isNode && self.destinations.isEmpty }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt8((self.isNode ? 1 : 0) | (self.carriesPackets ? 2 : 0)))
+        buffer.writeInteger(UInt8(self.isNode ? 1 : 0) | UInt8(self.carriesPackets ? 2 : 0) | UInt8(self.device == nil ? 0 : 4))
         buffer.writeWireHosts(self.destinations)
+        guard let device else { return }
+        buffer.writeInteger(device.address)
+        buffer.writeWireText(device.problem)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         let flags = try buffer.readWire(UInt8.self, "route flags")
         self.init(isNode: flags & 1 != 0, carriesPackets: flags & 2 != 0, destinations: try buffer.readWireHosts("routes"))
+        guard flags & 4 != 0 else { return }
+        self.device = Device(
+            address: try buffer.readWire(UInt32.self, "node address"), problem: try buffer.readWireText("problem"))
     }
 }
 

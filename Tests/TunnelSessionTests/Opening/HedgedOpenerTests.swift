@@ -28,6 +28,17 @@ import TunnelWire
         #expect(bench.refused(2, by: 1, .forbidden) == ["open 2 by 2 (failover)"])
     }
 
+    @Test mutating func aServiceStaysOnTheFavouritePathWhileItIsHealthyThere() {
+        _ = bench.begin(1) + bench.begin(2)
+        _ = bench.opener.open(OpenerBench.service, preferring: PathID(2), now: bench.now)
+        #expect(bench.actions() == ["open 1 by 2 (first)"])
+        #expect(bench.pass(.milliseconds(999)) == [])
+        #expect(bench.pass(.milliseconds(1)) == ["open 1 by 1 (acceptHedge)"])
+        _ = bench.offer(2, healthy: false)
+        _ = bench.opener.open(OpenerBench.service, preferring: PathID(2), now: bench.now)
+        #expect(bench.actions() == ["open 2 by 1 (first)"])
+    }
+
     // MARK: Path selection
 
     @Test mutating func theNearestPathIsTakenAndKept() {

@@ -1,6 +1,8 @@
 extension SharedSettings {
     /// Bytes of text that the cluster stores.
     package static let sizeLimit = 256 << 10
+    /// Entries of `kubernetes.allow_ports`. Each costs every Node some rules.
+    private static let nodePortLimit: Int = 200
 
     /// Validates the keys as in a server's file. They may stand under `server:`, as they do there. Variables are not expanded,
     /// because each server has another environment.
@@ -34,6 +36,16 @@ extension SharedSettings {
             self.ports = exposures.list("ports", .portRange)?.map(\.value)
             self.allowBind = exposures.list("allow_bind", .ipAddress)?.map(\.value)
             exposures.finish()
+        }
+        if let kubernetes = section.section("kubernetes") {
+            let ports: [PortRange] = kubernetes.list("allow_ports", .portRange)?.map(\.value) ?? []
+            if ports.count > Self.nodePortLimit {
+                decoder.report.problem(
+                    kubernetes.line(of: "allow_ports"), kubernetes.keyPath("allow_ports"),
+                    "it has more than \(Self.nodePortLimit) entries", "write ranges, such as 9100-9199")
+            }
+            self.nodePorts = ports
+            kubernetes.finish()
         }
         section.finish()
     }

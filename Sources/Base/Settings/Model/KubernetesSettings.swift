@@ -5,7 +5,8 @@ package struct ServerKubernetesSettings: Sendable, Equatable {
     /// The path of a kubeconfig file.
     package var kubeconfig: String
     package var intercept = InterceptSettings()
-    /// The ranges that podCIDRs must lie in to be routed; empty allows any.
+    /// The ranges that podCIDRs must lie in to be routed; empty allows any. On the node network, a worker warns if its LAN
+    /// overlaps them.
     package var clusterCIDRs: [CIDR] = []
 
     package var nodeNetwork = NodeNetworkSettings()
@@ -40,7 +41,7 @@ package struct InterceptSettings: Sendable, Equatable {
     /// The port of the transparent listener for the apiserver. Fixed, so that the rules stay valid from one process to the next.
     package var port = 17_443
     /// The packet mark of intercepted traffic. The default avoids the bits of kube-proxy (0xC000), Calico (0xFFFF0000), Cilium
-    /// (0x0F00) and the portmap plugin (0x2000). A worker's node network also takes the next mark and routing table.
+    /// (0x0F00) and the portmap plugin (0x2000). The node network also takes the next mark and two routing tables.
     package var mark: UInt32 = 0x1000
     /// The routing table that delivers marked packets locally.
     package var routeTable = 17_000

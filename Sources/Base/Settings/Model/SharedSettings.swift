@@ -9,6 +9,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var clients: [ClientPolicy]?
     package var ports: [PortRange]?
     package var allowBind: [IPAddress]?
+    /// `kubernetes.allow_ports`; nil without the section `kubernetes`, which versions before 0.4.0 reject.
+    package var nodePorts: [PortRange]?
 
     package init() {}
 

@@ -52,6 +52,14 @@ package struct PortRange: Sendable, Hashable, CustomStringConvertible {
         self.last = last
     }
 
+    /// Port 0 counts as 1.
+    package init(_ numbers: ClosedRange<UInt16>) {
+        self.first = max(1, Int(numbers.lowerBound))
+        self.last = max(1, Int(numbers.upperBound))
+    }
+
+    package var numbers: ClosedRange<UInt16> { UInt16(first)...UInt16(last) }
+
     /// `20000-20999`, or one port; parsing gives it back.
     package var description: String { first == last ? "\(first)" : "\(first)-\(last)" }
 }

@@ -1,6 +1,7 @@
 import Addresses
 import Daemon
 import Logging
+import NIOCore
 import Settings
 import TunnelSession
 import TunnelTransport
@@ -11,8 +12,19 @@ extension ServerLinks {
     /// On each new link, because either end may be a new process by then, and after a reload.
     func sendClaims(to connection: ServerConnection) {
         guard connection.supportsRouting else { return }
-        connection.session?.send(.routes(self.settings.routeClaims))
+        connection.session?.send(.routes(self.claims))
         if self.pods != nil { connection.session?.send(.podsQuery(connection.pods.version)) }
+    }
+
+    private var claims: RouteClaims {
+        var claims = self.settings.routeClaims
+        claims.device = self.packets?.report
+        return claims
+    }
+
+    /// Called when the node network's device may have changed.
+    func reportDevice() {
+        for connection in self.connections where connection.supportsRouting { connection.session?.send(.routes(self.claims)) }
     }
 
     func apply(_ update: PodsUpdate, from connection: ServerConnection) {
@@ -29,8 +41,23 @@ extension ServerLinks {
 
     /// Keeps the links out of the node network's device.
     func exemptLinks(also more: [HostPort] = []) {
-        let ports = (self.directory.addresses + more).map(\.port) + (self.dialer.proxy.url.map { [$0.address.port] } ?? [])
-        self.packets?.device.set(.worker(linkPorts: Set(ports)))
+        guard let device = self.packets?.device else { return }
+        var links: [HostPort] =
+            self.directory.addresses + more + self.plan.endpoints.map(\.target) + self.table.keys.map(\.target)
+        if let proxy = self.dialer.proxy.url { links.append(proxy.address) }
+        device.set(.worker(linkPorts: Set(links.map(\.port)), linkAddresses: Set(links.compactMap(\.address))))
+    }
+
+    /// Whether the device has to give up its route to the address before a link can be dialled there.
+    func isInNodeNetwork(_ address: SocketAddress) -> Bool {
+        guard let address = address.ipAddress.flatMap({ IPAddress($0) }) else { return false }
+        return self.packets?.device.assignment?.ranges.contains { $0.contains(address) } == true
+    }
+
+    /// The session with the server whose machine has this address in the node network.
+    func path(toHost address: SocketAddress?) -> PathID? {
+        guard self.packets != nil, let host = address?.ipAddress.flatMap({ IPAddress($0) })?.ipv4 else { return nil }
+        return self.connections.first { $0.nodeNetwork?.own.contains(host) == true }?.path
     }
 
     func path(toServer name: String) -> PathID? { self.table.values.first { $0.peer?.name == name }?.path }

@@ -211,6 +211,9 @@ final class ServerLinks {
         self.linksChanged()
     }
 
+    /// How long the node network's device gets to change its routes. A dial that is too early times out, and is repeated.
+    private static let rerouteTime: Duration = .milliseconds(200)
+
     private func resolve(_ entry: HostPort) {
         if self.dialer.leavesNameToProxy(entry) { return self.plan.resolvedByProxy(entry, now: self.now, using: &self.rng) }
         self.resolver.resolve(host: entry.host.description, port: entry.port, on: self.environment.eventLoop)
@@ -219,6 +222,12 @@ final class ServerLinks {
                 case .success(let addresses):
                     self.plan.resolved(entry, addresses.map(\.shortText), now: self.now, using: &self.rng)
                     self.forgetOldFailures()
+                    self.exemptLinks()
+                    if addresses.contains(where: self.isInNodeNetwork) {
+                        return self.environment.timers.set(self.timer, at: self.now + Self.rerouteTime) { [weak self] in
+                            self?.runPlan()
+                        }
+                    }
                 case .failure(let error):
                     self.note(failure: "\(error)", kind: "name", address: "\(entry)")
                     self.plan.resolveFailed(entry, now: self.now, using: &self.rng)

@@ -150,8 +150,8 @@ final class ForwardListeners {
     // MARK: Connections
 
     /// Opens a stream for a connection or flow that was forwarded, intercepted or inherited.
-    func accepted(_ end: any LocalEnd, _ open: Open) {
-        self.opener.open(open, for: end) { refusal in
+    func accepted(_ end: any LocalEnd, _ open: Open, preferring path: PathID? = nil) {
+        self.opener.open(open, for: end, preferring: path) { refusal in
             self.refusals.note(refusal, destination: open.destination, source: open.source, client: self.client)
         }
     }

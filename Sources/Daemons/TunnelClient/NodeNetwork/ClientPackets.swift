@@ -30,6 +30,9 @@ final class ClientPackets {
         for (session, _) in reports { session.onPacket = { [weak self] in self?.receive($0) } }
     }
 
+    /// For the servers.
+    var report: RouteClaims.Device? { self.address.map { .init(address: $0, problem: self.device.problem ?? "") } }
+
     var hasCarrier: Bool { self.carriers.contains { $0.session.isAttached } }
 
     func send(_ packet: Packet) {

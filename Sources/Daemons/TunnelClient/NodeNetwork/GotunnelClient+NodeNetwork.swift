@@ -12,14 +12,18 @@ extension GotunnelClient {
         }
         // The links' exemption must know their ports before the routes exist.
         let learned = Self.learnedAddresses(stateDirectory: settings.stateDirectory)
-        let packets = try await self.onLoop { worker in
+        let bound = try await self.onLoop { worker in
             let packets = ClientPackets(device, environment: worker.environment)
             worker.links.packets = packets
             worker.links.exemptLinks(also: learned)
             packets.update(worker.links.connections)
-            return NIOLoopBound(packets, eventLoop: worker.environment.eventLoop)
+            return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)
         }
-        return await device.start(on: self.eventLoop) { packets.value.send($0) }
+        return await device.start(on: self.eventLoop) {
+            bound.value.packets.send($0)
+        } onChange: {
+            bound.eventLoop.execute { bound.value.links.reportDevice() }
+        }
     }
 
     func nodeRows() async throws -> [RouteRow] {

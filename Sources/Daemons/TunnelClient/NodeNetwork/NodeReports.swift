@@ -1,5 +1,6 @@
 import Addresses
 import Intercept
+import Settings
 import TunnelWire
 
 /// Merges what a client's servers say about the node network. Pure.
@@ -17,9 +18,37 @@ enum NodeReports {
         // A server whose apiserver is down knows only the other servers.
         let remembered = agreeing.contains(where: \.isComplete) ? [] : current?.hosts.compactMap(\.ipv4) ?? []
         let hosts = Set(agreeing.flatMap(\.hosts) + remembered).sorted().map(IPAddress.init(ipv4:)).filter(\.isRoutable)
-        let ranges = Set(agreeing.flatMap(\.ranges)).filter { (Self.shortestPrefix...32).contains($0.length) }
+        var assignment = NodeAssignment(
+            address: IPAddress(ipv4: address), ranges: Self.ranges(agreeing.flatMap(\.ranges)), hosts: hosts)
+        let details = agreeing.compactMap(\.details)
+        // While a change of the settings spreads, the servers differ.
+        assignment.clusterPorts = Set(details.flatMap(\.clusterPorts)).map { PortRange($0) }.sorted {
+            ($0.first, $0.last) < ($1.first, $1.last)
+        }
+        assignment.hostPorts = Self.ports(of: hosts, agreeing)
+        assignment.podRanges = Self.ranges(details.flatMap(\.podRanges))
+        let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
+        assignment.isDualStack = details.contains(where: \.isDualStack) || !knowsPods && current?.isDualStack == true
+        return assignment
+    }
+
+    private static func ranges(_ ranges: [NodeNetworkInfo.Range]) -> [CIDR] {
+        Set(ranges).filter { (Self.shortestPrefix...32).contains($0.length) }
             .sorted { ($0.network, $0.length) < ($1.network, $1.length) }
             .map { CIDR(around: IPAddress(ipv4: $0.network), length: Int($0.length)) }.filter(\.network.isRoutable)
-        return NodeAssignment(address: IPAddress(ipv4: address), ranges: ranges, hosts: hosts)
+    }
+
+    /// A server's filter applies to its own machine, and to the other hosts when it forwards to them.
+    private static func ports(of hosts: [IPAddress], _ infos: [NodeNetworkInfo]) -> [IPAddress: Set<PortRange>] {
+        func ports(of info: NodeNetworkInfo) -> [PortRange] {
+            // Version 0.3.0 does not say what it admits.
+            (info.details?.ownPorts ?? [1...65_535]).map { PortRange($0) }
+        }
+        let forwarded = Set(infos.flatMap(ports))
+        var result = Dictionary(uniqueKeysWithValues: hosts.map { ($0, forwarded) })
+        for info in infos {
+            for address in info.own { result[IPAddress(ipv4: address)] = Set(ports(of: info)) }
+        }
+        return result.filter { !$0.value.isEmpty }
     }
 }

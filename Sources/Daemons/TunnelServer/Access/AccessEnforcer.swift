@@ -82,7 +82,7 @@ final class AccessEnforcer: Sendable {
             self.shared.clusterSettings.current.announce(self.shared.logger)
         }
         self.shared.enrolment.replace(with: records)
-        if changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
+        if hasNewSettings || changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
             self.shared.routing.nodes?.changes.continuation.yield()
         }
         let workers = changes.keys.compactMap(RecordKind.worker.name)

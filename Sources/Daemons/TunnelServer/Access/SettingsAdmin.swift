@@ -16,6 +16,9 @@ struct SettingsAdmin: AdminClusterSettings {
     func apply(_ document: SettingsDocument) async throws -> ActionResult {
         let settings: SharedSettings
         do { settings = try SharedSettings(parsing: document.text, name: "settings") } catch { throw AdminError(422, "\(error)") }
+        if settings.nodePorts != nil, let old = self.serverWithoutNodePorts {
+            throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
+        }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.shared.enrolment.records
         while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}
@@ -26,6 +29,13 @@ struct SettingsAdmin: AdminClusterSettings {
         return ActionResult(
             messages: ["the settings are stored as revision \(upload.revision)"]
                 + confirmation.messages(consequence: "does not apply them") + self.overlaps(with: settings))
+    }
+
+    /// It would admit no clients under settings that it cannot read.
+    private var serverWithoutNodePorts: String? {
+        self.shared.directory.otherServers.first { $0.record?.software.contains(/\/0\.[1-3]\./) == true }.map {
+            "\($0.member.name)"
+        }
     }
 
     /// Says where this server's own file takes away from the new settings, which would otherwise seem to have no effect.

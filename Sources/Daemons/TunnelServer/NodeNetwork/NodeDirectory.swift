@@ -4,7 +4,10 @@ import TunnelWire
 /// A server's `NodeTable`, and the workers that wait for an address. Shared by all event loops.
 final class NodeDirectory: Sendable {
     private struct State {
-        var wanted: Set<String> = []
+        /// Each with the address that it had before, if any.
+        var wanted: [String: NodeAddress?] = [:]
+        /// What linked workers report about their own routes.
+        var workerProblems: [String: String] = [:]
         /// Why a worker got no address.
         var refusals: [String: String] = [:]
         /// Why this server carries no packets; empty while that is only a matter of time, and nil if it does.
@@ -23,12 +26,12 @@ final class NodeDirectory: Sendable {
     var current: NodeTable { self.table.withLock { $0 } }
 
     /// What a worker is told. If it has no address, one is requested.
-    func info(for worker: String) -> NodeNetworkInfo {
+    func info(for worker: String, earlier: NodeAddress?) -> NodeNetworkInfo {
         var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
         let (problem, isNew) = self.state.withLock { state in
             (
                 state.problem ?? (address == nil ? state.refusals[worker] ?? "" : nil),
-                address == nil && state.wanted.insert(worker).inserted
+                address == nil && state.wanted.updateValue(earlier, forKey: worker) == nil
             )
         }
         if isNew { self.changes.continuation.yield() }
@@ -38,7 +41,14 @@ final class NodeDirectory: Sendable {
     }
 
     /// The workers that have asked since the last call. Those that still have no address ask again at each announcement.
-    func takeRequests() -> Set<String> { self.state.withLock { exchange(&$0.wanted, with: []) } }
+    func takeRequests() -> [String: NodeAddress?] { self.state.withLock { exchange(&$0.wanted, with: [:]) } }
+
+    func problem(of worker: String) -> String? { self.state.withLock { $0.workerProblems[worker] } }
+
+    /// An empty text is no problem.
+    func setProblem(_ text: String, of worker: String) {
+        self.state.withLock { $0.workerProblems[worker] = text.isEmpty ? nil : text }
+    }
 
     func replace(with table: NodeTable, problem: String?, refusals: [String: String]) {
         var other = table

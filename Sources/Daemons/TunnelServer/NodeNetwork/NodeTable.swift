@@ -2,6 +2,7 @@ import Addresses
 import Enrolment
 import Intercept
 import Kubernetes
+import Settings
 import TunnelSession
 import TunnelWire
 
@@ -41,6 +42,13 @@ struct NodeTable: Sendable {
         var nodes: [Node]?
         var tunnelled: Set<String> = []
         var internalIP: IPAddress?
+        /// The endpoints of the Service `kubernetes`.
+        var apiservers: [IPAddress] = []
+        /// Those of this machine's interfaces.
+        var ownAddresses: Set<IPAddress> = []
+        var clusterPorts: [PortRange] = []
+        var ownPorts: [PortRange] = []
+        var clusterCIDRs: [CIDR] = []
     }
 
     private(set) var owners: [NodeAddress: Owner] = [:]
@@ -66,15 +74,33 @@ struct NodeTable: Sendable {
         ranges.sort { ($0.length, $0.network.ipv4 ?? 0) < ($1.length, $1.network.ipv4 ?? 0) }
         let hosts = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
         self.info = NodeNetworkInfo(
-            isComplete: input.nodes != nil, ranges: ranges.map { .init(network: $0.network.ipv4 ?? 0, length: UInt8($0.length)) },
-            hosts: hosts, own: hosts.filter { self.owners[$0] == .own })
+            isComplete: input.nodes != nil, ranges: Self.onWire(ranges),
+            hosts: hosts, own: hosts.filter { self.owners[$0] == .own }, details: Self.details(input))
         self.assignment = input.addresses[.server(input.name)].map {
             NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(IPAddress.init(ipv4:)))
         }
         self.assignment?.internalIP = input.internalIP
+        self.assignment?.aliases = self.info.own.map(IPAddress.init(ipv4:)).filter {
+            $0 != input.internalIP && input.apiservers.contains($0)
+        }
+        self.assignment?.clusterPorts = input.clusterPorts
         // In a ring, so that a packet finds the server that is left if two are down.
         let peers = input.peers.sorted { ($0.key < input.name ? 1 : 0, $0.key) < ($1.key < input.name ? 1 : 0, $1.key) }
         self.assignment?.fallbacks = peers.compactMap(\.value)
+    }
+
+    private static func onWire(_ ranges: [CIDR]) -> [NodeNetworkInfo.Range] {
+        ranges.compactMap { range in range.network.ipv4.map { .init(network: $0, length: UInt8(range.length)) } }
+    }
+
+    private static func details(_ input: Input) -> NodeNetworkInfo.Details {
+        let nodes = input.nodes ?? []
+        // Not the workers' podCIDRs, or every worker would be told of every join.
+        let known: [CIDR] = nodes.filter(\.isControlPlane).sorted { $0.name < $1.name }.flatMap(\.podCIDRs)
+        return .init(
+            clusterPorts: input.clusterPorts.map(\.numbers), ownPorts: input.ownPorts.map(\.numbers),
+            podRanges: Self.onWire(input.clusterCIDRs.isEmpty ? known : input.clusterCIDRs),
+            isDualStack: nodes.contains { $0.podCIDRs.contains(where: \.network.isIPv6) })
     }
 
     /// A worker's kubelet can report any address, so only the InternalIPs of untunnelled Nodes count, and only outside the range.
@@ -85,9 +111,20 @@ struct NodeTable: Sendable {
         }
         add(input.internalIP, .own)
         for (name, address) in input.peers { add(address, .server(name, isOnLAN: true)) }
-        for node in input.nodes ?? [] {
-            let isWorker = input.tunnelled.contains(node.name) || input.addresses[.worker(node.name)] != nil
-            if node.isControlPlane || !isWorker { add(node.internalIPv4, .host) }
+        let untunnelled = (input.nodes ?? []).filter { node in
+            node.isControlPlane || !input.tunnelled.contains(node.name) && input.addresses[.worker(node.name)] == nil
+        }
+        for node in untunnelled { add(node.internalIPv4, .host) }
+        // The agents of k3s and RKE2 dial the apiservers' endpoints, which need not be InternalIPs.
+        for address in input.apiservers {
+            let internalIP: NodeAddress? = untunnelled.first { $0.addresses.contains(.address(address)) }?.internalIPv4?.ipv4
+            let owner: Owner? = input.ownAddresses.contains(address) ? .own : internalIP.flatMap { self.owners[$0] }
+            switch owner {
+            case .own?: add(address, .own)
+            case .server(let name, _)?: add(address, .server(name, isOnLAN: false))
+            // Forwarded to a public address, a packet from node_cidr would get no reply.
+            default: if address.isPrivate { add(address, .host) }
+            }
         }
     }
 

@@ -70,9 +70,12 @@ struct ServerNodeNetwork: Sendable {
             }
         }
         var refusals: [String: String] = [:]
-        let waiting = nodes.takeRequests().filter { table.workers[$0] == nil }
-        for worker in waiting.sorted() {
-            guard let error = await self.assign(.worker(worker), in: range) else { continue }
+        let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
+        // Those that had an address come first, or a new worker might get it.
+        for (worker, earlier) in waiting.sorted(by: { ($0.value ?? .max, $0.key) < ($1.value ?? .max, $1.key) }) {
+            guard let error = await self.assign(.worker(worker), in: range, preferring: earlier.map(IPAddress.init(ipv4:))) else {
+                continue
+            }
             refusals[worker] = error.kind == .refused ? "\(error)" : ""
             // Without a leader the others would each wait as long.
             if error.kind != .refused { break }
@@ -80,11 +83,11 @@ struct ServerNodeNetwork: Sendable {
         return refusals
     }
 
-    private func assign(_ holder: AddressHolder, in range: CIDR) async -> EnrolmentError? {
+    private func assign(_ holder: AddressHolder, in range: CIDR, preferring earlier: IPAddress? = nil) async -> EnrolmentError? {
         let watcher = self.shared.routing.watcher
         do {
             let address = try await self.writer.commit { transaction throws(EnrolmentError) in
-                try transaction.assignAddress(to: holder, in: range) { address in
+                try transaction.assignAddress(to: holder, in: range, preferring: earlier) { address in
                     watcher?.withView {
                         $0.nodes(withAddress: .address(address)).contains { AddressHolder.worker($0.name) != holder }
                     } == true
@@ -113,16 +116,7 @@ struct ServerNodeNetwork: Sendable {
     /// Returns the size of the table.
     @discardableResult
     private func refresh(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR, refusals: [String: String]) -> Int {
-        let routing = self.shared.routing
-        var input = NodeTable.Input(name: self.shared.name, range: range, addresses: self.shared.enrolment.records.nodeAddresses)
-        for (member, record) in self.shared.directory.otherServers where member.state != .dead {
-            if let host = record?.nodeHost {
-                input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name)
-            }
-        }
-        input.nodes = routing.watcher?.withView { $0.nodes.isLoaded ? Array($0.nodes.objects.values) : nil }
-        input.tunnelled = routing.tunnelledNodes
-        input.internalIP = self.internalIP(among: input, or: device.assignment?.internalIP)
+        let input = self.tableInput(range: range, earlier: device.assignment)
         let table = NodeTable(input)
         if var assignment = table.assignment, range.contains(assignment.address) {
             // A new process knows neither the Nodes nor its peers at first, and may not live to learn them.
@@ -141,12 +135,31 @@ struct ServerNodeNetwork: Sendable {
         return table.owners.count
     }
 
+    private func tableInput(range: CIDR, earlier: NodeAssignment?) -> NodeTable.Input {
+        let routing = self.shared.routing
+        let settings = self.shared.settings.current.kubernetes
+        var input = NodeTable.Input(name: self.shared.name, range: range, addresses: self.shared.enrolment.records.nodeAddresses)
+        for (member, record) in self.shared.directory.otherServers where member.state != .dead {
+            if let host = record?.nodeHost {
+                input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name)
+            }
+        }
+        input.nodes = routing.watcher?.withView { $0.nodes.isLoaded ? Array($0.nodes.objects.values) : nil }
+        input.apiservers = routing.watcher?.withView { $0.apiserverEndpoints } ?? []
+        input.tunnelled = routing.tunnelledNodes
+        input.ownAddresses = Set((try? HostNetworks.readForeign())?.addresses.map(\.address) ?? [])
+        input.internalIP = self.internalIP(among: input, or: earlier?.internalIP)
+        input.clusterPorts = self.shared.clusterSettings.current.settings.nodePorts ?? []
+        input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []
+        input.clusterCIDRs = settings?.clusterCIDRs ?? []
+        return input
+    }
+
     /// That of the Node with this server's name, or else of any untunnelled Node, if this machine has the address.
     private func internalIP(among input: NodeTable.Input, or earlier: IPAddress?) -> IPAddress? {
-        guard let nodes = input.nodes, let host = try? HostNetworks.readForeign() else { return earlier }
-        let own = Set(host.addresses.map(\.address))
+        guard let nodes = input.nodes, !input.ownAddresses.isEmpty else { return earlier }
         let candidates = nodes.filter {
-            $0.internalIPv4.map(own.contains) == true && ($0.isControlPlane || !input.tunnelled.contains($0.name))
+            $0.internalIPv4.map(input.ownAddresses.contains) == true && ($0.isControlPlane || !input.tunnelled.contains($0.name))
         }
         return (candidates.first { $0.name == input.name } ?? candidates.min { $0.isOlder(than: $1) })?.internalIPv4
     }
@@ -170,6 +183,9 @@ struct ServerNodeNetwork: Sendable {
                     row.via = "client \(name)"
                     if shared.routing.packetCarriers(of: name).isEmpty {
                         (row.state, row.reason) = (.offline, "its client is not linked, or has no node_network")
+                    } else if let problem = shared.routing.nodes?.problem(of: name) {
+                        row.state = .offline
+                        row.reason = "on \(name): \(problem)"
                     } else if let other = reported[name], other.ipv4 != number {
                         row.reason = "its Node has the InternalIP \(other); start its kubelet with --node-ip=\(row.destination)"
                     }

@@ -29,6 +29,10 @@ final class SessionRouting {
     /// The version in the client's PODS_QUERY, until it is answered.
     private var podsQuery: PodsVersion?
     private var lastNetwork: NodeNetworkInfo?
+    /// What the client reports about its device, while it carries packets.
+    private var deviceProblem: String = "" {
+        didSet { if self.deviceProblem != oldValue { self.table.nodes?.setProblem(self.deviceProblem, of: self.client) } }
+    }
     /// The only source that the client's packets may have; nil if it may send none.
     private(set) var nodeAddress: NodeAddress?
     /// Without a link, other servers must not send packets for the client to this one.
@@ -71,6 +75,7 @@ final class SessionRouting {
         var (allowed, refused) = self.review()
         self.reviewNodeNetwork(isAllowed: allowed.carriesPackets)
         allowed.carriesPackets = self.nodeAddress != nil && self.isLinked
+        self.deviceProblem = allowed.carriesPackets ? self.claimed.device?.problem ?? "" : ""
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
         self.refused = refused
         guard allowed != self.allowed else { return }
@@ -93,7 +98,7 @@ final class SessionRouting {
         if !isAllowed {
             info.problem = self.holdsName ? "a shared token does not prove a node's name" : "another installation has this name"
         } else if let nodes = self.table.nodes {
-            info = nodes.info(for: self.client)
+            info = nodes.info(for: self.client, earlier: self.claimed.device?.address)
         }
         self.nodeAddress = info.address
         guard self.isListening, info != self.lastNetwork else { return }

@@ -38,15 +38,22 @@ package struct HostNetworks: Sendable, Equatable {
             let own = attributes[IFA_LOCAL].flatMap { IPAddress(packed: $0) } ?? peer
             host.addresses.insert(Address(own, subnet: subnet, interface: body.dropFirst(4).integer(UInt32.self)))
         }
+        let device = try Interface.named(NodeNetworkSettings.interface)?.index
         for family in [AddressFamily.ipv4, .ipv6] {
-            // An overlay routes another Node's pods through an address among those pods, which is no gateway of this host.
             _ = try Route.all(in: Route.mainTable, family) { route in
-                host.gateways.formUnion(
-                    route.gateways.filter { route.destination.length <= 1 || !route.destination.contains($0) })
+                host.gateways.formUnion(Self.gateways(of: route, device: device))
                 return false
             }
         }
         return host
+    }
+
+    /// The next hops that are routers of this host. An overlay's are not: it routes another Node's pods through an address among
+    /// those pods, or through that Node, either `onlink` on its own device or on the node network's `device`.
+    static func gateways(of route: Route, device: UInt32?) -> [IPAddress] {
+        guard device == nil || route.interface != device else { return [] }
+        guard route.destination.length > 1 else { return route.gateways }
+        return route.isOnLink ? [] : route.gateways.filter { !route.destination.contains($0) }
     }
 
     /// Without what belongs to one interface.
@@ -57,6 +64,12 @@ package struct HostNetworks: Sendable, Equatable {
     /// Without the node network's own device.
     package static func readForeign() throws(InterceptError) -> HostNetworks {
         try Self.read().excluding(interface: try Interface.named(NodeNetworkSettings.interface)?.index)
+    }
+
+    /// The name of the interface of the IPv4 default route.
+    package static var defaultInterface: String? {
+        let route = try? Route.all(in: Route.mainTable, .ipv4) { $0.destination.length == 0 }.first
+        return try? Interface.all().first { $0.index == route?.interface }?.name
     }
 
     /// Whether packets for the address need no gateway, as those for this Node's own pods do not.

@@ -14,6 +14,8 @@ package struct Interface: Sendable {
     package let index: UInt32
     /// The address that a VXLAN device sends from, if it has a fixed one.
     package let vxlanSource: IPAddress?
+    /// The ID of the network namespace that has its peer or parent, if that is another.
+    private let linkedNamespace: Int32?
     private let isUp: Bool
     private let sysctls: [UInt8]
 
@@ -30,11 +32,22 @@ package struct Interface: Sendable {
         return all
     }
 
+    /// Whether an interface of this thread's network namespace has its peer or parent in another, as a pod's has in its Node's.
+    package static func isAnyLinked(toNamespace descriptor: CInt) throws(InterceptError) -> Bool {
+        // First, because listing them is what gives the other namespace an ID.
+        let linked = try Self.all().compactMap(\.linkedNamespace)
+        let request = NetlinkMessage(
+            type: UInt16(RTM_GETNSID), header: [0, 0, 0, 0], attributes: [.init(NETNSA_FD, .host(descriptor))])
+        let answer = try NetlinkSocket(NETLINK_ROUTE).exchange([request]).first { $0.code == nil }
+        return NetlinkAttributes(answer?.body.dropFirst(4))[NETNSA_NSID].map { linked.contains($0.integer(Int32.self)) } ?? false
+    }
+
     private init(_ body: ArraySlice<UInt8>) {
         let attributes = NetlinkAttributes(body.dropFirst(Self.headerLength))
         let kind = NetlinkAttributes(attributes[IFLA_LINKINFO])
         self.name = attributes[IFLA_IFNAME]?.text ?? ""
         self.index = body.dropFirst(4).integer(UInt32.self)
+        self.linkedNamespace = attributes[IFLA_LINK_NETNSID]?.integer(Int32.self)
         self.isUp = body.dropFirst(8).integer(UInt32.self) & 1 != 0
         self.sysctls = Array(NetlinkAttributes(NetlinkAttributes(attributes[IFLA_AF_SPEC])[Int(AF_INET)])[IFLA_INET_CONF] ?? [])
         let source = NetlinkAttributes(kind[IFLA_INFO_DATA])[IFLA_VXLAN_LOCAL].flatMap { IPAddress(packed: $0) }
@@ -62,7 +75,7 @@ package struct Interface: Sendable {
     func change(_ type: Int, _ address: IPAddress) throws(InterceptError) {
         let message = NetlinkMessage(
             type: UInt16(type), flags: type == RTM_NEWADDR ? NLM_F_CREATE : 0,
-            header: [AddressFamily.ipv4.code, 32, 0, 0] + .host(self.index),
+            header: [AddressFamily(address).code, UInt8(8 * address.bytes.count), 0, 0] + .host(self.index),
             attributes: [.init(IFA_LOCAL, address.bytes), .init(IFA_ADDRESS, address.bytes)])
         try NetlinkSocket(NETLINK_ROUTE).change(message, to: "set the address of \(self.name)", unless: EEXIST, EADDRNOTAVAIL)
     }

@@ -12,7 +12,7 @@ struct NetlinkSocket: ~Copyable {
         var code: CInt? { self.type == NLMSG_ERROR || self.type == NLMSG_DONE ? -self.body.integer(CInt.self) : nil }
     }
 
-    private let descriptor: CInt
+    let descriptor: CInt
 
     /// - Parameter groups: the notifications to receive.
     init(_ family: CInt, groups: [rtnetlink_groups] = []) throws(InterceptError) {

@@ -28,13 +28,34 @@ package enum Nftables {
         var listing = Listing()
         // The header has a number that changes with any program's rules.
         try socket.dump(.nftables(NFT_MSG_GETRULE, of: ruleset.table)) { listing.rules.append(Array($0.dropFirst(4))) }
-        for set in ruleset.sets where set.count <= Self.largestListedSet {
-            try socket.dump(.nftables(NFT_MSG_GETSETELEM, of: ruleset.table, [.init(NFTA_SET_ELEM_LIST_SET, .text(set.name))])) {
-                let elements = NetlinkAttributes($0.dropFirst(4))[NFTA_SET_ELEM_LIST_ELEMENTS]
-                listing.elementCount += NetlinkAttributes.records(in: elements ?? []).count
-            }
+        for set in ruleset.sets where set.count ?? .max <= Self.largestListedSet {
+            listing.elementCount += try Self.elements(of: set, in: ruleset.table, socket).count
         }
         return listing
+    }
+
+    /// The packets of each port in a set of counted ports.
+    static func counts(of set: Ruleset.NamedSet, in table: String) throws(InterceptError) -> [Int: Int] {
+        var counts: [Int: Int] = [:]
+        for element in try Self.elements(of: set, in: table, NetlinkSocket(NETLINK_NETFILTER)) {
+            guard let port = NetlinkAttributes(element[NFTA_SET_ELEM_KEY])[NFTA_DATA_VALUE]?.integer(UInt16.self) else {
+                continue
+            }
+            let counter = NetlinkAttributes(NetlinkAttributes(element[NFTA_SET_ELEM_EXPR])[NFTA_EXPR_DATA])
+            counts[Int(port.bigEndian)] = counter[NFTA_COUNTER_PACKETS].map { Int(clamping: $0.integer(UInt64.self).bigEndian) }
+        }
+        return counts
+    }
+
+    private static func elements(
+        of set: Ruleset.NamedSet, in table: String, _ socket: borrowing NetlinkSocket
+    ) throws(InterceptError) -> [NetlinkAttributes] {
+        var elements: [NetlinkAttributes] = []
+        try socket.dump(.nftables(NFT_MSG_GETSETELEM, of: table, [.init(NFTA_SET_ELEM_LIST_SET, .text(set.name))])) { body in
+            let list = NetlinkAttributes(body.dropFirst(4))[NFTA_SET_ELEM_LIST_ELEMENTS]
+            elements += NetlinkAttributes.records(in: list ?? []).map { NetlinkAttributes($0.dropFirst(4)) }
+        }
+        return elements
     }
 
     /// The input chains that drop by default, as `TABLE CHAIN`. Those of iptables-nft are among them.

@@ -21,8 +21,6 @@ package struct PolicyRouting: Sendable {
     private let table: UInt32
     private let families: [AddressFamily]
 
-    /// Ahead of the rules that CNIs and VPNs add.
-    private static let priority: UInt32 = 90
     private static let loopback: UInt32 = 1
     /// How many former addresses of the apiserver keep their route, for the connections that were made to them.
     private static let formerAddressLimit = 256
@@ -44,8 +42,12 @@ package struct PolicyRouting: Sendable {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         let (found, wanted) = (try self.destinations(of: owner), Set(destinations))
         var missing = wanted.subtracting(found).map { self.route(to: $0, of: owner).message(RTM_NEWROUTE) }
-        for family in self.families where try !RoutingRule.all(family).contains(self.rule(family)) {
-            missing.append(self.rule(family).message(RTM_NEWRULE))
+        var moved: [RoutingRule] = []
+        for family in self.families {
+            let rules = try RoutingRule.all(family)
+            let rule = self.rule(family, RulePriorities(among: rules, table: self.table))
+            if !rules.contains(rule) { missing.append(rule.message(RTM_NEWRULE)) }
+            moved += rules.filter { self.isOwn($0) && $0 != rule }
         }
         for var message in missing {
             message.flags = NLM_F_CREATE | NLM_F_EXCL
@@ -53,7 +55,15 @@ package struct PolicyRouting: Sendable {
         }
         let stale = found.subtracting(wanted).dropFirst(owner == .apiserver ? Self.formerAddressLimit : 0)
         try Self.delete(stale.map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
-        return !missing.isEmpty
+        try Self.delete(moved.map { $0.message(RTM_DELRULE) })
+        return missing.count > moved.count
+    }
+
+    /// Throws unless the kernel delivers intercepted packets for the address to this machine.
+    func verify(_ address: IPAddress) throws(InterceptError) {
+        guard try Route.lookUp(address, .init(mark: self.mark))?.isLocal != true else { return }
+        throw InterceptError(
+            "another program's routing rule takes the packets first; see ip rule, and give it a priority above 93")
     }
 
     func destinations(of owner: Owner) throws(InterceptError) -> Set<CIDR> {
@@ -76,6 +86,7 @@ package struct PolicyRouting: Sendable {
             try socket.change(listener.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_EXCL), to: "add a route", unless: EEXIST)
             var rule = self.rule(family)
             rule.mask = self.mark
+            rule.isProtected = false
             let route = Route(destination: family.everything, table: self.table, isLocal: true, interface: Self.loopback)
             try Self.delete([rule.message(RTM_DELRULE), route.message(RTM_DELROUTE)])
         }
@@ -83,7 +94,9 @@ package struct PolicyRouting: Sendable {
 
     func remove() throws(InterceptError) {
         try self.removeLegacyRouting()
-        try Self.delete(self.families.map { self.rule($0).message(RTM_DELRULE) })
+        for family in self.families {
+            try Self.delete(try RoutingRule.all(family).filter(self.isOwn).map { $0.message(RTM_DELRULE) })
+        }
         for owner in [Owner.apiserver, .pods] { try self.removeRoutes(of: owner) }
     }
 
@@ -98,14 +111,21 @@ package struct PolicyRouting: Sendable {
 
     /// Other programs' rules that take intercepted packets first, or that use the same table; as `ip rule` shows them.
     package func conflicts() throws(InterceptError) -> [String] {
-        try RoutingRule.all(.ipv4).filter { rule in
-            let takesOurs = rule.mask != 0 && self.mark & rule.mask == rule.mark && rule.priority < Self.priority
-            return takesOurs || rule.action == .lookUp(table: self.table) && rule.priority != Self.priority
+        let rules = try RoutingRule.all(.ipv4)
+        let priority = RulePriorities(among: rules, table: self.table).interception
+        return rules.filter { rule in
+            let takesOurs = rule.mask != 0 && self.mark & rule.mask == rule.mark && rule.priority < priority
+            return takesOurs || rule.action == .lookUp(table: self.table) && rule.priority != priority
         }.map { "\($0.priority): fwmark 0x\(String($0.mark, radix: 16))/0x\(String($0.mask, radix: 16))" }
     }
 
-    private func rule(_ family: AddressFamily) -> RoutingRule {
-        RoutingRule(family: family, priority: Self.priority, action: .lookUp(table: self.table), mark: self.mark, mask: .max)
+    private func isOwn(_ rule: RoutingRule) -> Bool {
+        rule.isProtected && rule.table == self.table && rule.mark == self.mark && rule.mask == .max
+    }
+
+    private func rule(_ family: AddressFamily, _ priorities: RulePriorities = RulePriorities()) -> RoutingRule {
+        RoutingRule(
+            family: family, priority: priorities.interception, action: .lookUp(table: self.table), mark: self.mark, mask: .max)
     }
 
     private func route(to destination: CIDR, of owner: Owner) -> Route {

@@ -14,6 +14,8 @@ struct Route: Hashable {
     var gateways: [IPAddress] = []
     /// The preferred source address.
     var source: IPAddress?
+    /// The flag `onlink`: the gateway need not be in a subnet of the interface. Only in a route that was read.
+    var isOnLink: Bool = false
 
     static let mainTable = RT_TABLE_MAIN.rawValue
     private static let headerLength = MemoryLayout<rtmsg>.size
@@ -49,12 +51,29 @@ struct Route: Hashable {
         return routes
     }
 
-    /// The route that an unmarked packet from this machine takes; nil if there is none.
-    static func lookUp(_ address: IPAddress) throws(InterceptError) -> Route? {
+    /// What else the routing rules see of a packet from this machine.
+    struct Flow: Equatable {
+        var source: IPAddress?
+        var mark: UInt32 = 0
+        var udpPort: Int?
+    }
+
+    /// The route that a packet from this machine takes, as `ip route get` shows it; nil if there is none.
+    /// - Parameter showsEntry: the result is the table's entry that has matched, as with `fibmatch`.
+    static func lookUp(_ address: IPAddress, _ flow: Flow = Flow(), showsEntry: Bool = false) throws(InterceptError) -> Route? {
         let family = AddressFamily(address)
-        let request = NetlinkMessage(
-            type: UInt16(RTM_GETROUTE), header: Self.header(family, length: 8 * family.addressLength),
-            attributes: [.init(RTA_DST, address.bytes)])
+        var header = Self.header(family, length: 8 * family.addressLength)
+        var attributes: [NetlinkAttribute] = [.init(RTA_DST, address.bytes), .init(RTA_MARK, .host(flow.mark))]
+        if let source = flow.source {
+            header[2] = header[1]
+            attributes.append(.init(RTA_SRC, source.bytes))
+        }
+        if let port = flow.udpPort {
+            attributes += [.init(RTA_IP_PROTO, [Statement.Transport.udp.rawValue]), .init(RTA_DPORT, .port(port))]
+        }
+        let flags: CInt = (showsEntry ? RTM_F_FIB_MATCH : 0) | (family == .ipv4 ? RTM_F_LOOKUP_TABLE : 0)
+        header.replaceSubrange(8..., with: [UInt8].host(flags))
+        let request = NetlinkMessage(type: UInt16(RTM_GETROUTE), header: header, attributes: attributes)
         return try NetlinkSocket(NETLINK_ROUTE).exchange([request]).first { $0.code == nil }.flatMap { Route($0.body, family) }
     }
 
@@ -74,6 +93,7 @@ extension Route {
             destination: address(attributes[RTA_DST]).map { CIDR(around: $0, length: Int(header[1])) } ?? family.everything,
             table: attributes[RTA_TABLE]?.integer(UInt32.self) ?? 0, metric: attributes[RTA_PRIORITY]?.integer(UInt32.self) ?? 0,
             isLocal: header[7] == RTN_LOCAL, interface: attributes[RTA_OIF]?.integer(UInt32.self),
-            gateways: ([attributes] + hops).compactMap { address($0[RTA_GATEWAY]) }, source: address(attributes[RTA_PREFSRC]))
+            gateways: ([attributes] + hops).compactMap { address($0[RTA_GATEWAY]) }, source: address(attributes[RTA_PREFSRC]),
+            isOnLink: body.dropFirst(8).integer(CInt.self) & RTNH_F_ONLINK != 0)
     }
 }

@@ -18,11 +18,18 @@ struct RoutingRule: Hashable {
     /// 0 if the rule does not look at the mark.
     var mask: UInt32 = 0
     var source: CIDR?
-    var destinationPort: Int?
-    /// It matches every packet that this machine has not made itself: `not iif lo`.
-    var isForForwarding = false
+    var destination: CIDR?
+    var transport: Statement.Transport?
+    var sourcePorts: ClosedRange<Int>?
+    var destinationPorts: ClosedRange<Int>?
+    /// It matches the packets that this machine has made itself: `iif lo`.
+    var isForOwnPackets: Bool = false
+    /// It matches whatever its selectors do not.
+    var isInverted: Bool = false
     /// Whether it has the protocol `kernel`, which new rules get for the same reason as a `Route`.
     var isProtected = true
+
+    var table: UInt32? { if case .lookUp(let table) = self.action { table } else { nil } }
 
     private static let headerLength = MemoryLayout<fib_rule_hdr>.size
 
@@ -38,13 +45,18 @@ struct RoutingRule: Hashable {
         }
         if self.mask != 0 { attributes += [.init(FRA_FWMARK, .host(self.mark)), .init(FRA_FWMASK, .host(self.mask))] }
         if let source { attributes.append(.init(FRA_SRC, source.network.bytes)) }
-        if let port = self.destinationPort {
-            attributes.append(.init(FRA_DPORT_RANGE, .host(UInt16(port)) + .host(UInt16(port))))
+        if let destination { attributes.append(.init(FRA_DST, destination.network.bytes)) }
+        if let transport { attributes.append(.init(FRA_IP_PROTO, [transport.rawValue])) }
+        for case (let attribute, let ports?) in [(FRA_SPORT_RANGE, self.sourcePorts), (FRA_DPORT_RANGE, self.destinationPorts)] {
+            attributes.append(.init(attribute, [UInt8].host(UInt16(ports.lowerBound)) + .host(UInt16(ports.upperBound))))
         }
-        if self.isForForwarding { attributes.append(.init(FRA_IIFNAME, .text("lo"))) }
-        if type == RTM_NEWRULE { attributes.append(.init(FRA_PROTOCOL, [UInt8(RTPROT_KERNEL)])) }
-        let header: [UInt8] = [self.family.code, 0, UInt8(self.source?.length ?? 0), 0, 0, 0, 0, UInt8(action)]
-        let options = [UInt8].host(UInt32(self.isForForwarding ? FIB_RULE_INVERT : 0))
+        if self.isForOwnPackets { attributes.append(.init(FRA_IIFNAME, .text("lo"))) }
+        // In a deletion, it keeps the kernel from taking another program's rule for this one.
+        if self.isProtected { attributes.append(.init(FRA_PROTOCOL, [UInt8(RTPROT_KERNEL)])) }
+        let header: [UInt8] = [
+            self.family.code, UInt8(self.destination?.length ?? 0), UInt8(self.source?.length ?? 0), 0, 0, 0, 0, UInt8(action),
+        ]
+        let options = [UInt8].host(UInt32(self.isInverted ? FIB_RULE_INVERT : 0))
         return NetlinkMessage(type: UInt16(type), flags: flags, header: header + options, attributes: attributes)
     }
 
@@ -68,11 +80,20 @@ struct RoutingRule: Hashable {
             case FR_ACT_NOP: .nothing
             default: .other
             }
+        func range(_ type: Int, length: Int) -> CIDR? {
+            attributes[type].flatMap { IPAddress(packed: $0) }.map { CIDR(around: $0, length: length) }
+        }
+        func ports(_ type: Int) -> ClosedRange<Int>? {
+            guard let bytes = attributes[type] else { return nil }
+            let first = Int(bytes.integer(UInt16.self))
+            return first...max(first, Int(bytes.dropFirst(2).integer(UInt16.self)))
+        }
         return RoutingRule(
             family: family, priority: number(FRA_PRIORITY), action: action, mark: number(FRA_FWMARK), mask: number(FRA_FWMASK),
-            source: attributes[FRA_SRC].flatMap { IPAddress(packed: $0) }.map { CIDR(around: $0, length: byte(2)) },
-            destinationPort: attributes[FRA_DPORT_RANGE].map { Int($0.integer(UInt16.self)) },
-            isForForwarding: attributes[FRA_IIFNAME]?.text == "lo" && body.dropFirst(8).integer(CInt.self) & FIB_RULE_INVERT != 0,
+            source: range(FRA_SRC, length: byte(2)), destination: range(FRA_DST, length: byte(1)),
+            transport: attributes[FRA_IP_PROTO]?.first.flatMap(Statement.Transport.init), sourcePorts: ports(FRA_SPORT_RANGE),
+            destinationPorts: ports(FRA_DPORT_RANGE), isForOwnPackets: attributes[FRA_IIFNAME]?.text == "lo",
+            isInverted: body.dropFirst(8).integer(CInt.self) & FIB_RULE_INVERT != 0,
             isProtected: attributes[FRA_PROTOCOL]?.first == UInt8(RTPROT_KERNEL))
     }
 }

@@ -38,6 +38,8 @@ package struct Ruleset: Sendable, Equatable {
             case ranges([CIDR])
             /// Addresses with ports.
             case endpoints([HostPort])
+            /// Ports with a counter each, which rules add and the kernel expires.
+            case countedPorts
         }
 
         var name: String
@@ -56,10 +58,18 @@ package struct Ruleset: Sendable, Equatable {
             self.elements = .endpoints(endpoints.filter { $0.address.map(AddressFamily.init) == family })
         }
 
-        var count: Int {
+        init(countingPorts name: String) {
+            self.name = name
+            self.family = .ipv4
+            self.elements = .countedPorts
+        }
+
+        /// Nil if the kernel fills it.
+        var count: Int? {
             switch self.elements {
             case .ranges(let ranges): ranges.count
             case .endpoints(let endpoints): endpoints.count
+            case .countedPorts: nil
             }
         }
 
@@ -67,6 +77,7 @@ package struct Ruleset: Sendable, Equatable {
             switch self.elements {
             case .ranges(let ranges): ranges
             case .endpoints(let endpoints): endpoints.compactMap { $0.address.map { CIDR($0) } }
+            case .countedPorts: []
             }
         }
     }
@@ -91,10 +102,13 @@ enum Statement: Equatable {
     case source(in: Ruleset.NamedSet)
     case destinationPort(ClosedRange<Int>)
     case inputInterface(String)
-    case inputInterfaceIndex(UInt32)
     case outputInterface(String)
     /// It belongs to a connection that has had a reply, or is an ICMP error about one.
     case established
+    /// Its connection has had no reply yet.
+    case unanswered
+    /// Packets in the other direction of its connection are sent to an IPv4 address in the set.
+    case answeredAt(Ruleset.NamedSet, isReply: Bool)
     case untracked
     /// It travels from the initiator of a connection whose destination was rewritten.
     case destinationNAT
@@ -106,10 +120,17 @@ enum Statement: Equatable {
     case transparentSocket
 
     case setMark(UInt32)
+    /// The same, but the bits of `keeping` stay as they are.
+    case mergeMark(UInt32, keeping: UInt32)
+    case countDestinationPort(in: Ruleset.NamedSet)
     case setConnectionMark(UInt32)
     /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
     case tproxy(AddressFamily, port: Int)
     case masquerade
+    /// Rewrites the destination to the address of the input interface.
+    case redirect
+    /// Answers TCP with a reset, and anything else with "port unreachable".
+    case reject(Transport)
     case notrack
     case counter
     case accept

@@ -13,10 +13,18 @@ extension Statement {
                     ? [.equals(.port(ports.lowerBound))]
                     : [.equals(.port(ports.lowerBound), NFT_CMP_GTE), .equals(.port(ports.upperBound), NFT_CMP_LTE)])
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
-        case .inputInterfaceIndex(let index): [.meta(NFT_META_IIF), .equals(.host(index))]
         case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
         case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
+        case .unanswered: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x8)))
+        case .answeredAt(let set, let isReply):
+            [
+                .conntrack(NFT_CT_DIRECTION), .equals([isReply ? 1 : 0]),
+                .expression(
+                    "ct", .init(NFTA_CT_KEY, .network(NFT_CT_DST_IP)), .register(NFTA_CT_DREG),
+                    .init(NFTA_CT_DIRECTION, [isReply ? 0 : 1])),
+                .lookup(set),
+            ]
         case .untracked: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x40)))
         case .destinationNAT:
             [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x20)))
@@ -31,6 +39,15 @@ extension Statement {
                 .equals([1]),
             ]
         case .setMark(let mark): [.immediate(.host(mark)), .meta(NFT_META_MARK, NFTA_META_SREG)]
+        case .mergeMark(let mark, let kept):
+            [.meta(NFT_META_MARK), .bitwise(and: .host(kept), xor: .host(mark & ~kept)), .meta(NFT_META_MARK, NFTA_META_SREG)]
+        case .countDestinationPort(let set):
+            [
+                .payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2),
+                .expression(
+                    "dynset", .init(NFTA_DYNSET_SET_NAME, .text(set.name)), .init(NFTA_DYNSET_OP, .network(NFT_DYNSET_OP_UPDATE)),
+                    .register(NFTA_DYNSET_SREG_KEY), .init(NFTA_DYNSET_EXPR, nesting: [.init(NFTA_EXPR_NAME, .text("counter"))])),
+            ]
         case .setConnectionMark(let mark): [.immediate(.host(mark)), .conntrack(NFT_CT_MARK, NFTA_CT_SREG)]
         case .tproxy(let family, let port):
             [
@@ -41,6 +58,14 @@ extension Statement {
             ]
         case .counter: [.expression("counter")]
         case .masquerade: [.expression("masq")]
+        case .redirect: [.expression("redir")]
+        case .reject(.tcp): [.expression("reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_TCP_RST)))]
+        case .reject:
+            [
+                .expression(
+                    "reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_ICMPX_UNREACH)),
+                    .init(NFTA_REJECT_ICMP_CODE, [UInt8(NFT_REJECT_ICMPX_PORT_UNREACH.rawValue)]))
+            ]
         case .notrack: [.expression("notrack")]
         case .drop: [.verdict(0)]
         case .accept: [.verdict(1)]
@@ -55,11 +80,7 @@ extension Statement {
 
     private static func hasAny(of bits: [UInt8]) -> [NetlinkAttribute] {
         let zero = [UInt8](repeating: 0, count: bits.count)
-        let masking = NetlinkAttribute.expression(
-            "bitwise", .register(NFTA_BITWISE_SREG), .register(NFTA_BITWISE_DREG), .init(NFTA_BITWISE_LEN, .network(bits.count)),
-            .init(NFTA_BITWISE_MASK, nesting: [.init(NFTA_DATA_VALUE, bits)]),
-            .init(NFTA_BITWISE_XOR, nesting: [.init(NFTA_DATA_VALUE, zero)]))
-        return [masking, .equals(zero, NFT_CMP_NEQ)]
+        return [.bitwise(and: bits, xor: zero), .equals(zero, NFT_CMP_NEQ)]
     }
 
     private static func lookup(in set: Ruleset.NamedSet, isSource: Bool) -> [NetlinkAttribute] {
@@ -72,7 +93,7 @@ extension Statement {
             // The key is the address and then the port, in consecutive registers.
             expressions.append(.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2, isIPv4 ? NFT_REG32_01 : NFT_REG_2))
         }
-        return expressions + [.expression("lookup", .init(NFTA_LOOKUP_SET, .text(set.name)), .register(NFTA_LOOKUP_SREG))]
+        return expressions + [.lookup(set)]
     }
 }
 
@@ -84,6 +105,17 @@ extension NetlinkAttribute {
 
     fileprivate static func register(_ type: some RawRepresentable<UInt32>, _ register: nft_registers = NFT_REG_1) -> Self {
         .init(type, .network(register))
+    }
+
+    fileprivate static func lookup(_ set: Ruleset.NamedSet) -> Self {
+        .expression("lookup", .init(NFTA_LOOKUP_SET, .text(set.name)), .register(NFTA_LOOKUP_SREG))
+    }
+
+    fileprivate static func bitwise(and mask: [UInt8], xor: [UInt8]) -> Self {
+        .expression(
+            "bitwise", .register(NFTA_BITWISE_SREG), .register(NFTA_BITWISE_DREG), .init(NFTA_BITWISE_LEN, .network(mask.count)),
+            .init(NFTA_BITWISE_MASK, nesting: [.init(NFTA_DATA_VALUE, mask)]),
+            .init(NFTA_BITWISE_XOR, nesting: [.init(NFTA_DATA_VALUE, xor)]))
     }
 
     fileprivate static func meta(_ key: nft_meta_keys, _ register: nft_meta_attributes = NFTA_META_DREG) -> Self {

@@ -1,18 +1,29 @@
 import Addresses
 import Foundation
 import Identity
+import Settings
 
 /// A machine's place in the node network. It is stored, so that the device has its address at boot, before the kubelet starts.
 package struct NodeAssignment: Sendable, Equatable {
     package var address: IPAddress
     /// Where the workers' addresses are.
     package var ranges: [CIDR]
-    /// The addresses of the servers, and the InternalIPs of the untunnelled Nodes. Sorted.
+    /// The addresses of the servers and apiservers, and the InternalIPs of the untunnelled Nodes. Sorted.
     package var hosts: [IPAddress]
     /// On a server: its Node's InternalIP, which its own packets carry.
     package var internalIP: IPAddress?
     /// On a server: the InternalIPs of the others, in the order in which they should stand in for it.
     package var fallbacks: [IPAddress] = []
+    /// On a server: the other addresses at which its apiserver is an endpoint. Behind a one-to-one NAT, no interface has them.
+    package var aliases: [IPAddress] = []
+    /// `allow_ports` of the cluster settings.
+    package var clusterPorts: [PortRange] = []
+    /// On a worker: what each host admits besides. Not stored, because without a server no host is reached.
+    package var hostPorts: [IPAddress: Set<PortRange>] = [:]
+    /// On a worker: the CNI's address pools. Not stored.
+    package var podRanges: [CIDR] = []
+    /// On a worker: whether the pods have IPv6 addresses too.
+    package var isDualStack: Bool = false
 
     package init(address: IPAddress, ranges: [CIDR], hosts: [IPAddress]) {
         (self.address, self.ranges, self.hosts) = (address, ranges, hosts)
@@ -28,6 +39,9 @@ package struct NodeAssignmentFile: Sendable {
         var hosts: [String]
         var internalIP: String?
         var fallbacks: [String]
+        var aliases: [String]?
+        var clusterPorts: [String]?
+        var isDualStack: Bool?
     }
 
     let path: String
@@ -48,6 +62,9 @@ package struct NodeAssignmentFile: Sendable {
             hosts: addresses(document.hosts))
         assignment.internalIP = addresses([document.internalIP ?? ""]).first
         assignment.fallbacks = addresses(document.fallbacks)
+        assignment.aliases = addresses(document.aliases ?? [])
+        assignment.clusterPorts = document.clusterPorts?.compactMap { PortRange($0) } ?? []
+        assignment.isDualStack = document.isDualStack ?? false
         return assignment
     }
 
@@ -55,7 +72,9 @@ package struct NodeAssignmentFile: Sendable {
         let document = Document(
             address: "\(assignment.address)", ranges: assignment.ranges.map(\.description),
             hosts: assignment.hosts.map(\.description),
-            internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description))
+            internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description),
+            aliases: assignment.aliases.map(\.description), clusterPorts: assignment.clusterPorts.map(\.description),
+            isDualStack: assignment.isDualStack)
         try StateFile.write(Array(try JSONEncoder().encode(document)), to: self.path, mode: 0o600)
     }
 

@@ -12,6 +12,13 @@ import TunnelWire
 /// Keeps the device `gotunnel0` and its rules in line with a `NodeAssignment`, and restores what other programs remove. On
 /// servers and clients.
 package final class NodeDevice: Sendable {
+    /// A plan that the kernel has.
+    private struct Applied {
+        var plan: NodePlan
+        var ruleset: Ruleset
+        var misrouted: [CIDR: String]
+    }
+
     private struct State {
         var assignment: NodeAssignment?
         var side: NodePlan.Side
@@ -19,7 +26,15 @@ package final class NodeDevice: Sendable {
         var absence = "no server has assigned an address yet"
         var isRefused = false
         /// The plan that is in effect, or why there is none.
-        var outcome: Result<NodePlan, InterceptError>?
+        var outcome: Result<Applied, InterceptError>?
+        var refused = RefusedPorts()
+
+        var applied: Applied? { try? self.outcome?.get() }
+
+        var problem: String? {
+            if case .failure(let error)? = self.outcome { return "\(error)" }
+            return self.applied?.misrouted.map { "\($0): \($1)" }.min()
+        }
     }
 
     /// What one check leaves for the next.
@@ -64,7 +79,10 @@ package final class NodeDevice: Sendable {
 
     package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
 
-    package var isUp: Bool { self.state.withLock { (try? $0.outcome?.get()) != nil } }
+    package var isUp: Bool { self.state.withLock { $0.applied != nil } }
+
+    /// Why some packets for other Nodes do not enter the device; nil if all do, or if there is no assignment.
+    package var problem: String? { self.state.withLock { $0.problem } }
 
     package func set(_ assignment: NodeAssignment) { self.update(\.assignment, to: assignment) }
 
@@ -86,7 +104,7 @@ package final class NodeDevice: Sendable {
             [RouteRow(destination: "nodes", kind: .nodeNetwork, state: isRefused ? .refused : .offline, reason: reason)]
         }
         return switch state.outcome {
-        case .success(let plan)?: plan.rows
+        case .success(let applied)?: applied.plan.rows(misrouted: applied.misrouted) + state.refused.rows
         case .failure(let error)?: unavailable("\(error)", isRefused: true)
         case nil: unavailable(state.absence, isRefused: state.isRefused)
         }
@@ -100,22 +118,37 @@ package final class NodeDevice: Sendable {
         _ = registry.counter(
             "gotunnel_packets_dropped_total", help: "Packets of the node network dropped, by reason.",
             labels: [("reason", "queue_full")])
-        registry.onScrape { gauge.set(self.isUp ? 1 : 0) }
+        let misrouted = registry.gauge(
+            "gotunnel_node_network_broken_routes", help: "Ranges and Nodes that the kernel does not route into the device.")
+        _ = Self.counter(of: .init(transport: .tcp, number: 0), in: registry)
+        registry.onScrape { [unowned registry] in
+            gauge.set(self.isUp ? 1 : 0)
+            misrouted.set(Double(self.state.withLock { $0.applied?.misrouted.count ?? 0 }))
+            for (port, count) in self.state.withLock({ $0.refused.takeUncounted() }) {
+                Self.counter(of: port, in: registry).increment(by: count)
+            }
+        }
+    }
+
+    private static func counter(of port: RefusedPorts.Port, in registry: MetricsRegistry) -> MetricsRegistry.Counter {
+        registry.counter(
+            "gotunnel_node_network_refused_total", help: "Packets from workers that the filter has refused.",
+            labels: [("protocol", "\(port.transport)"), ("port", port.number == 0 ? "other" : "\(port.number)")])
     }
 
     /// Sets the device up from the stored assignment, and returns a task that keeps it so until it is cancelled. The device and
     /// its rules then stay: the kubelet needs the address, and a controller its fallback route.
     /// - Parameters:
     ///   - handler: gets the packets that the device sends, on the event loop.
-    ///   - onChange: called when `isUp` has changed.
+    ///   - onChange: called when `isUp`, `problem` or the machine's addresses have changed.
     package func start(
-        on eventLoop: any EventLoop, handler: @escaping @Sendable (Packet) -> Void, onChange: @escaping @Sendable () -> Void = {}
+        on eventLoop: any EventLoop, handler: @escaping @Sendable (Packet) -> Void, onChange: @escaping @Sendable () -> Void
     ) async -> Task<Void, Never> {
         await self.check(on: eventLoop, handler, onChange)
         return Task {
             await withDiscardingTaskGroup { tasks in
                 tasks.addTask { for await _ in self.checksDue.stream { await self.check(on: eventLoop, handler, onChange) } }
-                while (try? await Task.sleep(for: RuleEnforcer.checkInterval)) != nil { self.checksDue.continuation.yield() }
+                await RoutingChanges.watch(alsoEvery: RuleEnforcer.checkInterval) { self.checksDue.continuation.yield() }
             }
         }
     }
@@ -125,14 +158,15 @@ package final class NodeDevice: Sendable {
         let before = self.state.withLock { $0 }
         guard let assignment = before.assignment else { return }
         var opened: CInt?
-        var outcome: Result<NodePlan, InterceptError>
+        var outcome: Result<Applied, InterceptError>
         do {
             (outcome, opened) = try await NIOThreadPool.singleton.runIfActive {
                 self.progress.withLock { progress in
                     var opened: CInt?
                     let outcome = Result { () throws(InterceptError) in
-                        try self.enforce(assignment, before.side, earlier: try? before.outcome?.get(), &progress, &opened)
+                        try self.enforce(assignment, before.side, earlier: before.applied, &progress, &opened)
                     }
+                    if let counts = try? NodeKernel.refusedPorts() { self.state.withLock { $0.refused.update(counts) } }
                     return (outcome, opened)
                 }
             }
@@ -143,36 +177,43 @@ package final class NodeDevice: Sendable {
             outcome = .failure(InterceptError("cannot read \(NodeNetworkSettings.interface): \(error)"))
         }
         self.state.withLock { $0.outcome = outcome }
-        guard outcome.map(\.assignment.address) != before.outcome?.map(\.assignment.address) else { return }
-        switch outcome {
-        case .success: self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
-        case .failure(let error): self.logger.error("cannot set up the node network", metadata: ["reason": "\(error)"])
+        let after = self.state.withLock { $0 }
+        let isNews =
+            after.problem != before.problem || after.applied?.plan.assignment.address != before.applied?.plan.assignment.address
+        if isNews, let problem = after.problem {
+            self.logger.error("cannot set up the node network", metadata: ["reason": "\(problem)"])
+        } else if isNews {
+            self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
         }
-        onChange()
+        if isNews || after.applied?.plan.ownIPv4Addresses != before.applied?.plan.ownIPv4Addresses { onChange() }
     }
 
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
     private func enforce(
-        _ assignment: NodeAssignment, _ side: NodePlan.Side, earlier: NodePlan?, _ progress: inout Progress, _ opened: inout CInt?
-    ) throws(InterceptError) -> NodePlan {
+        _ assignment: NodeAssignment, _ side: NodePlan.Side, earlier: Applied?, _ progress: inout Progress, _ opened: inout CInt?
+    ) throws(InterceptError) -> Applied {
         let (name, generation) = (NodeNetworkSettings.interface, self.changes?.generation)
         if let earlier, let enforced = progress.enforced, generation != nil, enforced == (assignment, side, generation) {
-            try progress.kernel.enforce(NodeRules(plan: earlier, allowedPorts: self.settings.allowedPorts).ruleset)
+            try progress.kernel.enforce(earlier.ruleset)
             return earlier
         }
         // A full disk must not keep the node off the network.
         if progress.saved != assignment, (try? self.file.save(assignment)) != nil { progress.saved = assignment }
         let (host, index) = (try HostNetworks.read(), try Interface.named(name)?.index)
-        let plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
+        var plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
         // A device that works already keeps its address. Its routes give way to the host's networks.
         if index == nil, let problem = plan.problem { throw InterceptError(problem) }
-        try progress.kernel.enforce(NodeRules(plan: plan, allowedPorts: self.settings.allowedPorts).ruleset)
+        plan.ownPorts = self.settings.allowedPorts
+        try NodeKernel.survey(for: &plan, device: index)
+        let ruleset = NodeRules(plan: plan).ruleset
+        try progress.kernel.enforce(ruleset)
         if index == nil || index != progress.attached { opened = try TUN.open(name) }
         guard let interface = try Interface.named(name) else { throw InterceptError("another program has deleted \(name)") }
         progress.attached = interface.index
-        let addresses = host.addresses.filter { $0.interface == index && !$0.address.isIPv6 }.map(\.address)
+        let addresses = host.addresses.filter { $0.interface == index && $0.subnet == CIDR($0.address) }.map(\.address)
         try NodeKernel.enforce(plan, on: interface, addresses: addresses)
         progress.enforced = (assignment, side, generation)
-        return plan
+        let misrouted = plan.misrouted(device: interface.index) { try? Route.lookUp($0, $1) }
+        return Applied(plan: plan, ruleset: ruleset, misrouted: misrouted)
     }
 }

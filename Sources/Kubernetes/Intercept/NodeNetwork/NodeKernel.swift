@@ -18,40 +18,76 @@ package struct NodeKernel: Sendable {
     static func enforce(_ plan: NodePlan, on interface: Interface, addresses: [IPAddress]) throws(InterceptError) {
         // Replies can come by another path than their requests. Without a fallback, packets must not leak to the default route.
         try interface.bringUp(with: [.reversePathFilter: 2, .ignoreRoutesWithLinkDown: plan.fallback == nil ? 0 : 1])
-        for stale in addresses where stale != plan.assignment.address { try interface.change(RTM_DELADDR, stale) }
+        for stale in addresses where stale != plan.assignment.address && stale != plan.uniqueLocalAddress {
+            try interface.change(RTM_DELADDR, stale)
+        }
         if !addresses.contains(plan.assignment.address) { try interface.change(RTM_NEWADDR, plan.assignment.address) }
+        // It fails where IPv6 is disabled, and IPv4 works without it.
+        if let address = plan.uniqueLocalAddress, !addresses.contains(address) { try? interface.change(RTM_NEWADDR, address) }
         // The exemptions of the links come before the routes that would capture them.
-        try Self.set(plan.rules)
-        try Self.set(plan.routes(through: interface.index), plan.intercept)
+        try Self.set(plan.rules, NodePlan.tables(plan.intercept))
+        try Self.set(plan.routes(through: interface.index), NodePlan.tables(plan.intercept))
+    }
+
+    /// Adds what the plan needs to know of this machine's interfaces, rules and routes.
+    static func survey(for plan: inout NodePlan, device: UInt32?) throws(InterceptError) {
+        for interface in try Interface.all() { plan.interfaceNames[interface.index] = interface.name }
+        plan.priorities = RulePriorities(among: try RoutingRule.all(.ipv4), table: UInt32(plan.intercept.routeTable))
+        for host in plan.routedHosts {
+            // DNS is exempt, so it shows the route that the machine has by itself.
+            let route = try Route.lookUp(host, .init(udpPort: NodePlan.dnsPort), showsEntry: true)
+            if device == nil || route?.interface != device { plan.ownRoutes[host] = route?.destination.length }
+        }
+    }
+
+    static func refusedPorts() throws(InterceptError) -> [RefusedPorts.Port: Int] {
+        var counts: [RefusedPorts.Port: Int] = [:]
+        for transport in NodeRules.refusedTransports {
+            for (number, count) in try Nftables.counts(of: NodeRules.refusedPorts(transport), in: NodeRules.table) {
+                counts[.init(transport: transport, number: number)] = count
+            }
+        }
+        return counts
     }
 
     /// Removes everything, the device too.
     package static func remove(_ file: NodeAssignmentFile) throws(InterceptError) {
         try Interface.named(NodeNetworkSettings.interface)?.delete()
-        try Self.set([RoutingRule]())
-        try Self.set([Route](), InterceptSettings())
+        // The configuration may be gone, but the rule for node_cidr still names the second table.
+        let rule = try RoutingRule.all(.ipv4).first {
+            RulePriorities.isOwn($0, tables: 256 ... .max) && $0.table != nil && $0.destination != nil
+        }
+        let tables: ClosedRange<UInt32> = rule?.table.map { ($0 - 1)...$0 } ?? NodePlan.tables(InterceptSettings())
+        try Self.set([Route](), tables)
+        try Self.set([RoutingRule](), tables)
         try Nftables.remove(table: NodeRules.table)
         file.remove()
     }
 
-    private static func set(_ wanted: [RoutingRule]) throws(InterceptError) {
+    private static func set(_ wanted: [RoutingRule], _ tables: ClosedRange<UInt32>) throws(InterceptError) {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
+        // At the usual priority, also those for an earlier route_table.
         let found = try RoutingRule.all(.ipv4).filter {
-            $0.isProtected && (NodePlan.exemptionPriority...NodePlan.endPriority).contains($0.priority)
+            RulePriorities.isOwn($0, tables: tables) || $0.isProtected && $0.priority == RulePriorities().lookups
         }
-        for rule in found where !wanted.contains(rule) {
-            try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
-        }
+        let present = Set(found)
+        let stale = present.subtracting(wanted)
         // Not exclusively: the kernel takes a rule for a duplicate of any that has more selectors.
-        for rule in wanted where !found.contains(rule) {
+        for rule in wanted where !present.contains(rule) {
             try socket.change(rule.message(RTM_NEWRULE, flags: NLM_F_CREATE), to: "add a routing rule")
+        }
+        // Afterwards, so that rules that move are never missing; and the lookups go before their exemptions.
+        for rule in stale.filter({ $0.table != nil })
+            + stale.filter({ $0.table == nil }).sorted(by: { $0.priority < $1.priority })
+        {
+            try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
         }
     }
 
-    private static func set(_ wanted: [Route], _ intercept: InterceptSettings) throws(InterceptError) {
+    private static func set(_ wanted: [Route], _ tables: ClosedRange<UInt32>) throws(InterceptError) {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         var found = Set<Route>()
-        for table in [Route.mainTable, NodePlan.table(intercept)] {
+        for table in [Route.mainTable] + Array(tables) {
             found.formUnion(try Route.all(in: table, .ipv4) { [NodePlan.metric, NodePlan.fallbackMetric].contains($0.metric) })
         }
         for route in wanted where !found.contains(route) {

@@ -1,26 +1,28 @@
 import Addresses
-import AdminModel
 import Settings
 
-/// Decides the routes and routing rules of one machine in the node network. Pure.
+/// Decides what one machine of the node network reaches through its device. Pure.
 package struct NodePlan: Sendable {
     package enum Side: Sendable, Equatable {
         case server
-        /// With the ports at which the client dials its servers and its proxy.
-        case worker(linkPorts: Set<Int>)
+        /// With the ports and the known addresses at which the client dials its servers and its proxy.
+        case worker(linkPorts: Set<Int>, linkAddresses: Set<IPAddress> = [])
     }
 
     let assignment: NodeAssignment
     let side: Side
     let intercept: InterceptSettings
     /// The device itself is not among them.
-    private let host: HostNetworks
+    let host: HostNetworks
+    /// `allow_ports` of this machine's own file.
+    var ownPorts: [PortRange] = []
+    /// By host, the prefix length of the route that this machine has to it without the device.
+    var ownRoutes: [IPAddress: Int] = [:]
+    var interfaceNames: [UInt32: String] = [:]
+    var priorities = RulePriorities()
 
-    /// They tell this daemon's routes in the main table from other programs'.
-    static let (metric, fallbackMetric): (UInt32, UInt32) = (17_000, 17_001)
-    /// Just after interception's rule.
-    static let (exemptionPriority, lookupPriority, endPriority): (UInt32, UInt32, UInt32) = (91, 92, 93)
-    private static let dnsPort = 53
+    /// The prefix of the device's unique local address, chosen at random (RFC 4193).
+    private static let uniqueLocalPrefix: [UInt8] = [0xFD, 0x6B, 0x3E, 0x91, 0xC4, 0x27, 0, 0, 0, 0, 0, 0]
 
     package init(_ assignment: NodeAssignment, side: Side, intercept: InterceptSettings, host: HostNetworks) {
         (self.assignment, self.side, self.intercept, self.host) = (assignment, side, intercept, host)
@@ -38,28 +40,51 @@ package struct NodePlan: Sendable {
         }
     }
 
-    /// The mark of a worker's connections to Services whose endpoints are at `hosts`.
-    var mark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
-
-    /// Without the host's own networks.
-    var ranges: [CIDR] {
-        let networks = Array(self.host.ranges)
-        return self.assignment.ranges.flatMap { $0.subtracting(networks) }
+    /// In a dual-stack cluster, flanneld exits unless its interface has an IPv6 address. No packet is carried for it.
+    var uniqueLocalAddress: IPAddress? {
+        self.assignment.isDualStack ? IPAddress(packed: Self.uniqueLocalPrefix + self.assignment.address.bytes) : nil
     }
 
+    var linkAddresses: Set<IPAddress> { if case .worker(_, let addresses) = self.side { addresses } else { [] } }
+
+    /// What stays outside the device although it is in `node_cidr`.
+    var exclusions: [CIDR] { Array(self.host.ranges) + self.linkAddresses.map { CIDR($0) } }
+
+    var ranges: [CIDR] {
+        let exclusions = self.exclusions
+        return self.assignment.ranges.flatMap { $0.subtracting(exclusions) }
+    }
+
+    /// What this machine's filter admits besides the usual ports.
+    var allowedPorts: [PortRange] { self.assignment.clusterPorts + self.ownPorts }
+
     /// The hosts that a worker reaches through the device, besides those in `ranges`.
-    private var routedHosts: [IPAddress] {
+    var routedHosts: [IPAddress] {
         guard self.side != .server else { return [] }
         return self.assignment.hosts.filter { !self.isHostsOwn($0) && !self.isInRanges($0) }
     }
 
-    private func isInRanges(_ address: IPAddress) -> Bool { self.assignment.ranges.contains { $0.contains(address) } }
+    /// The routed hosts for which all traffic enters the device. The worker may have reached the others before it joined, and
+    /// must not lose them, so for those only the admitted ports do.
+    ///
+    /// A default route is taken to lead to a private address only if the links themselves go to a host.
+    var tunnelledHosts: [IPAddress] {
+        let dialsHost = !self.linkAddresses.isDisjoint(with: self.assignment.hosts.filter(\.isPrivate))
+        return self.routedHosts.filter { host in
+            guard let length = self.ownRoutes[host] else { return true }
+            return length <= 1 && host.isPrivate && !dialsHost
+        }
+    }
 
-    private func isOwnAddress(_ address: IPAddress) -> Bool { self.host.addresses.contains { $0.address == address } }
+    func isInRanges(_ address: IPAddress) -> Bool { self.assignment.ranges.contains { $0.contains(address) } }
 
-    private func isHostsOwn(_ address: IPAddress) -> Bool { self.host.gateways.contains(address) || self.isOwnAddress(address) }
+    var ownIPv4Addresses: Set<UInt32> { Set(self.host.addresses.compactMap(\.address.ipv4)) }
 
-    private func interface(onLinkWith address: IPAddress) -> UInt32? {
+    func isOwnAddress(_ address: IPAddress) -> Bool { self.host.addresses.contains { $0.address == address } }
+
+    func isHostsOwn(_ address: IPAddress) -> Bool { self.host.gateways.contains(address) || self.isOwnAddress(address) }
+
+    func interface(onLinkWith address: IPAddress) -> UInt32? {
         self.host.addresses.filter { $0.subnet.contains(address) }.map(\.interface).min()
     }
 
@@ -79,76 +104,5 @@ package struct NodePlan: Sendable {
     var source: IPAddress {
         self.assignment.internalIP.flatMap { own in self.host.addresses.contains { $0.address == own } ? own : nil }
             ?? self.assignment.address
-    }
-
-    static func table(_ intercept: InterceptSettings) -> UInt32 { UInt32(intercept.routeTable) + 1 }
-
-    func routes(through interface: UInt32) -> [Route] {
-        let (ranges, source) = (self.ranges, self.source)
-        var routes = ranges.map {
-            Route(destination: $0, table: Route.mainTable, metric: Self.metric, interface: interface, source: source)
-        }
-        if let (gateway, lan) = self.fallback {
-            routes += ranges.map {
-                Route(
-                    destination: $0, table: Route.mainTable, metric: Self.fallbackMetric, interface: lan, gateways: [gateway],
-                    source: source)
-            }
-        }
-        return routes
-            + self.routedHosts.map {
-                Route(
-                    destination: CIDR($0), table: Self.table(self.intercept), metric: Self.metric, interface: interface,
-                    source: source)
-            }
-    }
-
-    /// The hosts' table applies to whatever has no source yet, has the node address, or is forwarded. So the replies of a
-    /// connection that came in over the host's own network go back the same way, and ARP and `rp_filter` see nothing unusual.
-    ///
-    /// The links must not enter the device that they carry, and neither must the DNS queries that they wait for.
-    var rules: [RoutingRule] {
-        guard case .worker(let ports) = self.side else { return [] }
-        let lookUp = RoutingRule.Action.lookUp(table: Self.table(self.intercept))
-        return [RoutingRule(priority: Self.endPriority, action: .nothing)]
-            + ports.union([Self.dnsPort]).sorted().map {
-                RoutingRule(priority: Self.exemptionPriority, action: .goto(Self.endPriority), destinationPort: $0)
-            }
-            + [
-                RoutingRule(priority: Self.lookupPriority, action: lookUp, source: CIDR(.any)),
-                RoutingRule(priority: Self.lookupPriority, action: lookUp, source: CIDR(self.assignment.address)),
-                RoutingRule(priority: Self.lookupPriority, action: lookUp, isForForwarding: true),
-                RoutingRule(priority: Self.lookupPriority, action: lookUp, mark: self.mark, mask: .max),
-            ]
-    }
-
-    /// A reason in a row that is `ok` is a side effect that the operator should know.
-    var rows: [RouteRow] {
-        func row(_ destination: some CustomStringConvertible, via: String?, _ reason: String? = nil) -> RouteRow {
-            RouteRow(
-                destination: "\(destination)", kind: .nodeNetwork, via: via, state: via == nil ? .refused : .ok, reason: reason)
-        }
-        let isExposed = self.fallback == nil && !self.assignment.fallbacks.isEmpty
-        let exposure = "no other controller is on this machine's subnet, so it reaches no worker while its server is down"
-        var rows = [row(self.assignment.address, via: "local", isExposed ? exposure : nil)]
-        for range in self.assignment.ranges {
-            let routed = range.subtracting(Array(self.host.ranges))
-            rows += routed.isEmpty ? [] : [row(range, via: "tunnel")]
-            rows += range.subtracting(routed).map {
-                row(
-                    $0, via: nil,
-                    "this machine's own network takes precedence, so the Nodes in it are out of reach; choose another node_cidr")
-            }
-        }
-        guard self.side != .server else { return rows }
-        return rows
-            + self.assignment.hosts.filter { !self.isInRanges($0) }.map { host in
-                guard !self.isHostsOwn(host) else {
-                    return row(host, via: nil, "it is this machine's own address or gateway, so that Node is out of reach")
-                }
-                let hidden =
-                    "it is also in this machine's LAN: new connections to it reach the Node, not a neighbour with that address"
-                return row(host, via: "tunnel", self.interface(onLinkWith: host) == nil ? nil : hidden)
-            }
     }
 }

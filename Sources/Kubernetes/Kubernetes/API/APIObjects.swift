@@ -21,6 +21,7 @@ struct ObjectMeta: Decodable {
     var namespace: String?
     var creationTimestamp: String?
     var labels: [String: String]?
+    var annotations: [String: String]?
 
     var key: String { "\(self.namespace ?? "")/\(self.name)" }
 }
@@ -36,7 +37,10 @@ package struct Node: Sendable, Equatable {
     package var kubeletPort: Int
     /// Nodes with the same site share a network; empty without the label.
     package var site: String
+    /// Where flannel receives its overlay's packets, as it announces.
+    package var flannelAddress: IPAddress?
 
+    package static let flannelAnnotation = "flannel.alpha.coreos.com/public-ip"
     /// The NodeRestriction admission plugin keeps a kubelet from setting labels with this prefix.
     package static let siteLabel = "node-restriction.kubernetes.io/gotunnel-site"
     package static let defaultKubeletPort = 10_250
@@ -105,6 +109,7 @@ extension Node: APIObject {
             isControlPlane: roles.contains { document.metadata.labels?[$0] != nil },
             podCIDRs: (document.spec?.podCIDRs ?? []).compactMap { CIDR($0) }, addresses: addresses,
             kubeletPort: port > 0 ? port : Self.defaultKubeletPort, site: document.metadata.labels?[Self.siteLabel] ?? "")
+        self.flannelAddress = document.metadata.annotations?[Self.flannelAnnotation].flatMap { IPAddress($0) }
     }
 }
 

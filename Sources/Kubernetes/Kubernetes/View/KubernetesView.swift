@@ -48,6 +48,11 @@ package struct KubernetesView: Sendable {
         }
     }
 
+    /// The addresses of the apiservers' endpoints.
+    package var apiserverEndpoints: [IPAddress] {
+        self.slices.index.byService[Self.apiserverService].flatMap { self.slices.objects[$0]?.endpoints.map(\.address) ?? [] }
+    }
+
     /// Every address at which something on a node may try to reach the apiserver.
     /// - Parameter publicHosts: the tunnel servers' advertised hosts, which are taken at the apiserver's port.
     package func apiserverAddresses(publicHosts: [Host]) -> [HostPort] {

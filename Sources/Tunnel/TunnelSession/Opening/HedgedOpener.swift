@@ -76,7 +76,8 @@ package struct HedgedOpener: Sendable {
     // MARK: The local side
 
     /// Starts opening a stream for a local connection.
-    /// - Parameter favourite: tried first if it is ready.
+    /// - Parameter favourite: tried first if it is ready. For a service, another path leads to another target, so the favourite must
+    ///   be healthy, and gets the longest time to answer.
     package mutating func open(
         _ destination: Destination, transport: TransportProtocol = .tcp, preferring favourite: PathID? = nil, now: Instant
     ) -> OpeningID {
@@ -84,8 +85,8 @@ package struct HedgedOpener: Sendable {
         let id = OpeningID(rawValue: self.lastID)
         self.openings[id] = Opening(destination: destination, since: now, isFlow: transport == .udp)
         self.budget.opened(destination)
-        if let favourite, self.choice[favourite]?.isReady == true {
-            self.begin(id, favourite, .first, now)
+        if let favourite, let path = self.choice[favourite], path.isReady, path.fitness(for: destination) == .fit {
+            self.begin(id, favourite, .first, now, hedgeAfter: destination.isAddress ? nil : HedgeDelay.longest)
         } else {
             self.proceed(id, now)
         }
@@ -216,9 +217,11 @@ package struct HedgedOpener: Sendable {
 
     // MARK: Going on
 
-    private mutating func begin(_ id: OpeningID, _ path: PathID, _ reason: AttemptReason, _ now: Instant) {
+    private mutating func begin(
+        _ id: OpeningID, _ path: PathID, _ reason: AttemptReason, _ now: Instant, hedgeAfter: Duration? = nil
+    ) {
         self.release(id)
-        let hedgeDelay = self.choice[path]?.acceptHedgeDelay ?? .milliseconds(50)
+        let hedgeDelay = hedgeAfter ?? self.choice[path]?.acceptHedgeDelay ?? .milliseconds(50)
         self.openings[id]?.begin(Attempt(path: path, reason: reason, since: now, hedgeAt: now + hedgeDelay))
         self.actions.append(.open(id, path, reason))
         self.plan(id)
