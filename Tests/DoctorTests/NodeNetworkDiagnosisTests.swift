@@ -31,6 +31,7 @@ import Testing
     @Test func sideEffectsWarnAndWhatIsOutOfReachIsAFault() {
         func with(_ row: RouteRow) -> [Finding] { self.findings(.server) { $0.routes.append(row) } }
         #expect(with(self.row("10.0.0.11", "tunnel", .ok, "hidden")).blames(.nodes, .warning, "10.0.0.11", "hidden"))
+        #expect(with(self.row("9100/tcp", "filter", .refused, "allow_ports")).blames(.nodes, .warning, "9100/tcp"))
         #expect(with(self.row("10.0.0.1", nil, .refused, "gateway")).blames(.nodes, .fault, "gateway"))
         #expect(with(self.row("198.19.0.8", "client w2", .offline, "not linked")).blames(.nodes, .warning, "w2"))
         #expect(with(self.row("198.19.0.8", "client w2", .ok, "InternalIP")).blames(.nodes, .fault, "join --node-network on w2"))
@@ -49,7 +50,7 @@ import Testing
             self.findings(role) { ($0.overlays[device], $0.internalIP) = (IPAddress(source), IPAddress(internalIP)) }
         }
         #expect(with("flannel.1", from: "198.19.0.7", on: .client).problems.isEmpty)
-        #expect(with("flannel.1", from: "192.168.1.10", on: .client).blames(.nodes, .fault, "--iface"))
+        #expect(with("flannel.1", from: "192.168.1.10", on: .client).blames(.nodes, .fault, "FLANNELD_IFACE"))
         #expect(with("vxlan9", from: "192.168.1.10", on: .client).problems.isEmpty)
         #expect(with("vxlan.calico", from: "10.0.0.11", on: .server).problems.isEmpty)
         #expect(with("vxlan.calico", from: "198.19.0.7", on: .server).blames(.nodes, .fault, "kubernetes-internal-ip"))

@@ -31,8 +31,10 @@ import Yams
     private func container(patchedBy cni: CNI) throws -> Node? { try self.patch(cni)["template"]?["spec"]?["containers"]?[0] }
 
     @Test(arguments: [
-        ("command: [/opt/bin/flanneld], args: [--ip-masq]", "args", ["--ip-masq", "--iface=$(POD_IP)"]),
-        ("command: [flanneld, --ip-masq]", "args", ["--iface=$(POD_IP)"]),
+        (
+            "command: [flanneld, --ip-masq], env: [{name: FLANNELD_IFACE, valueFrom: {configMapKeyRef: {key: canal_iface}}}]",
+            "args", ["--iface=$(POD_IP)"]
+        ),
         ("args: [--iface-regex=e, --iface, eth1]", "args", ["--iface-regex=e", "--iface=$(POD_IP)", "--iface", "eth1"]),
         ("command: [flanneld, -iface=eth1], args: [--v=2]", "command", ["flanneld", "--iface=$(POD_IP)", "-iface=eth1"]),
     ])
@@ -41,12 +43,12 @@ import Yams
         let container = try self.container(patchedBy: cni)
         #expect(container?[list]?.array().compactMap(\.string) == expected)
         #expect(container?["env"]?[0]?["valueFrom"]?["fieldRef"]?["fieldPath"]?.string == "status.podIP")
-        #expect(cni.setting?.object == "daemonset/ds" && cni.setting?.namespace == "ns" && cni.warning == nil)
+        #expect(cni.setting?.object == "daemonset/ds" && cni.setting?.namespace == "ns" && cni.warnings.isEmpty)
     }
 
     @Test(arguments: [
-        ("args: ['--iface=$(POD_IP)', --iface=eth1], env: [\(Self.podIP)]", false),
-        ("args: [--iface, '$(POD_IP)'], env: [\(Self.podIP)]", false),
+        ("args: ['--iface=$(POD_IP)', --iface=eth1], env: [\(Self.podIP), {name: FLANNELD_IFACE}]", false),
+        ("args: [--iface, '$(POD_IP)'], env: [\(Self.podIP), {name: FLANNELD_IFACE}]", false),
         ("env: [\(Self.podIP.replacing("POD_IP", with: "FLANNELD_IFACE"))]", false),
         ("args: [--iface=eth1, '--iface=$(POD_IP)'], env: [\(Self.podIP)]", true),
         ("args: ['--iface=$(POD_IP)']", true),
@@ -55,17 +57,46 @@ import Yams
         #expect(try (self.flannel(fields).setting != nil) == isChanged)
     }
 
+    /// The second is what version 0.3.0 has set.
+    @Test(arguments: ["args: [--ip-masq]", "args: ['--iface=$(POD_IP)'], env: [\(Self.podIP)]"])
+    func flannelGetsAVariableThatOutlastsItsManifest(fields: String) throws {
+        let container = try #require(try self.container(patchedBy: self.flannel(fields)))
+        #expect(container["args"] == nil)
+        #expect(container["env"]?[0]?["name"]?.string == "FLANNELD_IFACE")
+        #expect(container["env"]?[0]?["valueFrom"]?["fieldRef"]?["fieldPath"]?.string == "status.podIP")
+    }
+
+    @Test func dualStackFlannelGetsNoAddress() throws {
+        func cni(_ fields: String) throws -> CNI {
+            .flannel(try self.daemonSet("name: kube-flannel, \(fields)"), configuration: #"{"EnableIPv6": true}"#)
+        }
+        let variables = try #require(try self.container(patchedBy: cni("args: []"))?["env"]).array()
+        #expect(variables.compactMap { $0["name"]?.string } == ["POD_IP", "FLANNELD_IFACE", "FLANNELD_IFACE_REGEX"])
+        #expect(variables[1]["value"]?.string == "gotunnel0")
+        let arguments = try self.container(patchedBy: cni("args: ['--iface=$(POD_IP)']"))?["args"]?.array().compactMap(\.string)
+        #expect(arguments == ["--iface=gotunnel0", "--iface-regex=^$(POD_IP)$|:"])
+        let done = "env: [{name: FLANNELD_IFACE, value: gotunnel0}, {name: FLANNELD_IFACE_REGEX, value: '^$(POD_IP)$|:'}]"
+        #expect(try cni(done).setting == nil)
+    }
+
+    @Test(arguments: [
+        ("enable-ipsec", "true", "ESP"), ("enable-wireguard", "true", "[51871]"), ("tunnel-port", "8473", "[8473]"),
+    ])
+    func ciliumsOptionsGetAWarning(key: String, value: String, words: String) {
+        #expect(CNI.cilium(configuration: [key: value]).warnings.first?.contains(words) == true)
+    }
+
     @Test func flannelBehindAScriptIsLeftAlone() throws {
-        let cni = try self.flannel("command: [sh, -c, flanneld]")
-        #expect(cni.setting == nil && cni.warning?.contains("--iface=$(POD_IP)") == true)
+        let cni = try self.flannel("command: [sh, -c, flanneld --iface=eth1]")
+        #expect(cni.setting == nil && cni.warnings.first?.contains("--iface=$(POD_IP)") == true)
     }
 
     @Test(arguments: [
         (#""Type": "host-gw""#, "--pod-network"), (#""Type": "vxlan", "DirectRouting": true"#, "--pod-network"),
-        (#""Type": "wireguard""#, "51820) in allow_ports"),
+        (#""Type": "wireguard""#, "allow_ports: [51820]"), (#""Type": "vxlan", "Port": 8473"#, "allow_ports: [8473]"),
     ])
     func flannelsOtherBackendsGetAWarning(backend: String, words: String) throws {
-        #expect(try self.flannel("args: []", backend: backend).warning?.contains(words) == true)
+        #expect(try self.flannel("args: []", backend: backend).warnings.first?.contains(words) == true)
     }
 
     @Test func calicosManifestGetsTheVariable() throws {
@@ -98,13 +129,13 @@ import Yams
     func calicosPoolsDecideOnTheOverlayBeforeItsDefaults(pools: [String], warns: Bool) throws {
         let daemonSet = try self.daemonSet("name: calico-node, env: [{name: CALICO_IPV4POOL_IPIP, value: Never}]")
         let cni = CNI.calico(daemonSet, installation: nil, pools: try pools.map(self.calico))
-        #expect((cni.warning?.contains("--pod-network") == true) == warns && cni.setting != nil)
+        #expect((cni.warnings.first?.contains("--pod-network") == true) == warns && cni.setting != nil)
     }
 
     @Test func ciliumNeedsOnlyItsTunnel() {
         #expect(CNI.cilium(configuration: ["routing-mode": "tunnel"]) == CNI(name: "Cilium"))
         for configuration in [["routing-mode": "native"], ["tunnel": "disabled"]] {
-            #expect(CNI.cilium(configuration: configuration).warning?.contains("--pod-network") == true)
+            #expect(CNI.cilium(configuration: configuration).warnings.first?.contains("--pod-network") == true)
         }
     }
 }

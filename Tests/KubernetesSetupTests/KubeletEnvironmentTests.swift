@@ -13,7 +13,12 @@ import Testing
         ("ARGS=\"--a=\\\"b\\\"\n  --v=2\"\n", "ARGS=\"--a=\\\"b\\\"\n  --v=2 --node-ip=A\"\n"),
         ("ARGS=--a \\\n  --v=2\n", "ARGS=--a \\\n  --v=2 --node-ip=A\n"),
         ("ARGS=--v=1\nARGS=\"--v=2\"\n", "ARGS=--v=1\nARGS=\"--v=2 --node-ip=A\"\n"),
-        ("ARGS=\"--node-ip 10.0.0.5,fd00::5 --v=2\"\n", "ARGS=\"--node-ip=A --v=2\"\n"),
+        ("ARGS=\"--node-ip 10.0.0.5,fd00::5 --v=2\"\n", "ARGS=\"--node-ip A --v=2\"\n"),
+        (#"ARGS=--node-ip="172.20.1.2""#, #"ARGS=--node-ip="A""#),
+        (#"ARGS="--node_ip=\"172.20.1.2\" --v=2""#, #"ARGS="--node_ip=\"A\" --v=2""#),
+        (#"ARGS="--label='--node-ip=x'""#, #"ARGS="--label='--node-ip=x' --node-ip=A""#),
+        ("OTHER='\nARGS=--v=2\n'\n", "OTHER='\nARGS=--v=2\n'\nARGS=--node-ip=A\n"),
+        ("ARGS=\"--v=2", "ARGS=\"--v=2 --node-ip=A"),
         ("ARGS=\"--node-ip= --v=2\"\n", "ARGS=\"--node-ip=A --v=2\"\n"),
         ("ARGS=\"--v=2\"\r\n", "ARGS=\"--v=2 --node-ip=A\"\r\n"),
     ])
@@ -21,6 +26,13 @@ import Testing
         let expand = { (text: String) in text.replacing("ARGS", with: "KUBELET_EXTRA_ARGS") }
         #expect(KubeletEnvironment(text: expand(before)).setting("A") == expand(after))
         #expect(KubeletEnvironment(text: expand(after)).setting("A") == expand(after))
+    }
+
+    @Test(arguments: [("10.0.0.5,fd00::5", "A,fd00::5"), ("fd00::5,10.0.0.5", "A,fd00::5"), ("::", "A")])
+    func anIPv6AddressStays(before: String, after: String) {
+        let edit = KubeletEdit(path: "", original: "KUBELET_EXTRA_ARGS=--node-ip=\(before)", address: "A")
+        #expect(edit.text == "KUBELET_EXTRA_ARGS=--node-ip=\(after)")
+        #expect(edit.undone(in: "#\n" + edit.text) == "#\nKUBELET_EXTRA_ARGS=--node-ip=\(before)")
     }
 
     @Test func undoingKeepsTheOperatorsLaterEdits() {

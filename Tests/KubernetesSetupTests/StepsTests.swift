@@ -33,6 +33,34 @@ import Testing
         #expect(directoryEntries(self.machine.path("/etc/kubernetes")).isEmpty)
     }
 
+    @Test func theKubeletKeepsTheArgumentsOfADropInAndFollowsThem() async throws {
+        let kubelet = KubeletAddress(machine: self.machine)
+        let dropIn = "/etc/systemd/system/kubelet.service.d/20-own.conf"
+        try await self.put("#KUBELET_EXTRA_ARGS=\n", at: "/etc/default/kubelet")
+        for directory in ["/data", "/other"] {
+            try await self.put(
+                "[Service]\nEnvironment=A=1 \\\n \"KUBELET_EXTRA_ARGS=--root-dir=\(directory) --v=2\"\n", at: dropIn)
+            try await self.run(kubelet.setUp { .loopback })
+            let line = "KUBELET_EXTRA_ARGS=\"--root-dir=\(directory) --v=2 --node-ip=127.0.0.1\"\n"
+            #expect(try self.machine.text(at: "/etc/default/kubelet") == "#KUBELET_EXTRA_ARGS=\n" + line)
+        }
+        try await self.run(kubelet.undo())
+        #expect(try self.machine.text(at: "/etc/default/kubelet") == "#KUBELET_EXTRA_ARGS=\n")
+        #expect(kubelet.warnings.first?.contains(dropIn) == true)
+
+        try await self.put("[Service]\nEnvironmentFile=-/etc/own\n", at: dropIn)
+        try await self.put("KUBELET_EXTRA_ARGS=--v=2\n", at: "/etc/own")
+        #expect(kubelet.file == "/etc/own")
+    }
+
+    @Test(arguments: ["/usr/local/bin/k0s", "/snap/bin/microk8s"]) func aDistributionsKubectlIsFound(path: String) async throws {
+        try await self.put("", at: path)
+        let found = Distribution.allCases.compactMap { $0.kubectl(on: self.machine) }
+        #expect(found.count == 1)
+        #expect(found.first.map { path.hasSuffix($0[0]) } == true)
+        #expect(found.first?.last == "kubectl")
+    }
+
     @Test func leaveKeepsTheOperatorsSelectorAndKubeconfig() async throws {
         try await self.put("own selector", at: EgressSelector.path)
         try await self.put("own kubeconfig", at: "/etc/gotunnel/secrets/kubeconfig")

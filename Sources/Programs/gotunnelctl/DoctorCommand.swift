@@ -1,6 +1,7 @@
 import AdminModel
 import ArgumentParser
 import Doctor
+import Glibc
 import Settings
 
 /// `gotunnelctl doctor`.
@@ -24,11 +25,24 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("How long to wait for each lookup, connection and answer.", valueName: "seconds"))
     var timeout = 5.0
 
+    @Flag(help: "On a controller with the node network, try every Node instead of at most 20.")
+    var nodes = false
+
     @Flag(help: "Print JSON.")
     var json = false
 
     func validate() throws {
         guard (0.1...600).contains(timeout) else { throw ValidationError("--timeout must be between 0.1 and 600 seconds.") }
+    }
+
+    /// A terminal gets one line that is overwritten, and a log about ten.
+    private var scope: NodeScope {
+        NodeScope(isComplete: nodes) { [nodes] done, total in
+            guard nodes else { return }
+            let line = "checked \(done) of \(total) Nodes"
+            if isatty(STDERR_FILENO) == 1 { return Console.remark((done > 1 ? "\u{1b}[A" : "") + line) }
+            if done == total || done.isMultiple(of: max(10, total / 10)) { Console.remark(line) }
+        }
     }
 
     func run() async throws {
@@ -37,7 +51,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let files = try ConfigSource.locate(config).map {
                 ConfigurationCheck(path: $0, in: ConfigSource.configEnvironment(of: $0))
             }
-            report = await Examination.report(on: files, timeout: .seconds(timeout))
+            report = await Examination.report(on: files, timeout: .seconds(timeout), nodes: scope)
         } catch let error as SettingsError {
             report = Examination.report(on: error)
         }

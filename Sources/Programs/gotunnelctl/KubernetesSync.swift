@@ -14,6 +14,11 @@ struct KubernetesSync: AsyncParsableCommand {
             manifest, kubeadm-config and CoreDNS's placement. Shows changes to the cluster and asks first.
             """)
 
+    @Option(
+        help: ArgumentHelp("An administrator's kubeconfig, for a cluster that kubeadm did not make.", valueName: "file"),
+        completion: .file())
+    var kubeconfig: String?
+
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
@@ -23,11 +28,19 @@ struct KubernetesSync: AsyncParsableCommand {
             throw SetupError(
                 .configuration, "this is not a controller with Kubernetes; run gotunnelctl init --kubernetes or join first")
         }
-        let mode = existing.record.flatMap { $0.kubernetes ? $0.mode : nil } ?? Self.handWrittenMode(of: existing)
+        var mode = existing.record.flatMap { $0.kubernetes ? $0.mode : nil } ?? Self.handWrittenMode(of: existing)
+        if let kubeconfig {
+            guard !mode.hasEgress else {
+                throw SetupError(
+                    .usage, "--kubeconfig is for a controller without the egress selector; leave it out to use kubeadm's files")
+            }
+            mode.apiserver = try await ClusterAccess.apiserver(of: kubeconfig, for: existing)
+        }
         let extra = try await ControllerSteps.setUp(existing, mode: mode)
         let report = SetupReport(options)
-        try await report.run(extra.first + extra.before + [.start("gotunnel-server")] + extra.after, on: existing.machine)
-        report.warn(extra.warnings)
+        report.warnBeforehand(extra.warnings)
+        let start: [Step] = existing.machine.usesSystemd ? [.start("gotunnel-server")] : []
+        try await report.run(extra.first + extra.before + start + extra.after, on: existing.machine)
         try report.finish(["The apiserver of this controller uses the tunnel."])
     }
 
@@ -35,6 +48,6 @@ struct KubernetesSync: AsyncParsableCommand {
         let path = existing.configurationPath
         let settings = ConfigurationCheck(path: path, in: ConfigSource.configEnvironment(of: path)).settings?.server
         guard settings?.kubernetes?.nodeNetwork.isEnabled == true else { return KubernetesMode() }
-        return KubernetesMode(nodeNetwork: .init(), hasEgress: settings?.egress != nil)
+        return KubernetesMode(nodeNetwork: .init(cidr: settings?.kubernetes?.nodeCIDR), hasEgress: settings?.egress != nil)
     }
 }

@@ -12,8 +12,8 @@ struct SettingsCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings", abstract: "Show and change the settings that all servers share.",
         discussion: """
-            The cluster stores services, clients, exposures.ports and exposures.allow_bind. A server's own file still counts: \
-            its services win, and both policies must allow.
+            The cluster stores services, clients, exposures.ports, exposures.allow_bind and kubernetes.allow_ports. A \
+            server's own file still counts: its services win, both policies must allow, and its allow_ports are added.
             """,
         subcommands: [Show.self, Edit.self, Apply.self])
 

@@ -11,12 +11,16 @@ import TunnelServer
 package struct Examination: Sendable {
     private let configuration: ConfigurationCheck
     private let timeout: Duration
+    private let scope: NodeScope
 
     private var environment: ConfigEnvironment { self.configuration.environment }
 
     /// - Parameter timeout: for each single step, such as a lookup, a connection or a handshake.
-    package static func report(on configurations: [ConfigurationCheck], timeout: Duration) async -> DoctorReport {
-        let sections = await configurations.concurrentMap { await Examination(configuration: $0, timeout: timeout).sections() }
+    package static func report(on configurations: [ConfigurationCheck], timeout: Duration, nodes: NodeScope) async -> DoctorReport
+    {
+        let sections = await configurations.concurrentMap {
+            await Examination(configuration: $0, timeout: timeout, scope: nodes).sections()
+        }
         return DoctorReport(Array(sections.joined()))
     }
 
@@ -51,8 +55,10 @@ package struct Examination: Sendable {
         let known = GotunnelServer.knownPeers(stateDirectory: settings.stateDirectory)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: ServerTargets.of(server: settings, daemon: daemon, local: local, known: known))
-        async let egress = EgressProbe(settings: settings, environment: self.environment, timeout: self.timeout)
-            .facts(isRunning: daemon.status != nil)
+        async let egress = EgressProbe(
+            settings: settings, environment: self.environment, timeout: self.timeout, triesEveryNode: self.scope.isComplete
+        )
+        .facts(isRunning: daemon.status != nil)
         let expiries =
             (credentials?.expiries ?? []).map(Expiry.init) + ExpiryProbe.expiries(settings, files: self.environment.files)
 
@@ -68,8 +74,7 @@ package struct Examination: Sendable {
             daemon, unhealthy: await HostProbe.unhealthyExposures(of: daemon, timeout: self.timeout))
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
         findings += await self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
-            .findings(
-                remotePods: egress.workerPods)
+            .findings(cluster: egress)
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
     }
 
@@ -122,6 +127,6 @@ package struct Examination: Sendable {
     ) -> NodeExamination {
         NodeExamination(
             daemon: daemon, intercept: intercept, needs: needs, stateDirectory: stateDirectory,
-            isRoot: self.environment.userID == 0, timeout: self.timeout)
+            isRoot: self.environment.userID == 0, timeout: self.timeout, scope: self.scope)
     }
 }

@@ -13,15 +13,33 @@ struct NodeExamination: Sendable {
     let stateDirectory: String
     let isRoot: Bool
     let timeout: Duration
+    let scope: NodeScope
 
-    /// - Parameter remotePods: see `WorkloadProbe`.
-    func findings(remotePods: [HostPort] = []) async -> [Finding] {
+    /// - Parameter cluster: nil on a worker.
+    func findings(cluster: EgressFacts? = nil) async -> [Finding] {
+        var findings: [Finding] = []
+        var nodes: [NodeHealth] = []
+        if self.needs.nodeNetwork != nil {
+            let facts = await NodeNetworkProbe(daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout)
+                .facts()
+            findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role)
+            if let cluster, facts.routes.contains(where: { $0.via == "local" }) {
+                nodes = await NodeHealthProbe(cluster: cluster, routes: facts.routes, scope: self.scope, timeout: self.timeout)
+                    .facts()
+                findings += NodeHealthDiagnosis.rows(nodes, total: cluster.nodes.count)
+            }
+        }
+        if self.scope.isComplete, nodes.isEmpty {
+            findings.append(
+                Finding(.nodes, .skipped, "--nodes needs a controller whose node network is up, and that lists Nodes"))
+        }
+        return findings + (await self.podFindings(remotePods: cluster?.workerPods ?? [], nodes: nodes))
+    }
+
+    /// - Parameter remotePods: see `WorkloadProbe`. They are not used if the pods of `nodes` have been tried.
+    private func podFindings(remotePods: [HostPort], nodes: [NodeHealth]) async -> [Finding] {
         var (findings, routes) = ([Finding](), [RouteRow]())
         let hasNodeNetwork = self.needs.nodeNetwork != nil
-        if hasNodeNetwork {
-            let probe = NodeNetworkProbe(daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout)
-            findings = NodeNetworkDiagnosis.findings(await probe.facts(), role: self.daemon.role)
-        }
         if let intercept, intercept.includesPods {
             let facts = await PodNetworkProbe(
                 settings: intercept, daemon: self.daemon, isRoot: self.isRoot, timeout: self.timeout
@@ -40,16 +58,19 @@ struct NodeExamination: Sendable {
             needs: self.needs,
             reachesPods: self.intercept?.includesPods == true || hasNodeNetwork,
             podCIDRs: routes.compactMap { CIDR($0.destination) },
-            unrouted: routes.filter { $0.state == .refused }.compactMap { CIDR($0.destination) })
+            unrouted: routes.filter { $0.state == .refused }.compactMap { CIDR($0.destination) },
+            triesRemotePod: nodes.isEmpty)
         guard hasWorkloads else { return findings + diagnosis.firewall }
         guard self.daemon.status != nil else {
             return findings + [Finding(.workloads, .skipped, self.daemon.absence)] + diagnosis.firewall
         }
         let near = routes.filter { !$0.isTunnelled }.compactMap { CIDR($0.destination) }
         let probe = WorkloadProbe(
-            reachesPods: diagnosis.reachesPods, isRouted: hasNodeNetwork, remotePods: remotePods,
+            reachesPods: diagnosis.reachesPods, isRouted: hasNodeNetwork, remotePods: remotePods, triesRemotePod: nodes.isEmpty,
             isNear: { address in hasNodeNetwork ? HostNetworks.isOnLink(address) : near.contains { $0.contains(address) } },
             timeout: self.timeout)
-        return findings + diagnosis.workloads(await probe.facts()) + diagnosis.firewall
+        findings += diagnosis.workloads(await probe.facts())
+        if !nodes.isEmpty { findings += NodeHealthDiagnosis.workloads(nodes) }
+        return findings + diagnosis.firewall
     }
 }

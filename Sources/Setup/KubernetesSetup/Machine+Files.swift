@@ -6,8 +6,9 @@ extension Machine {
     /// Backups, and files in transit. It is outside the manifests directory, where the kubelet runs every file.
     var kubernetesWorkDirectory: String { self.path("/etc/kubernetes/gotunnel") }
 
-    /// Whether kubeadm has made it one.
-    package var isKubernetesNode: Bool { self.hasFile("/etc/kubernetes/kubelet.conf") }
+    package var isKubernetesNode: Bool {
+        (["/etc/kubernetes/kubelet.conf"] + Distribution.allCases.map(\.kubeletKubeconfig)).contains(where: self.hasFile)
+    }
 
     func hasFile(_ absolute: String) -> Bool { FileManager.default.fileExists(atPath: self.path(absolute)) }
 

@@ -25,12 +25,13 @@ package enum WorkerSteps {
     private static let placeholderAddress = "192.0.2.1"
 
     /// - Parameter apiserverHost: the host in the control plane endpoint.
-    package static func join(_ machine: Machine, apiserverHost: String?) -> ExtraSteps {
+    package static func join(_ machine: Machine, apiserverHost: String?, intercepts: Bool = true) -> ExtraSteps {
         var before: [Step] = []
         if machine.usesSystemd {
             before = [.file(machine.path(self.dropInPath), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
             before += KernelModules.interception.steps(listingAt: machine.path(self.modulesPath))
         }
+        guard intercepts else { return ExtraSteps(before: before) }
         // The name comes from the network and goes into a system file.
         let unresolved = apiserverHost.flatMap { HostName.isValid($0) && !self.resolves($0) ? $0 : nil }
         if let unresolved {
@@ -43,13 +44,15 @@ package enum WorkerSteps {
     }
 
     /// Empty on a machine without Kubernetes.
-    package static func leave(_ machine: Machine) throws -> ExtraSteps {
+    package static func leave(_ existing: Installation) throws -> ExtraSteps {
+        let machine = existing.machine
         var steps = ExtraSteps()
         if try machine.text(at: self.modulesPath) != nil { steps.after.append(.remove(machine.path(self.modulesPath))) }
         if try machine.text(at: self.dropInPath) == self.dropIn { steps.after.append(.remove(machine.path(self.dropInPath))) }
-        if !steps.after.isEmpty, machine.isKubernetesNode {
+        if existing.record?.kubernetes == true || !steps.after.isEmpty, machine.isKubernetesNode {
             let details =
-                "This machine is still a Kubernetes node, and will lose its apiserver. Drain it and run kubeadm reset first."
+                "This machine is still a Kubernetes node, and will lose its apiserver. "
+                + "Drain it and run kubeadm reset, or stop its agent, first."
             steps.first.append(.confirm(question: "Leave anyway?", details: details))
         }
         steps.before.append(.markedLine(nil, in: machine.path("/etc/hosts")))

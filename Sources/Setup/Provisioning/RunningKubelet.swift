@@ -10,7 +10,7 @@ package struct RunningKubelet: Sendable, Equatable {
     package init?(command: [String]) {
         guard command.first?.split(separator: "/").last == "kubelet" else { return nil }
         let words = command.flatMap { $0.split(separator: "=", maxSplits: 1) }
-        let value = words.lastIndex(of: "--node-ip").flatMap { words.dropFirst($0 + 1).first }
+        let value = words.lastIndex { $0 == "--node-ip" || $0 == "--node_ip" }.flatMap { words.dropFirst($0 + 1).first }
         nodeIP = value?.split(separator: ",").compactMap { IPAddress(String($0)) }.first { !$0.isIPv6 }
     }
 

@@ -36,7 +36,7 @@ class Flannel(Overlay):
         """On the host's network, a pod's address is its Node's."""
         return any(
             variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath") in ("status.podIP", "status.hostIP")
-            and f"--iface=$({variable['name']})" in container["args"]
+            and (variable["name"] == "FLANNELD_IFACE" or f"--iface=$({variable['name']})" in container["args"])
             for variable in container["env"]
         )
 

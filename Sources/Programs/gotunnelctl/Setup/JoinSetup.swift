@@ -51,7 +51,10 @@ struct JoinSetup: JoinHost {
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
         let nodeSteps = try NodeNetworkSteps(existing).setUp(record.nodeNetwork)
         guard addresses != nil else {
-            return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost) + nodeSteps + podSteps
+            let settings = try? existing.clientSettings(in: ConfigSource.configEnvironment)
+            let intercepts = settings?.kubernetes?.interceptsApiserver != false
+            return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost, intercepts: intercepts) + nodeSteps
+                + podSteps
         }
         return try await nodeSteps + ControllerSteps.join(existing, mode: record.mode, kubeconfig: kubeconfig) + podSteps
     }

@@ -50,7 +50,7 @@ struct Leave: AsyncParsableCommand {
                 : LeavePlan(worker: existing, elsewhere: await Self.otherUsers(of: existing)) {
                     try await Self.revoke($0, $1, existing)
                 }
-            extra = try WorkerSteps.leave(existing.machine)
+            extra = try WorkerSteps.leave(existing)
         }
         let networks = try NodeNetworkSteps(existing).leave() + PodNetworkSteps(existing.role, on: existing.machine).leave()
         let firewall = await HostFirewalls.steps(for: FirewallNeeds(), of: existing.role, on: existing.machine)

@@ -48,12 +48,13 @@ struct NetworkOptions: ParsableArguments {
 }
 
 extension ModeRequest {
-    /// The mode, with the ranges of the cluster's pods for a controller's new pod network.
+    /// The mode, with what a controller's networks need to know of the cluster.
     func resolve(for existing: Installation, invitation: Invitation? = nil) async throws -> KubernetesMode {
         var mode = try mode(for: existing, invitation: invitation)
         if existing.role == .server, mode.podNetwork != nil, existing.record?.podNetwork == nil, mode.apiserver == nil {
             mode.podNetwork = .init(clusterCIDRs: try await PodNetworkSteps.clusterCIDRs(on: existing.machine))
         }
+        if existing.role == .server { try await ClusterAccess.complete(&mode, for: existing) }
         return mode
     }
 }

@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import Glibc
+import Intercept
 import KubernetesSetup
 import NIOCore
 import Provisioning
@@ -37,6 +38,7 @@ final class SetupReport: SetupConsole {
     private let options: SetupOptions
     /// Whether the cursor is at the end of a line that announces a step.
     private var isAnnouncing = false
+    private var shownWarnings: Set<String> = []
 
     init(_ options: SetupOptions) {
         self.options = options
@@ -60,9 +62,16 @@ final class SetupReport: SetupConsole {
         if !warnings.isEmpty { summary.warnings = (summary.warnings ?? []) + warnings }
     }
 
+    /// Shows them at once, so that the operator has read them before any question or change.
+    func warnBeforehand(_ warnings: [String]) {
+        warn(warnings)
+        guard !options.report.json else { return }
+        for warning in warnings where shownWarnings.insert(warning).inserted { Console.write("WARNING: \(warning)\n\n") }
+    }
+
     /// Notes the machine's node address and its side effects. Returns what the operator should do next.
     func describe(_ nodes: NodeNetworkSteps) async -> [String]? {
-        guard summary.running == true, let report = await nodes.report() else { return nil }
+        guard summary.running == true, let report = await nodes.report(name: summary.name ?? "NAME") else { return nil }
         summary.nodeAddress = "\(report.address)"
         warn(report.warnings)
         return report.paragraphs
@@ -75,7 +84,7 @@ final class SetupReport: SetupConsole {
             options.report.dryRun
             ? "Dry run: nothing was changed." : (paragraphs + [summary.advice].compactMap(\.self)).joined(separator: "\n\n")
         Console.write((summary.steps.isEmpty ? "" : "\n") + text + "\n")
-        for warning in summary.warnings ?? [] { Console.write("\nWARNING: \(warning)\n") }
+        for warning in summary.warnings ?? [] where !shownWarnings.contains(warning) { Console.write("\nWARNING: \(warning)\n") }
     }
 
     func begin(_ step: String) {
@@ -132,8 +141,12 @@ extension SetupReport {
         _ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation, startCommand: String?
     ) async throws -> String {
         let firewall = await HostFirewalls.steps(for: plan.firewallNeeds, of: existing.role, on: existing.machine)
+        warnBeforehand(extra.warnings)
+        if firewall.isEmpty, geteuid() == 0 {
+            let blocks = await PlainFirewall.blocks(of: plan.firewallNeeds, uplink: HostNetworks.defaultInterface)
+            warnBeforehand(blocks.map { "The firewall's \($0.message); \($0.remedy)." })
+        }
         try await run(plan.steps(with: extra + ExtraSteps(before: firewall)), on: existing.machine)
-        warn(extra.warnings)
         summary.role = existing.role.machine
         summary.name = plan.record.name
         summary.configuration = existing.configurationPath

@@ -11,7 +11,7 @@ enum NodeNetworkDiagnosis {
             return [Self.outage(facts)]
         }
         if let row = facts.routes.first(where: { $0.via == "tunnel" && $0.state == .offline }) {
-            return [Finding(.nodes, .fault, about: Self.device, row.reason ?? "offline")]
+            return [Finding(.nodes, .fault, about: Self.device, "\(row.destination): \(row.reason ?? "offline")")]
         }
         let rows = facts.routes.compactMap(Self.problem).limited()
         let workers = facts.routes.count { $0.via?.hasPrefix("client ") == true && $0.state == .ok }
@@ -34,7 +34,7 @@ enum NodeNetworkDiagnosis {
     private static func problem(of row: RouteRow) -> Finding? {
         guard let reason = row.reason else { return nil }
         guard let worker = row.via?.wholeMatch(of: /client (.+)/)?.1 else {
-            return Finding(.nodes, row.state == .ok ? .warning : .fault, about: row.destination, reason)
+            return Finding(.nodes, row.state == .ok || row.via == "filter" ? .warning : .fault, about: row.destination, reason)
         }
         guard row.state == .ok else { return Finding(.nodes, .warning, about: "\(worker)", reason) }
         return Finding(.nodes, .fault, about: "\(worker)", reason, remedy: "run gotunnelctl join --node-network on \(worker)")
@@ -80,7 +80,7 @@ enum NodeNetworkDiagnosis {
     }
 
     private static func setting(for device: String) -> String? {
-        if device.hasPrefix("flannel.") { return "give flannel --iface=$(POD_IP)" }
+        if device.hasPrefix("flannel.") { return "give flannel FLANNELD_IFACE from status.podIP" }
         return device == "vxlan.calico" ? "give Calico IP_AUTODETECTION_METHOD=kubernetes-internal-ip" : nil
     }
 }

@@ -12,6 +12,8 @@ struct WorkloadDiagnosis {
     var podCIDRs: [CIDR] = []
     /// The ranges of pods that the daemon does not route, such as those in one of the host's networks.
     var unrouted: [CIDR] = []
+    /// False where `NodeHealthDiagnosis` reports on the pods of each Node.
+    var triesRemotePod: Bool = true
 
     private static let sync = "run gotunnelctl firewall-sync"
 
@@ -23,6 +25,7 @@ struct WorkloadDiagnosis {
                     .firewall, .warning, about: firewall.name, "lacks gotunnel's rules for \(self.needs.summary)",
                     remedy: Self.sync)
         }
+            + self.neighbours.blocks.map { Finding(.firewall, .warning, "the \($0.message)", remedy: $0.remedy) }
             + self.neighbours.conflictingRules.map {
                 Finding(
                     .firewall, .warning, about: "ip rule \($0)", "another program's routing rule collides with interception",
@@ -49,7 +52,7 @@ struct WorkloadDiagnosis {
         let attempts = [
             ("the apiserver", facts.apiserver), ("cluster DNS", facts.dns), ("a pod across the tunnel", facts.remote),
         ]
-        for (what, attempt) in attempts.prefix(self.reachesPods ? 3 : 1) {
+        for (what, attempt) in attempts.prefix(!self.reachesPods ? 1 : self.triesRemotePod ? 3 : 2) {
             let subject = "pod \(facts.address)"
             guard let attempt else {
                 let reason = what == "cluster DNS" ? "no pod on this Node uses it" : "no address of one is known here"

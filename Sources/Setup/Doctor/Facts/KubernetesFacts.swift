@@ -60,9 +60,14 @@ struct EgressFacts: Sendable {
     /// Nil without `server.kubernetes`.
     var cluster: Cluster?
     var kubelets: [Kubelet] = []
-    /// Some ready TCP endpoints of pods on workers.
-    var workerPods: [HostPort] = []
+    /// By Node, ready TCP endpoints of a few of its pods.
+    var pods: [String: [HostPort]] = [:]
     var hasNodeNetwork = false
+
+    var nodes: [Node] { if case .nodes(let nodes)? = self.cluster { nodes } else { [] } }
+
+    /// One for each Node outside the control plane that has any.
+    var workerPods: [HostPort] { self.nodes.filter { !$0.isControlPlane }.compactMap { self.pods[$0.name]?.first } }
 
     /// Whether the apiserver is meant to dial kubelets itself, at their InternalIP.
     var isDirect: Bool { self.hasNodeNetwork && self.listeners == nil }

@@ -1,4 +1,5 @@
 import Addresses
+import Provisioning
 
 /// What a pod on this Node can reach.
 struct WorkloadFacts: Sendable {
@@ -30,6 +31,8 @@ struct NeighbourFacts: Sendable {
 
     /// The active ones of ufw and firewalld.
     var firewalls: [Firewall] = []
+    /// Hand-written rules that block the daemon.
+    var blocks: [PlainFirewall.Block] = []
     /// As `TABLE CHAIN`.
     var droppingChains: [String] = []
     /// Other programs' routing rules that collide with gotunnel's.

@@ -10,6 +10,8 @@ struct EgressProbe {
     var settings: ServerSettings
     var environment: ConfigEnvironment
     var timeout: Duration
+    /// Otherwise the kubelets get twelve timeouts in all.
+    var triesEveryNode: Bool = false
 
     private static let concurrentKubelets = 64
 
@@ -23,8 +25,7 @@ struct EgressProbe {
         facts.apiserver = ApiserverProbe.facts(socket: facts.listeners?.socket)
         let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files)
         facts.cluster = await self.cluster(watcher)
-        let range = facts.isDirect ? self.settings.kubernetes?.nodeCIDR : nil
-        facts.workerPods = watcher?.withView { $0.workerPods(onNodesIn: range) } ?? []
+        facts.pods = watcher?.withView { $0.samplePods } ?? [:]
         if facts.isDirect ? isRunning : socket != nil && facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
             facts.kubelets = await self.kubelets(
                 of: nodes, socket: socket, byName: !facts.isDirect && facts.apiserver?.dialsByName != false)
@@ -70,7 +71,7 @@ struct EgressProbe {
             let host = (byName ? nil : node.primaryAddress.map(Host.address)) ?? .name(node.name)
             let target = HostPort(host: host, port: node.kubeletPort)
             var kubelet = EgressFacts.Kubelet(node: node.name, target: target?.description ?? node.name)
-            guard ContinuousClock.now < deadline else { return kubelet }
+            guard self.triesEveryNode || ContinuousClock.now < deadline else { return kubelet }
             if let socket {
                 kubelet.outcome = await probe.handshake(with: kubelet.target, throughSocket: socket)
             } else if let target {
@@ -82,19 +83,22 @@ struct EgressProbe {
 }
 
 extension KubernetesView {
-    /// One for each Node that has any.
-    /// - Parameter range: of the node network, which tells tunnelled Nodes from ordinary ones.
-    fileprivate func workerPods(onNodesIn range: CIDR?) -> [HostPort] {
-        var pods: [String: HostPort] = [:]
+    /// By Node, up to three with IPv4 first. They are of different namespaces if possible, because a NetworkPolicy applies to one.
+    fileprivate var samplePods: [String: [HostPort]] {
+        var candidates: [String: [(rank: Int, pod: HostPort)]] = [:]
+        var seen = Set<IPAddress>()
+        var counts: [String: Int] = [:]
         for slice in self.slices.objects.values.sorted(by: { $0.key < $1.key }) {
             for endpoint in slice.endpoints where endpoint.isReady {
-                guard let node = endpoint.node.flatMap(self.node), !node.isControlPlane, pods[node.name] == nil,
-                    !node.addresses.contains(.address(endpoint.address)),
-                    range.map({ node.internalIPv4.map($0.contains) == true }) != false
+                guard let node = endpoint.node.flatMap(self.node), !node.addresses.contains(.address(endpoint.address)),
+                    let pod = slice.ports.first.flatMap({ HostPort(host: .address(endpoint.address), port: $0.number) }),
+                    seen.insert(endpoint.address).inserted
                 else { continue }
-                pods[node.name] = slice.ports.first.flatMap { HostPort(host: .address(endpoint.address), port: $0.number) }
+                let group = "\(node.name) \(slice.key.prefix { $0 != "/" })"
+                counts[group, default: 0] += 1
+                candidates[node.name, default: []].append((endpoint.address.isIPv6 ? .max : counts[group, default: 0], pod))
             }
         }
-        return pods.sorted { $0.key < $1.key }.map(\.value)
+        return candidates.mapValues { $0.sorted { $0.rank < $1.rank }.prefix(3).map(\.pod) }
     }
 }

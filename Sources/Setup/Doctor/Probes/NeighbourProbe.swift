@@ -11,6 +11,7 @@ enum NeighbourProbe {
             guard await firewall.isActive() else { continue }
             facts.firewalls.append(.init(name: firewall.name, isPrepared: (try? await firewall.accepts(needs)) == true))
         }
+        if facts.firewalls.isEmpty { facts.blocks = await PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface) }
         guard let intercept, intercept.isEnabled || needs.nodeNetwork != nil else { return facts }
         facts.droppingChains = (try? Nftables.droppingInputChains()) ?? []
         if intercept.isEnabled { facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? [] }

@@ -1,6 +1,7 @@
 import Addresses
 import CNetlink
 import Foundation
+import Intercept
 import NIOCore
 import NIOPosix
 
@@ -16,7 +17,7 @@ struct PodNamespace: Sendable {
         var reason: String
     }
 
-    /// One for each pod that is not on the host's network; those with cluster DNS first.
+    /// One for each pod of this Node that is not on the host's network; those with cluster DNS first.
     static func all() -> [PodNamespace] {
         let link = { (process: String) in try? FileManager.default.destinationOfSymbolicLink(atPath: "\(process)/ns/net") }
         var seen = Set([link("/proc/self")])
@@ -24,7 +25,7 @@ struct PodNamespace: Sendable {
         let pods = processes.map { "/proc/\($0)" }.compactMap { process -> PodNamespace? in
             guard !seen.contains(link(process)), let pod = PodNamespace(process: process) else { return nil }
             seen.insert(link(process))
-            return pod
+            return pod.isOnThisNode ? pod : nil
         }
         return pods.filter { $0.dns != nil } + pods.filter { $0.dns == nil }
     }
@@ -72,12 +73,20 @@ struct PodNamespace: Sendable {
         code == EINPROGRESS || code == EAGAIN ? "no answer in time" : String(cString: strerror(code)).lowercased()
     }
 
-    private func makeSocket(_ family: CInt, _ type: __socket_type) -> CInt {
+    /// /proc also shows the pods of other clusters, such as one of kind. Their interfaces lead to another namespace.
+    private var isOnThisNode: Bool { self.inside { home in (try? Interface.isAnyLinked(toNamespace: home)) == true } ?? false }
+
+    func makeSocket(_ family: CInt, _ type: __socket_type) -> CInt {
+        self.inside { _ in socket(family, CInt(type.rawValue | SOCK_CLOEXEC.rawValue), 0) } ?? -1
+    }
+
+    /// Nil if the namespace cannot be entered.
+    private func inside<Value>(_ body: (_ home: CInt) -> Value) -> Value? {
         let (home, pod) = (open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC), open(self.path, O_RDONLY | O_CLOEXEC))
         defer { for descriptor in [home, pod] { close(descriptor) } }
-        guard home >= 0, setns(pod, 0) == 0 else { return -1 }
+        guard home >= 0, setns(pod, 0) == 0 else { return nil }
         defer { setns(home, 0) }
-        return socket(family, CInt(type.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        return body(home)
     }
 
     private static func localAddress(of descriptor: CInt) -> HostPort? {

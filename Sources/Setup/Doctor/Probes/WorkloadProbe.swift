@@ -11,6 +11,7 @@ struct WorkloadProbe {
     var isRouted = false
     /// TCP endpoints of pods on the other side, as far as this machine can list them.
     var remotePods: [HostPort] = []
+    var triesRemotePod: Bool = true
     /// Whether a pod's address is on this side of the tunnel.
     var isNear: @Sendable (IPAddress) -> Bool
     var timeout: Duration
@@ -48,6 +49,7 @@ struct WorkloadProbe {
     /// A worker may not list pods, but conntrack shows which DNS pod kube-proxy has chosen.
     private func otherPods(from pod: PodNamespace) async -> (WorkloadFacts.Attempt?, WorkloadFacts.Attempt?, [IPAddress]) {
         async let dns = self.attempt(pod.dns, SOCK_DGRAM, sending: Self.query, from: pod)
+        guard self.triesRemotePod else { return (await dns, nil, []) }
         var candidates = self.remotePods
         if candidates.isEmpty, let service = pod.dns {
             let chosen = await Array(0..<4).concurrentMap { _ -> HostPort? in

@@ -1,4 +1,5 @@
-import FoundationEssentials
+import Addresses
+import Intercept
 
 /// What a cluster's CNI needs to run over the node network: an overlay that sends from each Node's InternalIP. Pure.
 struct CNI: Equatable {
@@ -16,78 +17,16 @@ struct CNI: Equatable {
     var name: String
     /// Nil if nothing is missing.
     var setting: Setting?
-    var warning: String?
+    var warnings: [String] = []
+    /// Where it takes the pods' addresses from; empty if that is unknown.
+    var pools: [CIDR] = []
 
     static let flannelContainer = "kube-flannel"
     static let calicoContainer = "calico-node"
     static let ciliumContainer = "cilium-agent"
 
-    private static let flannelFlag = "--iface=$(POD_IP)"
     private static let calicoMethod = (name: "IP_AUTODETECTION_METHOD", value: "kubernetes-internal-ip")
-    private static let alternative = "Switch it to VXLAN, or use --pod-network instead of --node-network."
-
-    /// - Parameter configuration: `net-conf.json`.
-    static func flannel(_ daemonSet: Workload, configuration: String?) -> CNI {
-        struct Configuration: Decodable {
-            struct Backend: Decodable {
-                enum CodingKeys: String, CodingKey { case type = "Type", isDirect = "DirectRouting" }
-                let type: String?
-                let isDirect: Bool?
-            }
-            enum CodingKeys: String, CodingKey { case backend = "Backend" }
-            let backend: Backend?
-        }
-        let backend = configuration.flatMap { try? JSONDecoder().decode(Configuration.self, from: Data($0.utf8)) }?.backend
-        var cni = Self.flannel(backend: backend?.type)
-        // It takes a route without a gateway, such as those of the device, for a shared LAN.
-        if backend?.isDirect == true {
-            cni.warning =
-                "flannel's DirectRouting bypasses its overlay, so pods on workers will be out of reach. "
-                + "Switch it off, or use --pod-network instead of --node-network."
-        }
-        guard let container = daemonSet.container(Self.flannelContainer), !Self.usesNodeAddress(flannel: container) else {
-            return cni
-        }
-        guard container.command?.first?.hasSuffix("flanneld") != false else {
-            let advice = "flannel is started by a script. Make it pass \(Self.flannelFlag), with POD_IP from status.podIP."
-            cni.warning = [cni.warning, advice].compactMap(\.self).joined(separator: " ")
-            return cni
-        }
-        // flanneld takes the first --iface that matches.
-        let isInCommand = container.command?.contains(where: Self.isInterfaceFlag) == true
-        var words = (isInCommand ? container.command : container.args) ?? []
-        words.insert(Self.flannelFlag, at: words.firstIndex(where: Self.isInterfaceFlag) ?? words.endIndex)
-        let list = (try? JSONEncoder().encode(words)).map { String(decoding: $0, as: UTF8.self) } ?? "[]"
-        let variable = #"{"name": "POD_IP", "value": null, "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}"#
-        cni.setting = Self.setting(
-            of: daemonSet, Self.flannelContainer, lines: ["env: POD_IP from status.podIP", "argument: \(Self.flannelFlag)"],
-            fields: #""\#(isInCommand ? "command" : "args")": \#(list), "env": [\#(variable)]"#)
-        return cni
-    }
-
-    /// Also for the one that is built into k3s, which takes its flags on each agent.
-    static func flannel(backend: String?) -> CNI {
-        let warning: String? =
-            switch backend {
-            case nil, "vxlan", "ipip": nil
-            case let type? where type == "udp" || type.hasPrefix("wireguard"):
-                "flannel's backend \(type) needs its UDP port (by default \(type == "udp" ? 8_285 : 51_820)) in allow_ports, "
-                    + "on every controller and worker."
-            case let type?:
-                "flannel's backend \(type) has no overlay, so pods on workers will be out of reach. \(Self.alternative)"
-            }
-        return CNI(name: "flannel", warning: warning)
-    }
-
-    private static func isInterfaceFlag(_ word: String) -> Bool { word.prefix { $0 != "=" }.drop { $0 == "-" } == "iface" }
-
-    private static func usesNodeAddress(flannel container: Workload.Container) -> Bool {
-        let words = (container.command ?? []) + (container.args ?? [])
-        let value = words.drop { !Self.isInterfaceFlag($0) }.joined(separator: " ").prefixMatch(of: /-+iface[= ]\$\((\w+)\)/)?.1
-        let variable =
-            words.contains(where: Self.isInterfaceFlag) ? value.flatMap { container[String($0)] } : container["FLANNELD_IFACE"]
-        return ["status.podIP", "status.hostIP"].contains(variable?.valueFrom?.fieldRef?["fieldPath"] ?? "")
-    }
+    static let alternative = "Switch it to VXLAN, or use --pod-network instead of --node-network."
 
     /// The name of the operator's `Installation`, which would undo a change to the DaemonSet.
     static func installation(of daemonSet: Workload) -> String? {
@@ -107,10 +46,13 @@ struct CNI: Equatable {
         if modes.isEmpty {
             modes = [[container?["CALICO_IPV4POOL_IPIP"]?.value ?? "Always", container?["CALICO_IPV4POOL_VXLAN"]?.value]]
         }
-        var cni = CNI(name: "Calico")
+        let ranges: [String?] =
+            pools.isEmpty
+            ? [container?["CALICO_IPV4POOL_CIDR"]?.value] : pools.filter { $0.spec.disabled != true }.map(\.spec.cidr)
+        var cni = CNI(name: "Calico", pools: ranges.compactMap { $0.flatMap { CIDR($0) } })
         if modes.contains(where: { $0.allSatisfy { ["never", "off", ""].contains($0?.lowercased() ?? "") } }) {
-            cni.warning =
-                "Calico has an IP pool without encapsulation, so its pods on workers will be out of reach. \(Self.alternative)"
+            cni.warnings.append(
+                "Calico has an IP pool without encapsulation, so its pods on workers will be out of reach. \(Self.alternative)")
         }
         if let name = Self.installation(of: daemonSet) {
             guard installation?.spec.calicoNetwork?.nodeAddressAutodetectionV4?.kubernetes != "NodeInternalIP" else { return cni }
@@ -134,31 +76,59 @@ struct CNI: Equatable {
 
     /// - Parameter configuration: the data of the ConfigMap `cilium-config`.
     static func cilium(configuration: [String: String]) -> CNI {
-        let isNative = configuration["routing-mode"] == "native" || configuration["tunnel"] == "disabled"
-        let warning = "Cilium's native routing has no overlay, so pods on workers will be out of reach. \(Self.alternative)"
-        return CNI(name: "Cilium", warning: isNative ? warning : nil)
+        var cni = CNI(name: "Cilium")
+        if configuration["routing-mode"] == "native" || configuration["tunnel"] == "disabled" {
+            cni.warnings.append(
+                "Cilium's native routing has no overlay, so pods on workers will be out of reach. \(Self.alternative)")
+        }
+        if configuration["enable-ipsec"] == "true" {
+            cni.warnings.append(
+                "Cilium's IPsec sends ESP, which the node network does not admit, so pods on workers will be out of reach. "
+                    + "Switch it off, or to WireGuard. The tunnel encrypts what workers send.")
+        }
+        if configuration["enable-wireguard"] == "true" { cni.warnings.append(Self.needs(port: 51_871, "Cilium's WireGuard")) }
+        if let port = configuration["tunnel-port"].flatMap({ Int($0) }) { cni.check(overlayPort: port) }
+        if configuration["ipam"] ?? "cluster-pool" == "cluster-pool" {
+            cni.pools = configuration["cluster-pool-ipv4-cidr"]?.split(separator: " ").compactMap { CIDR(String($0)) } ?? []
+        }
+        return cni
+    }
+
+    /// 0 stands for the default.
+    mutating func check(overlayPort port: Int) {
+        if port != 0, !AdmittedTraffic.overlayPorts.contains(port) {
+            self.warnings.append(Self.needs(port: port, "\(self.name)'s overlay"))
+        }
+    }
+
+    static func needs(port: Int, _ subject: String) -> String {
+        "\(subject) uses UDP port \(port), which the node network refuses by default. Before a worker joins, run gotunnelctl "
+            + "settings edit and add kubernetes: {allow_ports: [\(port)]}."
     }
 
     static let unknown = CNI(
         name: "unknown",
-        warning:
+        warnings: [
             "The CNI is not flannel, Calico or Cilium. Pods on workers are reached only if it has an overlay, such as VXLAN, "
-            + "that sends from each Node's InternalIP. If it has none, use --pod-network instead of --node-network.")
+                + "that sends from each Node's InternalIP. If it has none, use --pod-network instead of --node-network."
+        ])
 
     static let missing = CNI(
         name: "none",
-        warning: """
+        warnings: [
+            """
             The cluster has no CNI yet. Install one with an overlay, and with its setting:
 
-              flannel  \(Self.flannelFlag), with POD_IP from status.podIP
+              flannel  the variable FLANNELD_IFACE from status.podIP
               Calico   \(Self.calicoMethod.name)=\(Self.calicoMethod.value), or with its operator
                        nodeAddressAutodetectionV4: {kubernetes: NodeInternalIP}
               Cilium   none
 
             Or install it as it comes, and repeat this command before a worker joins.
-            """)
+            """
+        ])
 
-    private static func setting(of daemonSet: Workload, _ container: String, lines: [String], fields: String) -> Setting {
+    static func setting(of daemonSet: Workload, _ container: String, lines: [String], fields: String) -> Setting {
         Setting(
             object: "daemonset/\(daemonSet.metadata.name)", namespace: daemonSet.metadata.namespace, lines: lines,
             patch: #"{"spec": {"template": {"spec": {"containers": [{"name": "\#(container)", \#(fields)}]}}}}"#)

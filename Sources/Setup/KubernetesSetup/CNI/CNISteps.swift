@@ -10,13 +10,15 @@ struct CNISteps: Sendable {
     private static let rolloutTimeout = Duration.seconds(180)
 
     /// They come first: Calico may adopt the device, if that exists before it has its setting.
-    func setUp() async throws -> ExtraSteps {
-        let daemonSets = try await self.kubectl.get(Workload.List.self, "daemonsets", "--all-namespaces")?.items ?? []
-        let (cni, calico) = try await self.recognise(among: daemonSets)
-        var steps = ExtraSteps(warnings: cni.warning.map { [$0] } ?? [])
+    func setUp(nodeCIDR: CIDR) async throws -> ExtraSteps {
+        let (cni, calico) = try await self.recognise()
+        // Only warnings depend on it, and a large cluster's list may exceed the limit of kubectl's output.
+        let nodes = try? await self.kubectl.get(KubernetesObject.List.self, "nodes")
+        let review = ClusterReview(nodes: nodes?.items ?? [], cni: cni, nodeCIDR: nodeCIDR)
+        var steps = ExtraSteps(warnings: cni.warnings + review.warnings)
         let summary = "make \(cni.name) use each Node's InternalIP"
         guard let setting = cni.setting else {
-            guard cni != .unknown, cni != .missing else { return steps }
+            guard cni != .unknown, cni != .missing, review.flannelMismatch == nil else { return steps }
             // An earlier run may have been interrupted while it waited.
             steps.first = [.task(summary) { try await self.waitForOwnPod(of: calico) }]
             return steps
@@ -44,7 +46,8 @@ struct CNISteps: Sendable {
     }
 
     /// Also returns the DaemonSet if the CNI is Calico. Canal has both containers, and its overlay is flannel's.
-    private func recognise(among daemonSets: [Workload]) async throws -> (CNI, calico: Workload?) {
+    func recognise() async throws -> (cni: CNI, calico: Workload?) {
+        let daemonSets = try await self.kubectl.get(Workload.List.self, "daemonsets", "--all-namespaces")?.items ?? []
         func find(_ container: String) -> Workload? { daemonSets.first { $0.container(container) != nil } }
         if let flannel = find(CNI.flannelContainer) {
             let data = try await self.configMap(flannel.configMap(ofVolume: "flannel-cfg") ?? "kube-flannel-cfg", of: flannel)
@@ -69,7 +72,7 @@ struct CNISteps: Sendable {
         let isMissing = nodes.contains {
             $0.status?.conditions?.contains { $0.message?.contains("NetworkPluginNotReady") == true } == true
         }
-        return (isMissing ? .missing : .unknown, nil)
+        return (isMissing || nodes.isEmpty && daemonSets.isEmpty ? .missing : .unknown, nil)
     }
 
     private func configMap(_ name: String, of daemonSet: Workload) async throws -> [String: String] {

@@ -1,6 +1,8 @@
 import Addresses
 import FoundationEssentials
+import Intercept
 import Provisioning
+import Settings
 import Support
 
 /// This machine's way to administer its cluster: kubeadm's files, or a kubeconfig that the operator has named.
@@ -31,8 +33,7 @@ package struct ClusterAccess: Sendable {
         guard FileManager.default.isReadableFile(atPath: path) else {
             throw SetupError(.usage, "--kubeconfig \(path) cannot be read; name the kubeconfig of a cluster administrator")
         }
-        let view = ["config", "view", "--kubeconfig=\(path)", "--minify", "--output=jsonpath={.clusters[0].cluster.server}"]
-        let url = try await Subprocess.output(of: Kubectl.program + view)
+        let url = try await Kubectl.clusterField("server", in: path)
         guard let named = Self.address(in: url) else {
             throw SetupError(
                 .configuration,
@@ -47,6 +48,48 @@ package struct ClusterAccess: Sendable {
 
     static func address(in url: String) -> HostPort? {
         url.wholeMatch(of: /https:\/\/([^\/]+)\/?/).flatMap { HostPort(String($0.1)) ?? HostPort("\($0.1):443") }
+    }
+
+    /// Adds what a controller's node network needs to know of the cluster: its distribution's ports, and its CNI's pools. A list
+    /// that only the operator has written stays as it is.
+    package static func complete(_ mode: inout KubernetesMode, for existing: Installation) async throws {
+        guard var network = mode.nodeNetwork, let cluster = try ClusterAccess(existing.machine, apiserver: mode.apiserver) else {
+            return
+        }
+        let ports: [String] = try await cluster.distribution()?.controllerPorts ?? []
+        if !network.allowedPorts.isEmpty || existing.editedKubernetes?.nodeNetwork.allowedPorts.isEmpty != false {
+            network.allowedPorts += ports.filter { !network.allowedPorts.contains($0) }
+        }
+        let pools = try await CNISteps(kubectl: cluster.kubectl).recognise().cni.pools
+        if !pools.isEmpty, network.pools != nil || existing.editedKubernetes?.clusterCIDRs.isEmpty != false {
+            network.pools = pools.map(\.description)
+        }
+        mode.nodeNetwork = network
+    }
+
+    private func distribution() async throws -> Distribution? {
+        guard self.plane == nil else { return nil }
+        let kubelets = try await self.kubectl.controlPlaneNodes().compactMap { $0.status?.nodeInfo?.kubeletVersion }
+        let apiserver = try await self.kubectl.run("get", "--raw=/version")
+        return Distribution(signs: [apiserver] + kubelets + [self.kubectl.kubeconfig])
+    }
+
+    /// What will not work with the kubeconfig that the operator has named.
+    func warnings() async throws -> [String] {
+        guard self.plane == nil else { return [] }
+        var warnings: [String] = []
+        if try await Kubectl.clusterField("insecure-skip-tls-verify", in: self.kubectl.kubeconfig) == "true" {
+            warnings.append(
+                "\(self.kubectl.kubeconfig) has insecure-skip-tls-verify, but the server always verifies the apiserver. "
+                    + "Replace that key with the cluster's certificate-authority.")
+        }
+        if let apiserver = Self.address(in: self.kubectl.server), apiserver.address.map(HostNetworks.isOwn) != true {
+            warnings.append(
+                "The apiserver at \(apiserver) seems to be on another machine. Unless that runs gotunnel-server, it needs a route to "
+                    + "node_cidr through this one, or kubectl logs, exec and webhooks will not reach workers. A managed apiserver "
+                    + "may not allow that.")
+        }
+        return warnings
     }
 
     /// Throws if the range overlaps those of pods or Services. Without kubeadm, only some are known here; the server sees all.

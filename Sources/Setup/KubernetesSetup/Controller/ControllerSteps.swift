@@ -12,8 +12,8 @@ package enum ControllerSteps {
             guard mode.apiserver == nil else {
                 throw SetupError(
                     .configuration,
-                    "this controller has no administrator's kubeconfig; run this on the one that ran init --kubeconfig, "
-                        + "copy its \(existing.machine.secret(ServerCredential.secretName)) here, and restart the server")
+                    "this controller has no administrator's kubeconfig; name one with gotunnelctl kubernetes-sync --kubeconfig FILE"
+                )
             }
             throw SetupError(
                 .configuration,
@@ -92,7 +92,10 @@ package enum ControllerSteps {
                 .wait("the server has read the Nodes", timeout: .seconds(90)) { await cluster.machine.watchObstacle() })
         }
         if let plane = cluster.plane, mode.apiserver == nil { steps.after += self.serviceReminder(plane.manifest) }
-        return mode.nodeNetwork == nil ? steps : try await steps + CNISteps(kubectl: cluster.kubectl).setUp()
+        guard let network = mode.nodeNetwork else { return steps }
+        steps.warnings += try await cluster.warnings()
+        let range: CIDR = network.cidr.flatMap { CIDR($0) } ?? NodeNetworkSettings.defaultCIDR
+        return try await steps + CNISteps(kubectl: cluster.kubectl).setUp(nodeCIDR: range)
     }
 
     /// Empty unless an earlier run has set up the egress selector.

@@ -1,3 +1,4 @@
+import Addresses
 import FoundationEssentials
 import Provisioning
 import Support
@@ -7,7 +8,7 @@ struct Kubectl: Sendable {
     static let adminKubeconfig = "/etc/kubernetes/admin.conf"
 
     let server: String
-    private let kubeconfig: String
+    let kubeconfig: String
     private let prefix: [String]
 
     /// - Parameter kubeconfig: by default kubeadm's.
@@ -21,11 +22,10 @@ struct Kubectl: Sendable {
             ]
     }
 
-    /// k3s has it built in, and RKE2 keeps it outside `PATH`.
     static var program: [String] {
-        let (host, rke2) = (Machine(hostName: "", usesSystemd: false), "/var/lib/rancher/rke2/bin/kubectl")
+        let host = Machine(hostName: "", usesSystemd: false)
         if host.hasProgram("kubectl") { return ["kubectl"] }
-        return host.hasProgram("k3s") ? ["k3s", "kubectl"] : host.hasFile(rke2) ? [rke2] : ["kubectl"]
+        return Distribution.allCases.lazy.compactMap { $0.kubectl(on: host) }.first ?? ["kubectl"]
     }
 
     /// Returns the standard output.
@@ -44,6 +44,14 @@ struct Kubectl: Sendable {
 
     func controlPlaneNodes() async throws -> [KubernetesObject] {
         try await self.get(KubernetesObject.List.self, "nodes", "--selector=\(CoreDNSPlacement.controlPlaneLabel)")?.items ?? []
+    }
+
+    /// A field of the current cluster, from the file alone: with `--server`, kubectl may show other TLS settings.
+    static func clusterField(_ name: String, in kubeconfig: String) async throws -> String {
+        let view = [
+            "config", "view", "--kubeconfig=\(kubeconfig)", "--minify", "--output=jsonpath={.clusters[0].cluster.\(name)}",
+        ]
+        return try await Subprocess.output(of: Self.program + view)
     }
 
     func isReady() async -> Bool { (try? await self.run("get", "--raw=/readyz")) != nil }
@@ -83,6 +91,7 @@ struct KubernetesObject: Decodable {
         let name: String?
         let resourceVersion: String?
         let annotations: [String: String]?
+        let labels: [String: String]?
     }
 
     struct Spec: Decodable {
@@ -99,7 +108,13 @@ struct KubernetesObject: Decodable {
             let message: String?
         }
 
+        struct NodeInfo: Decodable {
+            let kubeletVersion: String?
+        }
+
         let conditions: [Condition]?
+        let addresses: [[String: String]]?
+        let nodeInfo: NodeInfo?
     }
 
     struct Volume: Decodable {
@@ -118,4 +133,11 @@ struct KubernetesObject: Decodable {
     let spec: Spec?
     let status: Status?
     let data: [String: String]?
+
+    /// Of a Node.
+    var internalIPv4: IPAddress? {
+        self.status?.addresses?.filter { $0["type"] == "InternalIP" }.compactMap { IPAddress($0["address"] ?? "") }.first {
+            !$0.isIPv6
+        }
+    }
 }

@@ -1,5 +1,4 @@
 import AdminClient
-import AdminModel
 import Provisioning
 import Settings
 
@@ -7,8 +6,10 @@ extension Machine {
     /// Why its server does not know the Nodes yet; nil if it does.
     func watchObstacle() async -> String? {
         do {
-            let routes = try await AdminClient(socket: self.adminSocket(of: .server)).routes()
-            return routes.contains { $0.kind == .node } ? nil : "it has not read the Nodes; check its log and server.kubernetes"
+            // Not its routes: a new cluster may have no Node yet.
+            let metrics = try await AdminClient(socket: self.adminSocket(of: .server)).raw("/metrics")
+            return String(decoding: metrics, as: UTF8.self).contains("\ngotunnel_kubernetes_view_synced 1")
+                ? nil : "it has not read the Nodes; check its log and server.kubernetes"
         } catch {
             return "\(error)"
         }

@@ -40,8 +40,13 @@ struct ServerCredential: Sendable {
 
     /// From admin.conf, which holds both the old and the new CA during a rotation.
     private func authority() async throws -> String {
-        try await self.kubectl.run(
+        let data = try await self.kubectl.run(
             "config", "view", "--flatten", "--minify", "--output=jsonpath={.clusters[0].cluster.certificate-authority-data}")
+        guard data.isEmpty else { return data }
+        throw SetupError(
+            .configuration,
+            "\(self.kubectl.kubeconfig) names no CA by which the server could verify the apiserver; give it a certificate-authority "
+                + "and no insecure-skip-tls-verify, then repeat this command")
     }
 
     /// kube-controller-manager fills it in, and may first have to win an election after an apiserver's restart.

@@ -7,19 +7,44 @@ struct KubeletAddress: Sendable {
     let machine: Machine
 
     private static let files = ["/etc/default/kubelet", "/etc/sysconfig/kubelet"]
-    private static let unitDirectories = ["/etc", "/usr/lib", "/lib"].map { "\($0)/systemd/system/kubelet.service.d" }
     private static let editPath = "/etc/gotunnel/kubelet.setup"
-    private static let startTimeout = Duration.seconds(5)
+    private static let startTimeout = Duration.seconds(30)
+    /// A kubelet that rejects its arguments or its address exits within this time.
+    private static let settleTime: Duration = .seconds(3)
 
     /// The file that the kubelet's unit reads; nil if kubeadm is not installed.
     var file: String? {
-        let units = Self.unitDirectories.compactMap { try? self.machine.text(at: "\($0)/10-kubeadm.conf") }
-        if let file = Self.files.first(where: { units.first?.contains($0) == true })
-            ?? Self.files.first(where: self.machine.hasFile)
-        {
-            return file
-        }
+        let named = KubeletUnit(on: self.machine).environmentFiles
+        if let file = named.last(where: self.hasVariable) ?? Self.files.first(where: named.contains) { return file }
+        if let file = Self.files.first(where: self.machine.hasFile) { return file }
         return self.machine.hasProgram("kubeadm") ? Self.files[0] : nil
+    }
+
+    private func hasVariable(_ file: String) -> Bool {
+        KubeletEnvironment(text: (try? self.machine.text(at: file)) ?? "").hasVariable
+    }
+
+    var warnings: [String] {
+        guard let file, !self.hasVariable(file), let path = KubeletUnit(on: self.machine).arguments?.path else { return [] }
+        return [
+            "\(file) overrides KUBELET_EXTRA_ARGS of \(path), so those arguments are copied into it. "
+                + "After you change them, repeat gotunnelctl join."
+        ]
+    }
+
+    /// The arguments that the unit sets, without systemd's specifiers.
+    private func inheritedArguments(over original: String?, in file: String) throws -> String? {
+        guard !KubeletEnvironment(text: original ?? "").hasVariable, let (value, path) = KubeletUnit(on: self.machine).arguments
+        else {
+            return nil
+        }
+        guard !value.replacing("%%", with: "").contains(/%[A-Za-z]/) else {
+            throw SetupError(
+                .configuration,
+                "KUBELET_EXTRA_ARGS in \(path) has a % specifier, which \(file) cannot have; write the arguments out in that "
+                    + "file, then repeat this command")
+        }
+        return value.replacing("%%", with: "%")
     }
 
     /// Files under another root are not this machine's kubelet's.
@@ -48,11 +73,20 @@ struct KubeletAddress: Sendable {
     private func set(_ address: IPAddress, in file: String) async throws -> Outcome {
         var executor = Executor(machine: self.machine, isDryRun: false, console: nil)
         if let earlier = try self.edit() {
-            let current = KubeletEnvironment(text: try self.machine.text(at: file) ?? "")
-            if earlier.path == file, earlier.address == "\(address)", current.nodeIP == earlier.address { return .unchanged }
+            let current = try self.machine.text(at: file) ?? ""
+            let inherited =
+                current == earlier.text ? try self.inheritedArguments(over: earlier.original, in: file) : earlier.inherited
+            if earlier.path == file, earlier.address == "\(address)", earlier.inherited == inherited,
+                earlier.isInEffect(in: current)
+            {
+                return .unchanged
+            }
             try await executor.run(self.restoring(earlier))
         }
-        let edit = KubeletEdit(path: file, original: try self.machine.text(at: file), address: "\(address)")
+        let original = try self.machine.text(at: file)
+        let edit = KubeletEdit(
+            path: file, original: original, address: "\(address)",
+            inherited: try self.inheritedArguments(over: original, in: file))
         let note = String(decoding: try JSONEncoder().encode(edit), as: UTF8.self) + "\n"
         // The note comes first, so that an interrupted run can be undone.
         try await executor.run([
@@ -64,15 +98,34 @@ struct KubeletAddress: Sendable {
 
     /// Before `kubeadm join` no kubelet stays up, and the first that does reads the file.
     private func restart(toUse address: IPAddress, from file: String) async throws -> Outcome {
-        guard let running, running.nodeIP != address else { return .unchanged }
+        let isNode = self.machine.root.isEmpty && self.machine.isKubernetesNode
+        guard let running else { return isNode ? .skipped("the kubelet is not running; see journalctl -u kubelet") : .unchanged }
+        guard running.nodeIP != address else { return .unchanged }
         try await Subprocess.output(of: ["systemctl", "restart", "kubelet"])
-        let deadline = ContinuousClock.now + Self.startTimeout
-        while self.running == nil, ContinuousClock.now < deadline { try await Task.sleep(for: .milliseconds(100)) }
-        guard let restarted = self.running, restarted.nodeIP != address else { return .done }
+        guard let restarted = try await self.settledKubelet(within: isNode ? Self.startTimeout : Self.settleTime * 2) else {
+            guard isNode else { return .done }
+            throw SetupError(
+                .unavailable,
+                "the kubelet did not come back with --node-ip=\(address); see journalctl -u kubelet, and check \(file)")
+        }
+        guard restarted.nodeIP != address else { return .done }
         throw SetupError(
             .configuration,
             "the kubelet's unit does not take KUBELET_EXTRA_ARGS from \(file); start it with --node-ip=\(address), "
                 + "then repeat this command")
+    }
+
+    /// Nil unless it runs for `settleTime` without a break.
+    private func settledKubelet(within timeout: Duration) async throws -> RunningKubelet? {
+        let deadline = ContinuousClock.now + timeout
+        var lastMissing = ContinuousClock.now
+        while ContinuousClock.now < deadline {
+            let running = self.running
+            if running == nil { lastMissing = .now }
+            if .now - lastMissing >= Self.settleTime { return running }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        return nil
     }
 
     private func restoring(_ edit: KubeletEdit) throws -> [Step] {

@@ -1,38 +1,77 @@
+import Addresses
+
 /// The file from which kubeadm's unit takes `KUBELET_EXTRA_ARGS`. Pure.
 struct KubeletEnvironment {
-    let text: String
+    static let variable = "KUBELET_EXTRA_ARGS"
 
-    private static let variable = "KUBELET_EXTRA_ARGS"
+    private let file: EnvironmentFile
+
+    init(text: String) { self.file = EnvironmentFile(text) }
+
+    var hasVariable: Bool { self.assignment != nil }
 
     /// The value of the last `--node-ip`, which is the one that counts.
-    var nodeIP: String? { self.value.flatMap { self.text[$0.range].matches(of: Self.flag).last }.map { String($0.2) } }
+    var nodeIP: String? { self.flag?.value.string }
+
+    /// The value for an IPv4 address. An IPv6 address stays, but comes second: the apiserver dials the first.
+    func nodeIP(with address: String) -> String {
+        let ipv6 = self.nodeIP?.split(separator: ",").first { IPAddress(String($0)).map { $0.isIPv6 && !$0.isAny } == true }
+        return ipv6.map { "\(address),\($0)" } ?? address
+    }
 
     /// Changes nothing else.
     /// - Parameter nodeIP: nil removes the flag.
     func setting(_ nodeIP: String?) -> String {
-        let new: String = nodeIP.map { "--node-ip=\($0)" } ?? ""
-        guard let (range, isQuoted) = self.value else {
-            guard nodeIP != nil else { return self.text }
-            return self.text + (self.text.last?.isNewline == false ? "\n" : "") + "\(Self.variable)=\(new)\n"
+        var pieces: [String] = self.file.characters.map { String($0) }
+        guard let flag = self.flag, let first = flag.name.characters.first, let last = flag.name.characters.last else {
+            return nodeIP.map { self.appending("--node-ip=\($0)") } ?? pieces.joined()
         }
-        var value = String(self.text[range])
-        if self.nodeIP != nil {
-            value.replace(Self.flag) { nodeIP == nil ? "" : $0.1 + new }
-        } else if nodeIP != nil {
-            // systemd needs no quotes around several words, but a shell that reads the file does.
-            let quote: String = isQuoted || value.isEmpty || value.contains(where: "\"'\\".contains) ? "" : "\""
-            value = quote + value + (value.isEmpty ? "" : " ") + new + quote
+        for character in flag.value.characters { pieces[character.position] = "" }
+        if let nodeIP {
+            pieces[(flag.value.characters.first ?? last).position] += nodeIP
+        } else {
+            for character in flag.name.characters { pieces[character.position] = "" }
+            if pieces[first.position - 1] == " " { pieces[first.position - 1] = "" }
         }
-        return String(self.text[..<range.lowerBound] + value + self.text[range.upperBound...])
+        return pieces.joined()
     }
 
-    private static var flag: Regex<(Substring, Substring, Substring)> { /([ \t]*)--node-ip(?:=|[ \t]+)([^\s"'\\]*)/ }
+    /// With a new line that sets the variable.
+    func assigning(_ arguments: String) -> String {
+        let escaped = arguments.map { "\"\\`$".contains($0) ? "\\\($0)" : String($0) }.joined()
+        let value = escaped == arguments && !arguments.contains(" ") ? arguments : "\"\(escaped)\""
+        let text = String(self.file.characters)
+        return text + (text.last?.isNewline == false ? "\n" : "") + "\(Self.variable)=\(value)\n"
+    }
 
-    /// Of the last assignment, without its quotes. It may span lines.
-    private var value: (range: Range<String.Index>, isQuoted: Bool)? {
-        let assignment = /(?m)^[ \t]*KUBELET_EXTRA_ARGS[ \t]*=[ \t]*(?:"((?:[^"\\]|\\\R|\\.)*)"|'([^']*)'|((?:\\\R|.)*))/
-        guard let match = self.text.matches(of: assignment).last, let value = match.1 ?? match.2 ?? match.3 else { return nil }
-        return (value.startIndex..<value.endIndex, match.3 == nil)
+    private func appending(_ argument: String) -> String {
+        guard let assignment = self.assignment else { return self.assigning(argument) }
+        var characters = self.file.characters
+        let start = assignment.value.characters.first?.position ?? assignment.end
+        let isEmpty = start == assignment.end
+        // systemd needs no quotes around several words, but a shell that reads the file does.
+        let isPlain = !characters[(start - 1)..<assignment.end].contains(where: "\"'\\".contains)
+        let quote: String = isPlain && !isEmpty && !assignment.isQuoted ? "\"" : ""
+        characters.insert(contentsOf: (isEmpty ? "" : " ") + argument + quote, at: assignment.end)
+        characters.insert(contentsOf: quote, at: start)
+        return String(characters)
+    }
+
+    private var assignment: EnvironmentFile.Assignment? { self.file.assignments[Self.variable] }
+
+    /// The name includes its `=`.
+    private var flag: (name: EnvironmentFile.Text, value: EnvironmentFile.Text)? {
+        let words = self.assignment?.value.words ?? []
+        for (index, word) in words.enumerated().reversed() {
+            if let name = word.string.prefixMatch(of: /--node[-_]ip=/)?.output {
+                return (
+                    .init(characters: Array(word.characters[..<name.count])),
+                    .init(characters: Array(word.characters[name.count...]))
+                )
+            }
+            if word.string.wholeMatch(of: /--node[-_]ip/) != nil, index + 1 < words.count { return (word, words[index + 1]) }
+        }
+        return nil
     }
 }
 
@@ -42,15 +81,25 @@ struct KubeletEdit: Codable, Equatable {
     /// Nil if there was no file.
     let original: String?
     let address: String
+    /// The arguments from the unit's `Environment=`, which an assignment in the file overrides, and therefore has to repeat.
+    var inherited: String?
 
-    var text: String { KubeletEnvironment(text: self.original ?? "").setting(self.address) }
+    private var before: KubeletEnvironment {
+        let file = KubeletEnvironment(text: self.original ?? "")
+        guard let inherited, !file.hasVariable else { return file }
+        return KubeletEnvironment(text: file.assigning(inherited))
+    }
+
+    var text: String { self.before.setting(self.before.nodeIP(with: self.address)) }
+
+    func isInEffect(in current: String) -> Bool {
+        KubeletEnvironment(text: current).nodeIP?.split(separator: ",").first == self.address[...]
+    }
 
     /// The file without this edit, but with the operator's later ones; nil if it is to be removed.
     func undone(in current: String?) -> String? {
         guard let current else { return nil }
         guard current != self.text else { return self.original }
-        let environment = KubeletEnvironment(text: current)
-        guard environment.nodeIP == self.address else { return current }
-        return environment.setting(KubeletEnvironment(text: self.original ?? "").nodeIP)
+        return self.isInEffect(in: current) ? KubeletEnvironment(text: current).setting(self.before.nodeIP) : current
     }
 }

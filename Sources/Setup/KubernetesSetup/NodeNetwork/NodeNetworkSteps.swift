@@ -67,7 +67,8 @@ package struct NodeNetworkSteps: Sendable {
         return ExtraSteps(
             first: lacksTUN ? [.task("load the kernel module tun", self.provideTUN)] : [],
             before: Self.privileges.grant(to: self.existing.role, on: self.machine),
-            after: [wait] + (self.kubelet?.setUp(address: self.address) ?? []))
+            after: [wait] + (self.kubelet?.setUp(address: self.address) ?? []),
+            warnings: self.kubelet?.warnings ?? [])
     }
 
     /// The device and its rules outlast the daemon. The kubelet gives up the address first.
@@ -87,34 +88,23 @@ package struct NodeNetworkSteps: Sendable {
     }
 
     /// Nil unless the daemon has a node address.
-    package func report() async -> Report? {
+    package func report(name: String) async -> Report? {
         guard let routes = try? await self.routes(), case .up(let address) = routes.state else { return nil }
         var report = Report(
             address: address, paragraphs: [], warnings: routes.sideEffects.map { PrintableText.clean($0, limit: 400) })
         guard let kubelet else { return report }
         if kubelet.file == nil {
-            report.paragraphs = [Self.flags(for: address)]
+            report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: routes.apiserver)]
         } else if self.machine.isKubernetesNode, let earlierKubelet, earlierKubelet.nodeIP != address {
             report.paragraphs = [
                 "Its Node's InternalIP is now \(address). Restart the CNI's pod and the others on the host network:\n\n"
-                    + "  kubectl delete pods -A --field-selector spec.nodeName=\(self.existing.record?.name ?? "NAME"),spec.hostNetwork=true"
+                    + "  kubectl delete pods -A --field-selector spec.nodeName=\(name),spec.hostNetwork=true"
             ]
         } else {
             report.paragraphs = ["Its node address is \(address)."]
             if !self.machine.isKubernetesNode { report.paragraphs[0] += " To make it a node, run kubeadm join as usual." }
         }
         return report
-    }
-
-    private static func flags(for address: IPAddress) -> String {
-        """
-        Its node address is \(address), which its kubelet must use. kubeadm is not installed here, so:
-
-          kubeadm  install it, repeat this command, then run kubeadm join
-          k3s      k3s agent --node-ip \(address) --flannel-iface \(NodeNetworkSettings.interface) ...
-          RKE2     rke2 agent --node-ip \(address) ...
-                   It needs allow_ports: [9345] under server.kubernetes on every controller.
-        """
     }
 
     private func provideTUN() async throws -> Outcome {

@@ -24,6 +24,14 @@ struct NodeRoutes {
         return self.rows.first { $0.via == "tunnel" && $0.state == .offline }.map { .waiting($0.reason ?? "") } ?? .up(address)
     }
 
+    /// On a worker: an apiserver's address that the device also carries, as an agent needs for the other ports.
+    var apiserver: HostPort? {
+        let hosts = self.rows.filter { $0.via == "tunnel" }.compactMap { IPAddress($0.destination) }
+        let intercepted = self.all.filter { $0.kind == .intercept }.compactMap { HostPort($0.destination) }
+        if let known = intercepted.first(where: { $0.address.map(hosts.contains) == true }) { return known }
+        return hosts.count == 1 ? HostPort(host: .address(hosts[0]), port: 6_443) : nil
+    }
+
     /// What the device hides on this machine, and what it cannot reach.
     var sideEffects: [String] {
         self.rows.filter { $0.via == "local" || $0.via == nil || $0.via == "tunnel" && $0.state == .ok }

@@ -13,7 +13,8 @@ enum ConfigurationText {
               egress:
                 socket: \(quoted(machine.path("/run/gotunnel-egress/egress.sock")))
             """
-        let networks = (record.podNetwork.map(podNetwork) ?? "") + (record.nodeNetwork.map(nodeNetwork) ?? "")
+        var networks = (record.podNetwork.map(podNetwork) ?? "") + (record.nodeNetwork.map(nodeNetwork) ?? "")
+        if record.podNetwork == nil, let pools = record.nodeNetwork?.pools { networks += "\n    cluster_cidrs: \(list(pools))" }
         let kubernetes = """
 
               # Route the apiserver's connections to kubelets, webhooks and aggregated APIs.

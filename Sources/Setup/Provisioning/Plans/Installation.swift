@@ -105,6 +105,9 @@ package struct Installation: Sendable {
         return (role == .server ? edited.server?.kubernetes?.nodeNetwork : edited.client?.kubernetes?.nodeNetwork)?.isEnabled
     }
 
+    /// Nil unless the operator has edited the configuration, or added drop-ins.
+    package var editedKubernetes: ServerKubernetesSettings? { editedSettings?.server?.kubernetes }
+
     /// A controller's `node_cidr`, if it has one.
     package var nodeCIDR: CIDR? {
         guard let kubernetes = editedSettings?.server?.kubernetes else { return record?.nodeNetwork?.cidr.flatMap { CIDR($0) } }

@@ -24,6 +24,8 @@ package struct KubernetesMode: Sendable, Equatable {
         network.cidr =
             network.cidr ?? "\(controller.nodeCIDR.flatMap(NodeNetworkSettings.cidr) ?? NodeNetworkSettings.defaultCIDR)"
         network.allowedPorts = controller.allowedPorts?.compactMap { PortRange($0)?.description } ?? []
+        let pools = controller.clusterCIDRs?.compactMap { CIDR($0)?.description } ?? []
+        if network.pools == nil, !pools.isEmpty { network.pools = pools }
         nodeNetwork = network
         guard !hasEgress, !FileChanges.exists(machine.path(Machine.apiserverManifest)) else { return }
         apiserver = controller.apiserverTarget.flatMap { HostPort($0) }.map { .init(address: $0) }

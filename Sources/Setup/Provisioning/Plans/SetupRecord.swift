@@ -28,8 +28,10 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package struct NodeNetwork: Codable, Sendable, Equatable {
         /// A controller's `node_cidr`; nil on a worker.
         package var cidr: String?
-        /// The `allow_ports` that a controller has inherited.
+        /// The `allow_ports` that a controller has inherited, or that its distribution needs.
         package var allowedPorts: [String] = []
+        /// The CNI's address pools: a controller's `cluster_cidrs`, unless it has the pod network.
+        package var pools: [String]?
 
         package init(cidr: CIDR? = nil) { self.cidr = cidr?.description }
     }

@@ -1,0 +1,112 @@
+import Addresses
+import AdminModel
+import Kubernetes
+
+/// One row for each Node, with the lowest layer that fails as its cause.
+enum NodeHealthDiagnosis {
+    private struct Problem {
+        var status: Finding.Status = .fault
+        var message: String
+        var remedy: String?
+    }
+
+    /// - Parameter total: how many Nodes the cluster has.
+    static func rows(_ nodes: [NodeHealth], total: Int) -> [Finding] {
+        let rows = nodes.map(Self.row)
+        guard total > nodes.count else { return rows }
+        return rows + [
+            Finding(
+                .nodes, .skipped, "\(total - nodes.count) of \(total) Nodes left out", remedy: "run gotunnelctl doctor --nodes")
+        ]
+    }
+
+    /// The workers' pods in sum, for the check `workloads`.
+    static func workloads(_ nodes: [NodeHealth]) -> [Finding] {
+        let tried = nodes.filter { $0.route != nil && !$0.pods.isEmpty }
+        let silent = tried.filter { $0.reachedPod == nil }
+        var findings = tried.compactMap(\.reachedPod).prefix(1).map {
+            Finding(.workloads, .ok, "reaches a pod across the tunnel at \($0)")
+        }
+        if !silent.isEmpty {
+            findings.append(
+                Finding(
+                    .workloads, silent.contains { Self.podProblem(of: $0)?.status == .fault } ? .fault : .warning,
+                    "does not reach a pod on \(silent.map(\.node.name).joined(separator: ", "))", remedy: "see the check nodes"))
+        }
+        return findings.orIfEmpty(Finding(.workloads, .skipped, "a pod across the tunnel was not tried: no Service has one"))
+    }
+
+    private static func row(_ health: NodeHealth) -> Finding {
+        let subject = "Node \(health.node.name)"
+        let problems =
+            Self.pathProblem(of: health).map { [$0] }
+            ?? [Self.kubeletProblem(of: health), Self.podProblem(of: health)].compactMap(\.self)
+        guard let worst = problems.first(where: { $0.status == .fault }) ?? problems.first else {
+            let isChecked = health.hasKubelet || health.echo != .untried
+            return Finding(.nodes, isChecked ? .ok : .skipped, about: subject, Self.summary(of: health))
+        }
+        return Finding(
+            .nodes, worst.status, about: subject, problems.map(\.message).joined(separator: ", and "), remedy: worst.remedy)
+    }
+
+    private static func summary(of health: NodeHealth) -> String {
+        let address: String = health.node.internalIPv4?.description ?? ""
+        let echo: String =
+            switch health.echo {
+            case .answered(let size): "\(size) bytes to \(address) and back"
+            case .untried: "packet size not tried (needs root)"
+            case .failed, .onlySmall: "packet size not tried (no answer to ping)"
+            }
+        let pod: String = health.reachedPod.map { "pod \($0)" } ?? "no pod of a Service to try"
+        return "\(echo), \(health.hasKubelet ? "kubelet" : "kubelet not tried"), \(pod)"
+    }
+
+    private static func examine(_ health: NodeHealth) -> String {
+        health.route != nil || health.node.isControlPlane
+            ? "run gotunnelctl doctor on \(health.node.name)"
+            : "check that Node and its firewall; behind NAT, it must join as a worker"
+    }
+
+    private static func pathProblem(of health: NodeHealth) -> Problem? {
+        guard let address = health.node.internalIPv4 else {
+            return Problem(message: "it has no IPv4 InternalIP", remedy: "start its kubelet with --node-ip")
+        }
+        if let reason = health.route?.reason { return Problem(message: reason, remedy: Self.examine(health)) }
+        switch health.echo {
+        case .failed(let reason) where !health.hasKubelet && health.reachedPod == nil:
+            return Problem(message: "\(address) does not answer: \(reason)", remedy: Self.examine(health))
+        case .onlySmall(let size):
+            return Problem(
+                message: "\(address) answers small packets, but not one of \(size) bytes",
+                remedy: "check the MTU and the firewall on both machines")
+        default: return nil
+        }
+    }
+
+    private static func kubeletProblem(of health: NodeHealth) -> Problem? {
+        let reason: String
+        switch health.kubelet {
+        case nil, .connected?: return nil
+        case .unreachable(let text)?, .handshakeFailed(let text)?: reason = text
+        case .rejected(let error)?: reason = "\(error)"
+        }
+        return Problem(message: "its kubelet does not answer (\(reason))", remedy: Self.examine(health))
+    }
+
+    private static func podProblem(of health: NodeHealth) -> Problem? {
+        if let announced = health.node.flannelAddress, let address = health.node.internalIPv4, announced != address {
+            // The annotation outlasts flannel.
+            return Problem(
+                status: health.reachedPod == nil && !health.pods.isEmpty ? .fault : .warning,
+                message:
+                    "flannel announces \(announced) instead of the InternalIP \(address), so its overlay bypasses the tunnel",
+                remedy: "run gotunnelctl kubernetes-sync and restart flannel there, or start k3s with --flannel-iface")
+        }
+        guard health.reachedPod == nil, let first = health.pods.first else { return nil }
+        let example = "\(first.target): \(first.failure ?? "")"
+        let remedy = "unless a NetworkPolicy explains it, the CNI's overlay is broken: \(Self.examine(health))"
+        return health.pods.count == 1
+            ? Problem(status: .warning, message: "its only known pod does not answer (\(example))", remedy: remedy)
+            : Problem(message: "none of \(health.pods.count) pods answers (\(example))", remedy: remedy)
+    }
+}

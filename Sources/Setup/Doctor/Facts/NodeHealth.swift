@@ -1,0 +1,25 @@
+import Addresses
+import AdminModel
+import Kubernetes
+
+/// How a controller reaches one Node over the node network.
+struct NodeHealth: Sendable {
+    enum Echo: Sendable, Equatable {
+        /// Also with a packet of the path's MTU.
+        case answered(size: Int)
+        case onlySmall(lostSize: Int)
+        case failed(String)
+        /// This user may not send ICMP.
+        case untried
+    }
+
+    var node: Node
+    /// The server's row for it, if it is a worker.
+    var route: RouteRow?
+    var echo: Echo = .untried
+    var kubelet: TLSOutcome?
+    var pods: [WorkloadFacts.Attempt] = []
+
+    var reachedPod: HostPort? { self.pods.first { $0.failure == nil }?.target }
+    var hasKubelet: Bool { if case .connected? = self.kubelet { true } else { false } }
+}

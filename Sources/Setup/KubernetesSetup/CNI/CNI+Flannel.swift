@@ -1,0 +1,141 @@
+import Addresses
+import FoundationEssentials
+import Settings
+
+extension CNI {
+    /// `net-conf.json`.
+    private struct FlannelNetwork: Decodable {
+        struct Backend: Decodable {
+            enum CodingKeys: String, CodingKey { case type = "Type", isDirect = "DirectRouting", port = "Port" }
+            let type: String?
+            let isDirect: Bool?
+            let port: Int?
+        }
+
+        enum CodingKeys: String, CodingKey { case backend = "Backend", pool = "Network", hasIPv6 = "EnableIPv6" }
+        let backend: Backend?
+        let pool: String?
+        let hasIPv6: Bool?
+    }
+
+    /// - Parameter configuration: `net-conf.json`.
+    static func flannel(_ daemonSet: Workload, configuration: String?) -> CNI {
+        let network = configuration.flatMap { try? JSONDecoder().decode(FlannelNetwork.self, from: Data($0.utf8)) }
+        var cni = Self.flannel(backend: network?.backend?.type, port: network?.backend?.port)
+        cni.pools = network?.pool.flatMap { CIDR($0) }.map { [$0] } ?? []
+        // It takes a route without a gateway, such as those of the device, for a shared LAN.
+        if network?.backend?.isDirect == true {
+            cni.warnings.append(
+                "flannel's DirectRouting bypasses its overlay, so pods on workers will be out of reach. "
+                    + "Switch it off, or use --pod-network instead of --node-network.")
+        }
+        guard let container = daemonSet.container(Self.flannelContainer) else { return cni }
+        let change = FlannelInterface(container, isDualStack: network?.hasIPv6 == true)
+        if change.isBehindScript {
+            let flags = change.flags.joined(separator: " ")
+            cni.warnings.append("flannel is started by a script. Make it pass \(flags), with POD_IP from status.podIP.")
+        } else if !change.lines.isEmpty {
+            cni.setting = Self.setting(of: daemonSet, Self.flannelContainer, lines: change.lines, fields: change.fields)
+        }
+        return cni
+    }
+
+    /// Also for the one that is built into k3s, which takes its flags on each agent.
+    static func flannel(backend: String?, port: Int? = nil) -> CNI {
+        var cni = CNI(name: "flannel")
+        switch backend {
+        case nil, "vxlan", "ipip": cni.check(overlayPort: port ?? 0)
+        case let type? where type == "udp" || type.hasPrefix("wireguard"):
+            cni.warnings = [Self.needs(port: port ?? (type == "udp" ? 8_285 : 51_820), "flannel's backend \(type)")]
+        case let type?:
+            cni.warnings = [
+                "flannel's backend \(type) has no overlay, so pods on workers will be out of reach. \(Self.alternative)"
+            ]
+        }
+        return cni
+    }
+}
+
+/// The change that makes flanneld take the interface with its Node's InternalIP. Pure.
+///
+/// Applying the manifest again replaces the arguments, but keeps a variable that the manifest does not have. So arguments are
+/// added only where a variable would not count: behind another `--iface`, or if the manifest sets that variable, as canal's does.
+private struct FlannelInterface {
+    /// For the operator; empty if nothing is missing.
+    private(set) var lines: [String] = []
+    private(set) var isBehindScript: Bool = false
+    let flags: [String]
+    private let container: Workload.Container
+    private var variables: [String] = []
+    private var arguments: String?
+
+    private static let variable = "FLANNELD_IFACE"
+    /// Given an address, flanneld finds no IPv6 one. So with both families it gets the device's name, which only on a worker has an
+    /// IPv6 address. Elsewhere it goes on to this pattern: the InternalIP, and any IPv6 address of the same interface.
+    private static let pattern = "^$(POD_IP)$|:"
+
+    init(_ container: Workload.Container, isDualStack: Bool) {
+        self.container = container
+        self.flags =
+            isDualStack ? ["--iface=\(NodeNetworkSettings.interface)", "--iface-regex=\(Self.pattern)"] : ["--iface=$(POD_IP)"]
+        if isDualStack { self.planDualStack() } else { self.planIPv4() }
+    }
+
+    /// Of the container, in a strategic merge patch.
+    var fields: String { (self.arguments.map { "\($0), " } ?? "") + #""env": [\#(self.variables.joined(separator: ", "))]"# }
+
+    private var words: [String] { (self.container.command ?? []) + (self.container.args ?? []) }
+
+    /// Also within a script.
+    private var hasFlag: Bool { self.words.contains { $0.split(separator: " ").contains(where: Self.isFlag) } }
+
+    private var hasForeignVariable: Bool {
+        self.container[Self.variable].map { !Self.isNodeAddress($0) && $0.value != NodeNetworkSettings.interface } ?? false
+    }
+
+    private static func isFlag(_ word: some StringProtocol) -> Bool { word.prefix { $0 != "=" }.drop { $0 == "-" } == "iface" }
+
+    private static func isNodeAddress(_ variable: Workload.Container.Variable?) -> Bool {
+        ["status.podIP", "status.hostIP"].contains(variable?.valueFrom?.fieldRef?["fieldPath"] ?? "")
+    }
+
+    private mutating func planIPv4() {
+        let named = self.words.joined(separator: " ").firstMatch(of: /-iface[= ](?:\$\((\w+)\))?/)?.1
+        if self.hasFlag ? !Self.isNodeAddress(named.flatMap { self.container[String($0)] }) : self.hasForeignVariable {
+            self.addPodIP(as: "POD_IP")
+            self.addFlags()
+        }
+        if !self.hasForeignVariable, !Self.isNodeAddress(self.container[Self.variable]) { self.addPodIP(as: Self.variable) }
+    }
+
+    private mutating func planDualStack() {
+        let lacksFlags = (self.hasFlag || self.hasForeignVariable) && !self.flags.allSatisfy(self.words.contains)
+        let wanted = [(Self.variable, NodeNetworkSettings.interface), ("\(Self.variable)_REGEX", Self.pattern)]
+        let missing = self.hasForeignVariable ? [] : wanted.filter { self.container[$0.0]?.value != $0.1 }
+        guard lacksFlags || !missing.isEmpty else { return }
+        // First, because a variable can refer only to earlier ones.
+        self.addPodIP(as: "POD_IP")
+        if lacksFlags { self.addFlags() }
+        for (name, value) in missing {
+            self.variables.append(#"{"name": "\#(name)", "value": "\#(value)", "valueFrom": null}"#)
+            self.lines.append("env: \(name)=\(value)")
+        }
+    }
+
+    private mutating func addPodIP(as name: String) {
+        self.variables.append(#"{"name": "\#(name)", "value": null, "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}"#)
+        self.lines.append("env: \(name) from status.podIP")
+    }
+
+    /// flanneld takes the first `--iface` that matches.
+    private mutating func addFlags() {
+        self.isBehindScript = self.container.command?.first?.hasSuffix("flanneld") == false
+        let isInCommand = self.container.command?.contains(where: Self.isFlag) == true
+        var words = (isInCommand ? self.container.command : self.container.args) ?? []
+        words.removeAll { $0 == "--iface=$(POD_IP)" || self.flags.contains($0) }
+        words.insert(contentsOf: self.flags, at: words.firstIndex(where: Self.isFlag) ?? words.endIndex)
+        let list: String = (try? JSONEncoder().encode(words)).map { String(decoding: $0, as: UTF8.self) } ?? "[]"
+        self.arguments = #""\#(isInCommand ? "command" : "args")": \#(list)"#
+        self.lines += self.flags.map { "argument: \($0)" }
+    }
+}

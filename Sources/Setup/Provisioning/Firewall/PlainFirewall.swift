@@ -1,0 +1,90 @@
+import Settings
+import Support
+
+/// Finds the hand-written iptables and nftables rules that block a daemon. gotunnelctl does not change those: it cannot know where
+/// they are saved.
+package enum PlainFirewall {
+    package struct Block: Sendable, Equatable {
+        /// Continues "the firewall's".
+        package let message: String
+        package let remedy: String
+    }
+
+    /// One kind of traffic. It is blocked if all of its packets are.
+    private struct Need {
+        var name: String
+        var packets: [FilterTable.Packet]
+        /// The matches of a rule that accepts it.
+        var iptables: String
+        var nft: String
+    }
+
+    /// It needs root.
+    /// - Parameter uplink: the interface on which links arrive.
+    package static func blocks(of needs: FirewallNeeds, uplink: String?) async -> [Block] {
+        guard needs != FirewallNeeds() else { return [] }
+        async let iptables = try? Subprocess.output(of: ["iptables-save", "-t", "filter"], timeout: .seconds(10))
+        async let nft = try? Subprocess.output(of: ["nft", "--stateless", "--terse", "list", "ruleset"], timeout: .seconds(10))
+        return await Self.blocks(of: needs, uplink: uplink, iptables: iptables ?? "", nft: nft ?? "")
+    }
+
+    static func blocks(of needs: FirewallNeeds, uplink: String?, iptables text: String, nft: String) -> [Block] {
+        let iptables = FilterTable(iptables: text)
+        // nft also lists the table of iptables-nft, but cannot show all of its matches.
+        let others = FilterTable.tables(nft: nft).filter {
+            !$0.name.hasPrefix("inet gotunnel")
+                && ($0.name != iptables.name || !iptables.chains.values.contains { !$0.rules.isEmpty })
+        }
+        return Self.traffic(of: needs, uplink: uplink).compactMap { need in
+            Self.block(of: need, in: iptables, isIptables: true)
+                ?? others.lazy.compactMap { Self.block(of: need, in: $0, isIptables: false) }.first
+        }
+    }
+
+    private static func block(of need: Need, in table: FilterTable, isIptables: Bool) -> Block? {
+        let blocks = need.packets.compactMap(table.block)
+        // A CNI adds its own rules to a forward chain, which a policy does not precede.
+        guard blocks.count == need.packets.count, let (chain, rule) = blocks.first, rule != nil || need.packets[0].hook == "input"
+        else {
+            return nil
+        }
+        let culprit: String = rule.map { "rule \"\(PrintableText.clean($0, limit: 300))\"" } ?? "policy of the chain \(chain)"
+        let command =
+            isIptables
+            ? "iptables -I \(chain) \(need.iptables) -j ACCEPT" : "nft insert rule \(table.name) \(chain) \(need.nft) accept"
+        return Block(
+            message: "\(isIptables ? "iptables" : "nftables") \(culprit) blocks \(need.name)",
+            remedy: "run \"\(command)\", and add that to the saved rules")
+    }
+
+    private static func traffic(of needs: FirewallNeeds, uplink: String?) -> [Need] {
+        let device = NodeNetworkSettings.interface
+        var traffic: [Need] = []
+        if let port = needs.port {
+            traffic.append(
+                Need(
+                    name: "TCP port \(port)", packets: [.init(input: uplink, port: port)], iptables: "-p tcp --dport \(port)",
+                    nft: "tcp dport \(port)"))
+        }
+        if let mark = needs.mark, let text = needs.markText {
+            traffic.append(
+                Need(
+                    name: "the pods' intercepted connections", packets: [.init(port: 6_443, mark: mark)],
+                    iptables: "-m mark --mark \(text)",
+                    nft: "meta mark \(text)"))
+        }
+        guard needs.nodeNetwork != nil else { return traffic }
+        let overlays: [FilterTable.Packet] = [("udp", 8_472), ("udp", 4_789), ("udp", 6_081), ("ipencap", 0)].map {
+            .init(input: device, transport: $0, port: $1)
+        }
+        let inbound: [(String, [FilterTable.Packet])] = [
+            ("the kubelet's port on", [.init(input: device, port: 10_250)]), ("the overlay on", overlays),
+            ("forwarding from", [.init(hook: "forward", input: device, port: 10_250)]),
+        ]
+        traffic += inbound.map { Need(name: "\($0) \(device)", packets: $1, iptables: "-i \(device)", nft: "iifname \(device)") }
+        let outbound = FilterTable.Packet(hook: "forward", output: device, port: 10_250)
+        return traffic + [
+            Need(name: "forwarding to \(device)", packets: [outbound], iptables: "-o \(device)", nft: "oifname \(device)")
+        ]
+    }
+}

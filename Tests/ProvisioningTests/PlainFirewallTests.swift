@@ -1,0 +1,35 @@
+import Testing
+
+@testable import Provisioning
+
+/// Whether the link port counts as blocked by a chain that drops by default and has these rules.
+@Suite struct PlainFirewallTests {
+    private func isBlocked(iptables: String = "", nft: String = "") -> Bool {
+        !PlainFirewall.blocks(of: FirewallNeeds(port: 17_000), uplink: "eth0", iptables: iptables, nft: nft).isEmpty
+    }
+
+    @Test(arguments: [
+        ("-i lo -j ACCEPT", true), ("-m state --state RELATED,ESTABLISHED -j ACCEPT", true),
+        ("-p tcp -m tcp --dport 22 -j ACCEPT", true), ("-p tcp -m tcp ! --dport 22 -j ACCEPT", false),
+        ("-m comment --comment \"a -j DROP\" -i eth+ -j ACCEPT", false), ("-m mark --mark 0x10000/0x10000 -j ACCEPT", true),
+        ("-s 192.0.2.0/24 -p tcp -m multiport --dports 80,16000:18000 -j ACCEPT", false),
+        ("-j own\n-A own -p tcp -j ACCEPT", false), ("-j own\n-A own -j RETURN\n-A own -j ACCEPT", true),
+        ("-s 10.42.0.2/32 -j own\n-A own -d 10.42.0.2/32 -j ACCEPT", true),
+        ("-s 192.0.2.1/32 -j DROP\n-A INPUT -j ACCEPT", false),
+    ])
+    func iptables(rules: String, blocks: Bool) {
+        #expect(self.isBlocked(iptables: "*filter\n:INPUT DROP [0:0]\n:own - [0:0]\n-A INPUT \(rules)\nCOMMIT\n") == blocks)
+    }
+
+    @Test(arguments: [
+        ("iif \"lo\" accept", true), ("tcp dport { 22, 17000 } counter accept", false), ("udp dport 17000 accept", true),
+        ("ct state vmap { invalid : drop, established : accept }", true), ("iifname vmap { \"eth0\" : jump own }", false),
+        ("icmp type echo-request limit rate 5/second accept", true), ("tcp dport @open accept", false),
+        ("ip saddr . tcp dport { 192.0.2.1 . 17000 } accept", false), ("log prefix \"accept \" reject\naccept", true),
+    ])
+    func nftables(rules: String, blocks: Bool) {
+        let chains = "chain input {\ntype filter hook input priority filter; policy drop;\n\(rules)\n}\nchain own {\naccept\n}"
+        #expect(self.isBlocked(nft: "table inet filter {\n\(chains)\n}") == blocks)
+        #expect(!self.isBlocked(nft: "table ip6 filter {\n\(chains)\n}"))
+    }
+}
