@@ -171,3 +171,17 @@ tests:
         exp_alerts:
           - exp_labels: {job: a, instance: c1, severity: warning}
             exp_annotations: {summary: "The apiserver on c1 cannot reach a destination"}
+  - interval: 1m
+    input_series:
+      - {series: 'gotunnel_node_network_up{job="a",instance="c1"}', values: 1x9 0x20}
+      - {series: 'gotunnel_node_network_up{job="a",instance="w1"}', values: 1x30}
+      - {series: 'gotunnel_node_network_broken_routes{job="a",instance="w1"}', values: 0x9 2x20}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: GotunnelNodeNetworkDown}
+      - eval_time: 12m
+        alertname: GotunnelNodeNetworkDown
+        exp_alerts:
+          - exp_labels: {job: a, instance: c1, severity: critical}
+            exp_annotations: {summary: "c1 does not route other Nodes through the tunnel"}
+          - exp_labels: {job: a, instance: w1, severity: critical}
+            exp_annotations: {summary: "w1 does not route other Nodes through the tunnel"}

@@ -77,3 +77,8 @@ groups:
         for: 6m
         labels: {severity: warning}
         annotations: {summary: "The apiserver on {{ $labels.instance }} cannot reach a destination"}
+      - alert: GotunnelNodeNetworkDown
+        expr: gotunnel_node_network_up == 0 or gotunnel_node_network_broken_routes > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} does not route other Nodes through the tunnel"}

@@ -1,9 +1,8 @@
 """Every query against a real Prometheus that scrapes a cluster."""
 
-import json
-import re
 import socket
 from dataclasses import dataclass
+from itertools import filterfalse
 
 import pytest
 from tunnelkit import kubeapi
@@ -12,35 +11,10 @@ from tunnelkit.network import LOOPBACK, free_ports, free_range, make_certificate
 from tunnelkit.plan import CLIENT_NAME, ClientPlan, Forward
 from tunnelkit.processes import wait_until
 
-from support import ROOT
 from support.processes import supervised, temporary_directory, wait_for
 
 from .prometheus import TIMEOUT, Prometheus
-
-MONITORING = ROOT / "monitoring"
-VARIABLES = {"$job": "gotunnel", "$instance": ".*", "$__rate_interval": "1m"}
-NEEDS_MORE = {
-    "gotunnel_watchdog_margin_ratio",
-    "gotunnel_certificate_expiry_timestamp_seconds",
-    "gotunnel_client_missing",
-    "gotunnel_peer_policy_differs",
-}
-"""Metrics that exist only under systemd, with a CA, while a client is missing, or while policies differ."""
-
-
-def dashboard_queries():
-    def expand(expression):
-        return re.sub(r"\$\w+", lambda match: VARIABLES[match[0]], expression)
-
-    panels = json.loads((MONITORING / "grafana.json").read_text())["panels"]
-    return [
-        pytest.param(expand(target["expr"]), id=panel["title"]) for panel in panels for target in panel.get("targets", [])
-    ]
-
-
-def rule_selectors():
-    matches = re.finditer(r"(gotunnel_\w+)(\{[^}]*\})?", (MONITORING / "alerts.yaml").read_text())
-    return sorted({match[0] for match in matches if match[1] not in NEEDS_MORE})
+from .queries import dashboard_queries, is_about_node_network, rule_selectors
 
 
 def start_cluster(directory, children, programs, ports):
@@ -103,12 +77,12 @@ def test_healthy_cluster_has_no_alert(site):
     assert site.prometheus.alerts() == set()
 
 
-@pytest.mark.parametrize("expression", dashboard_queries())
+@pytest.mark.parametrize("expression", list(filterfalse(is_about_node_network, dashboard_queries())), ids=dashboard_queries().get)
 def test_panel_has_data(site, expression):
     site.wait_with_traffic(f"{expression} is a number", lambda: site.prometheus.has_numbers(expression))
 
 
-@pytest.mark.parametrize("selector", rule_selectors())
+@pytest.mark.parametrize("selector", list(filterfalse(is_about_node_network, rule_selectors())))
 def test_series_of_a_rule_is_exported(site, selector):
     site.wait_with_traffic(f"{selector} exists", lambda: site.prometheus.query(selector))
 
