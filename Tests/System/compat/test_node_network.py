@@ -22,6 +22,10 @@ def check_old_machines_carry_packets(versions):
         for host in (*SERVERS, *WORKERS):
             site.start(host, programs=programs(host))
         site.wait_until_whole()
+        if versions.release == "0.3.0":
+            (site.directory / "settings.yaml").write_text("kubernetes: {allow_ports: [9100]}")
+            with pytest.raises(AssertionError, match="c3 runs a version before 0.4.0"):
+                site.ctl("c1", "settings", "apply", site.directory / "settings.yaml")
         with Transfer("w1", site.address("w2")) as transfer:
             for is_swapped in True, False:
                 for host in (*SERVERS, *WORKERS):

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from labkit import calico, manual, probes, tunnel
-from labkit.lab import WORKERS, get, kubectl, main_pid, run, temporary_objects
+from labkit.lab import WORKERS, get, kubectl, main_pid, manifest, run, temporary_objects
 from labkit.probes import Probe
 
 from . import node_network, podnet, workloads
@@ -185,11 +185,11 @@ def test_pods_scrape_every_kubelet(lab):
         assert answer.splitlines() == [f'kubelet_node_name{{node="{target}"}} 1' for target in targets]
 
 
-def _assert_dropped(source, target, address):
+def _assert_dropped(source, target, address, error=TimeoutError):
     """Nothing arrives, although `target` listens."""
     with target.socket(TCP, target.port) as listener, source.socket(TCP, timeout=SILENCE) as caller:
         listener.listen()
-        with pytest.raises(TimeoutError):
+        with pytest.raises(error):
             caller.connect((address, target.port))
 
 
@@ -230,4 +230,9 @@ def test_worker_reaches_neither_ssh_nor_etcd_of_a_controller(lab, pods):
         for source, port in ((podnet.host("w1"), 22), (podnet.host("w1"), 2379), (pods["w1"], 2379)):
             target = podnet.host(host, address, port)
             podnet.exchange(TCP, podnet.host(host), target, (address, port))
-            _assert_dropped(source, target, address)
+            _assert_dropped(source, target, address, ConnectionRefusedError)
+
+
+def test_the_cnis_setting_survives_its_manifest(lab):
+    kubectl("apply", "--validate=false", "-f", "-", stdin=manifest(lab.cni.manifests()))
+    assert lab.cni.uses_internal_ip(lab.cni.container())

@@ -1,6 +1,12 @@
+from pathlib import Path
+
 import pytest
 
+from support.namespaces import private_namespaces
+from support.processes import supervised
+
 from .network import SERVERS, WORKERS
+from .pair import Pair
 from .site import empty_site
 
 
@@ -9,6 +15,15 @@ def hosts(programs):
     """No daemon runs yet."""
     with empty_site(programs) as site:
         yield site
+
+
+@pytest.fixture
+def pair(request, programs):
+    """Not set up yet. Its topology may be given as a parameter."""
+    directory = Path("/run/pair")
+    with private_namespaces(), supervised(directory) as children:
+        directory.mkdir(mode=0o700)
+        yield Pair(getattr(request, "param", "private"), programs, directory, children)
 
 
 @pytest.fixture(scope="module")

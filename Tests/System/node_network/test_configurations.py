@@ -6,7 +6,7 @@ import pytest
 from tunnelkit import kubeapi
 from tunnelkit.network import make_certificate
 
-from support.hosts import run
+from support.hosts import ask, run, serve
 from support.namespaces import network_namespace
 
 from .network import LAN, SERVERS, WORKERS, kernel_state
@@ -45,7 +45,24 @@ def test_turning_it_off_removes_everything(hosts):
         assert kernel_state(host) == before[host]
 
 
-def test_a_backup_restores_the_addresses(hosts):
+def test_each_apiservers_address_leads_to_it_while_it_is_healthy(hosts):
+    def answers():
+        return [ask("w1", LAN[server], 6443).split(" ")[0] for server in SERVERS]
+
+    for api, server in zip(hosts.apis, SERVERS, strict=True):
+        api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
+        api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [LAN[server] for server in SERVERS], 6443))
+        serve(server, 7443)
+        hosts.start(server, "node_network: true", 'services: {apiserver: {targets: ["127.0.0.1:7443"]}}')
+    hosts.start("w1")
+    hosts.wait("each answers for itself", lambda: answers() == list(SERVERS))
+    assert [answers() for _ in range(5)] == [list(SERVERS)] * 5
+    run("c2", "nft table ip down { chain in { type filter hook input priority 0 ; tcp dport 7443 reject with tcp reset ; } ; }")
+    assert answers() in (["c1", "c1", "c3"], ["c1", "c3", "c3"])
+
+
+@pytest.mark.parametrize("links_first", [False, True], ids=["import-first", "worker-first"])
+def test_a_backup_restores_the_addresses(hosts, links_first):
     for host in (*SERVERS, "w2"):
         hosts.start(host)
     hosts.wait_for_path("c1", "w2")
@@ -59,7 +76,13 @@ def test_a_backup_restores_the_addresses(hosts):
         hosts.start(server)
     for server in SERVERS:
         hosts.wait(f"{server} has an address", lambda server=server: hosts.node_address(server))
-    hosts.ctl("c2", "enrolment", "import", backup)
+    if links_first:
+        hosts.start("w1")
+        hosts.wait_for_path("c1", "w1")
+        hosts.children.stop("w1")
+    # From here on, only the servers know its address.
+    (hosts.directory / "w1/node-network.json").unlink()
+    assert "have changed" not in hosts.ctl("c2", "enrolment", "import", backup)
     hosts.start("w1")
     hosts.wait_for_path("c1", "w1")
     assert hosts.address("w1") == "198.19.0.2"
@@ -140,7 +163,7 @@ def test_a_missing_tun_device(hosts):
 
 
 def test_through_a_proxy_and_a_websocket_front_on_a_node(hosts):
-    """Both have an InternalIP, so the links would enter the device if their ports were not exempt."""
+    """Both have an InternalIP and an admitted port, so the links would enter the device if they were not exempt."""
     here, front = hosts.directory, LAN["n1"]
     certificate, key = make_certificate(here, "front", front)
     (here / "tinyproxy.conf").write_text("Port 3128\n")
@@ -157,7 +180,7 @@ def test_through_a_proxy_and_a_websocket_front_on_a_node(hosts):
         hosts.children.start("proxy", ["tinyproxy", "-d", "-c", here / "tinyproxy.conf"])
         hosts.children.start("front", ["nginx", "-e", "stderr", "-c", here / "nginx.conf"])
     for server in SERVERS:
-        hosts.start(server)
+        hosts.start(server, "node_network: true, allow_ports: [443, 3128]")
     # Only those two lead to the servers.
     for worker in WORKERS:
         run(f"{worker}-nat", *(f"ip route add unreachable {LAN[server]}" for server in SERVERS))
@@ -168,6 +191,6 @@ def test_through_a_proxy_and_a_websocket_front_on_a_node(hosts):
     hosts.wait_for_path("w1", "w2")
     with Transfer("w1", hosts.address("w2")) as transfer:
         for worker in WORKERS:
-            hosts.wait(f"{worker} routes the front", lambda worker=worker: "gotunnel0" in run(worker, f"ip route get {front}"))
+            hosts.wait(f"{worker} routes the front", lambda worker=worker: f"{front} dev gotunnel0" in kernel_state(worker))
             hosts.restart(worker, "node_network: true", keys[worker], servers=servers[worker])
             transfer.progress()

@@ -84,8 +84,8 @@ def test_a_service_leads_to_a_controllers_port(site):
 
 
 def test_workers_reach_only_the_admitted_ports(site):
-    closed = product((LAN["c1"], site.node_address("c1"), site.address("w2")), (SSH_PORT, ETCD_PORT))
-    assert {ask("w1", address, port, timeout=0.5) for address, port in closed} == {"TimeoutError"}
+    closed = product((site.node_address("c1"), site.address("w2")), (SSH_PORT, ETCD_PORT))
+    assert {ask("w1", address, port) for address, port in closed} == {"ConnectionRefusedError"}
     assert ask("w1", site.node_address("c1"), KUBELET_PORT) == f"c1 {site.address('w1')}"
     assert ask("c1", site.address("w1"), SSH_PORT) == f"w1 {LAN['c1']}"
 
@@ -94,8 +94,23 @@ def test_allow_ports_widens_the_filter(site):
     site.restart("c1", f"node_network: true, allow_ports: [{SSH_PORT}]")
     site.wait_for_path("w1", "c1")
     site.wait("w1 reaches the port", lambda: ask("w1", LAN["c1"], SSH_PORT, timeout=1) == f"c1 {site.address('w1')}")
-    assert ask("w1", LAN["c1"], ETCD_PORT, timeout=0.5) == "TimeoutError"
+    assert ask("w1", site.node_address("c1"), ETCD_PORT) == "ConnectionRefusedError"
+    assert ask("w1", LAN["c2"], SSH_PORT) == "c2 10.0.1.2", "c2 does not admit it, so it must stay outside the tunnel"
     site.restart("c1")
+
+
+def test_the_cluster_settings_open_and_close_a_port_everywhere(site):
+    def apply(ports):
+        (site.directory / "settings.yaml").write_text(f"kubernetes: {{allow_ports: {ports}}}")
+        site.ctl("c2", "settings", "apply", site.directory / "settings.yaml")
+
+    def reached():
+        return [ask("w1", site.address(host), ETCD_PORT) == f"{host} {site.address('w1')}" for host in (*SERVERS, "w2")]
+
+    apply([ETCD_PORT, "65000-65535"])
+    site.wait("all admit it", lambda: all(reached()))
+    apply([])
+    site.wait("none admits it", lambda: not any(reached()))
 
 
 @pytest.mark.parametrize("forged", ["source", "destination"])
@@ -136,7 +151,8 @@ def test_a_node_inside_the_lan_hides_only_that_neighbour(site):
         site.wait(f"w1 knows {name}", lambda address=address: row(address))
     assert "also in this machine's LAN" in row(hidden)["reason"]
     assert [row(address)["state"] for address in (hidden, HOME_GATEWAY, HOME)] == ["ok", "refused", "refused"]
-    assert "gotunnel0" in run("w1", f"ip route get {hidden}")
+    assert "gotunnel0" in run("w1", f"ip route get {hidden} ipproto udp dport 8472")
+    assert ask("w1", hidden, SSH_PORT) == f"w1-nat {HOME}"
     assert ask("w1", HOME_GATEWAY, SSH_PORT) == f"w1-nat {HOME}"
     # The hidden neighbour can still log in.
     with network_namespace("w1-nat"), socket.create_connection((HOME, SSH_PORT), 5, (hidden, 0)) as login:
@@ -146,5 +162,5 @@ def test_a_node_inside_the_lan_hides_only_that_neighbour(site):
 def test_a_workers_kubelet_cannot_claim_another_address(site):
     site.put_node("w2", "192.0.2.254")
     site.wait("c1 has seen it", lambda: f"start its kubelet with --node-ip={site.address('w2')}" in site.reasons("c1"))
-    assert "gotunnel0" not in run("w1", "ip route get 192.0.2.254")
+    assert "gotunnel0" not in run("w1", "ip route get 192.0.2.254 ipproto udp dport 8472")
     site.put_node("w2", site.address("w2"))

@@ -47,7 +47,7 @@ def make_pods():
         serve(f"{host}-pod", PORT)
         serve(host, KUBELET_PORT)
     run("w1", "nft add table ip proxy", "nft add chain ip proxy postrouting { type nat hook postrouting priority 100 ; }",
-        f"nft add rule ip proxy postrouting ip saddr {pod('w1')} oif eth0 masquerade")
+        f"nft add rule ip proxy postrouting ip saddr {pod('w1')} oifname eth0 masquerade")
     for hook in ("prerouting", "output"):
         run("w1", f"nft add chain ip proxy {hook} {{ type nat hook {hook} priority -100 ; }}",
             f"nft add rule ip proxy {hook} ip daddr {CLUSTER_IP} dnat to {pod('c1')}",

@@ -6,7 +6,7 @@ import struct
 import pytest
 
 from support import TIMEOUT
-from support.hosts import ask, run
+from support.hosts import ask, assert_saved_ruleset_loads, run
 from support.namespaces import network_namespace
 
 from .network import KUBELET_PORT, address, assert_pod_reaches_pod, pod
@@ -83,3 +83,8 @@ def test_rules_of_a_crashed_client_do_not_outlast_a_move(site):
     assert ask("lan", own, KUBELET_PORT, timeout=1) != f"w2 {gateway}"
     site.start("w2")
     site.wait("the LAN reaches w2", lambda: ask("lan", own, KUBELET_PORT, timeout=1) == f"w2 {gateway}")
+
+
+@pytest.mark.parametrize("host", ["w1", "c1"])
+def test_a_saved_ruleset_loads_at_boot(host):
+    assert_saved_ruleset_loads(host)

@@ -1,6 +1,7 @@
 """Hosts that are network namespaces: commands in them, and connections between them."""
 
 import socket
+import subprocess
 import threading
 from contextlib import suppress
 
@@ -69,3 +70,13 @@ def ask(place, host, port=PORT, kind=socket.SOCK_STREAM, timeout=TIMEOUT):
 def assert_answers(place, host, answer, port=PORT):
     for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
         assert ask(place, host, port, kind) == answer, f"{kind.name} from {place} to {host}"
+
+
+def assert_saved_ruleset_loads(place):
+    """As nftables.service loads it at boot, before any interface exists."""
+    saved = run(place, "nft list ruleset")
+    assert "table inet gotunnel" in saved
+    command = ["unshare", "--net", "sh", "-ec", "nft -f -; nft list tables"]
+    booted = subprocess.run(command, input=saved, capture_output=True, text=True, timeout=TIMEOUT)
+    assert booted.stderr == ""
+    assert sorted(booted.stdout.splitlines()) == sorted(run(place, "nft list tables").splitlines())

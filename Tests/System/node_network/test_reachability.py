@@ -1,0 +1,64 @@
+"""What worked before `join` works after it, and after `leave`."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from itertools import product
+
+import pytest
+
+from support.hosts import ask, assert_saved_ruleset_loads, connect, run, serve
+
+from .network import HOME, HOME_GATEWAY, KUBELET_PORT, SSH_PORT, TRANSFER_PORT, kernel_state
+from .pair import INTERNAL_IPS, POD
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+
+PORTS = (SSH_PORT, 53, 443, 2049, KUBELET_PORT, TRANSFER_PORT)
+HOST_PORT = 8080
+TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
+
+
+def record(pair):
+    """Who answers on each path on which anyone does."""
+    paths = [
+        *product(("w1", "pod"), (pair.internal_ip, HOME_GATEWAY), PORTS, (TCP, UDP)),
+        *product(("c1", "router"), [HOME], (*PORTS, HOST_PORT), (TCP, UDP)),
+        *product(["w1"], [POD], [HOST_PORT], (TCP, UDP)),
+    ]
+    with ThreadPoolExecutor(len(paths)) as pool:
+        answers = pool.map(lambda path: ask(*path, timeout=3), paths)
+        return {path: answer.split()[0] for path, answer in zip(paths, answers, strict=True) if " " in answer}
+
+
+@pytest.mark.parametrize("pair", INTERNAL_IPS, indirect=True)
+def test_nothing_is_lost(pair):
+    for host, port in product(("c1", "w1", "router"), PORTS):
+        if port != KUBELET_PORT or host == "router":
+            serve(host, port)
+    serve("pod", HOST_PORT)
+    run("w1", f"""nft table ip cni {{ chain in {{ type nat hook prerouting priority -100 ;
+        meta l4proto {{ tcp, udp }} th dport {HOST_PORT} dnat to {POD} ; }} ; }}""")
+    pair.init()
+    before, state = record(pair), kernel_state("w1")
+    is_reachable = pair.internal_ip == pair.advertised
+    assert (("pod", pair.internal_ip, SSH_PORT, TCP) in before) == is_reachable
+    assert before["router", HOME, HOST_PORT, UDP] == "pod"
+
+    with connect("w1", pair.internal_ip if is_reachable else HOME_GATEWAY, TRANSFER_PORT) as older:
+        older.recv(100)
+        address = pair.join()
+        older.send(b"!")
+        assert older.recv(1) == b"!"
+    # As docs/node-network.md says of a Node in the LAN: a UDP server on an admitted port answers it from the node address.
+    assert before.items() - record(pair).items() <= {(("c1", HOME, TRANSFER_PORT, UDP), "w1")}
+    for source in "w1", "pod":
+        assert ask(source, pair.internal_ip, KUBELET_PORT) == f"c1 {address}"
+        assert ask(source, pair.internal_ip, TRANSFER_PORT, UDP) == f"c1 {address}"
+        assert (ask(source, pair.internal_ip, SSH_PORT) == "ConnectionRefusedError") != is_reachable
+    assert ask("c1", address, HOST_PORT) == f"pod {pair.internal_ip}"
+    for host in "c1", "w1":
+        assert_saved_ruleset_loads(host)
+
+    pair.w1.setup_command("leave", "--yes")
+    assert record(pair) == before
+    assert kernel_state("w1") == state

@@ -1,0 +1,43 @@
+"""Stand-ins for a cluster that kubeadm did not make, as `gotunnelctl init --kubeconfig` sees it."""
+
+import base64
+import json
+import shlex
+
+from tunnelkit import kubeapi
+
+from .processes import run
+
+TOKEN = "t"
+
+
+def controller_node(name, address):
+    node = kubeapi.node(name, address)
+    node["metadata"]["labels"] = {"node-role.kubernetes.io/control-plane": ""}
+    return node
+
+
+def start_apiserver(directory, endpoints, nodes):
+    """On port 6443 of loopback."""
+    certificate, key = directory / "api.crt", directory / "api.key"
+    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=api",
+        "-addext", "subjectAltName=DNS:kubernetes", "-keyout", key, "-out", certificate)
+    api = kubeapi.FakeAPI(6443, certificate, key, TOKEN)
+    api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
+    api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", endpoints, 6443))
+    for node in nodes:
+        api.put(kubeapi.NODES, node)
+    return api
+
+
+def kubectl_script(directory, answers):
+    """`answers` has the output for the command lines that contain each key. It takes no apiserver for ready."""
+    answers = {
+        "cluster.server": "https://127.0.0.1:6443",
+        "authority-data": base64.b64encode((directory / "api.crt").read_bytes()).decode(),
+        "secret/": {"metadata": {}, "data": {"token": base64.b64encode(TOKEN.encode()).decode()}},
+    } | answers
+    cases = [
+        f"*{shlex.quote(key)}*) printf %s {shlex.quote(text if isinstance(text, str) else json.dumps(text))} ;;"
+        for key, text in answers.items()]
+    return "\n".join(["#!/bin/sh", 'case "$*" in', *cases, "*readyz*) exit 1 ;;", "esac", ""])
