@@ -31,11 +31,13 @@ import TunnelWire
 
     // MARK: Lengths
 
-    private static let limits: [(type: UInt8, limit: Int)] =
-        (0x01...0x08).map { ($0, $0 == 0x05 ? 65_536 : 2_048) }
-        + [(0x10, 65_536), (0x11, 65_536), (0x12, 65_536), (0x13, 2_048), (0x14, 2_048), (0x95, 65_536), (0x96, 2_048)]
-        + [(0x41, 512), (0x42, 512), (0x43, 512), (0x44, 512), (0x50, 4_096), (0x51, 1_024), (0x52, 1_024)]
-        + [(0x49, 65_507), (0x80, 65_536), (0xBF, 65_536), (0xC0, 512), (0xC1, 65_536), (0xE8, 512), (0xFF, 65_536)]
+    private static let limits: [(type: UInt8, limit: Int)] = {
+        var limits: [(type: UInt8, limit: Int)] = (0x01...0x08).map { ($0, $0 == 0x05 ? 65_536 : 2_048) }
+        limits += [(0x10, 65_536), (0x11, 65_536), (0x12, 65_536), (0x13, 2_048), (0x14, 2_048), (0x95, 65_536), (0x96, 2_048)]
+        limits += [(0x41, 512), (0x42, 512), (0x43, 512), (0x44, 512), (0x50, 4_096), (0x51, 1_024), (0x52, 1_024)]
+        limits += [(0x49, 65_507), (0x80, 65_536), (0xBF, 65_536), (0xC0, 512), (0xC1, 65_536), (0xE8, 512), (0xFF, 65_536)]
+        return limits
+    }()
 
     /// An oversized frame is refused on its header alone, without waiting for its payload.
     @Test(arguments: Self.limits)
