@@ -27,7 +27,8 @@ extension Integration.Cluster {
             do {
                 _ = try await link.probe(host: server.node.host.address, port: server.linkPort)
                 return true
-            } catch  where error.error.failure == .authentication {
+            } catch {
+                guard error.error.failure == .authentication else { throw error }
                 return false
             }
         }
