@@ -67,8 +67,9 @@ class Guest:
 
     def wait_for_boot(self):
         def new_boot_id():
-            if self._children.process(self.name).poll() is not None:
-                raise RuntimeError(f"the qemu of {self.name} has exited")
+            self._children.check_alive()
+            if "Kernel panic" in self._children.log_tail(self.name):
+                raise RuntimeError(f"the kernel of {self.name} has panicked")
             self.hang_up()
             boot_id = self.run("cat /proc/sys/kernel/random/boot_id")
             return boot_id != self._boot_id and boot_id
