@@ -60,10 +60,12 @@ import Testing
         }
     }
 
-    @Test(arguments: [
+    private static let texts: [String] = [
         "gt1_", "gt1_0a1b2c3d", "gt1_0a1b2c3d_", "gt1_0a1b2c3d_" + plainHex.dropLast(), "gt1_0a1b2c3d_" + plainHex + "0",
         "gt1_0a1b2c3_" + plainHex, "gt1_0a1b2c3g_" + plainHex, "gt1__" + plainHex, "gt1_0a1b2c3d_" + plainHex + "_",
-    ])
+    ]
+
+    @Test(arguments: Self.texts)
     func damagedGeneratedTokensAreNeverTaken(text: String) {
         #expect(throws: TokenError.damaged) { try Token(text) }
         #expect(throws: TokenError.damaged) { try Token(text, allowWeak: true) }
