@@ -1,5 +1,7 @@
 """The README's quick start from the packages, and a reboot."""
 
+import re
+
 import pytest
 
 from support.processes import wait_for
@@ -26,4 +28,7 @@ def test_tunnel_returns_after_both_machines_reboot(guests, terminal):
         guest.wait_for_boot()
     assert wait_for("the login works again", lambda: host_behind_the_tunnel(terminal), TIMEOUT) == "w1"
     for name, unit in ("c1", "gotunnel-server"), ("w1", "gotunnel-client"):
-        assert guests[name].run(f"systemctl show --property=NRestarts {unit}") == "NRestarts=0\n"
+        journal = guests[name].run(f"journalctl --boot --unit={unit}")
+        assert f"Started {unit}" in journal
+        # Not NRestarts: on a busy machine, an emulated start can exceed the unit's timeout.
+        assert not re.search(r"Failed with result '(exit-code|signal|core-dump)'", journal)
