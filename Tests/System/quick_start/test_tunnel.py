@@ -59,7 +59,7 @@ def test_readme_ends_with_a_login(sandbox):
 
 def test_connect_logs_a_user_that_the_unit_cannot_see(sandbox):
     """PrivateUsers= maps only root and the service's own user."""
-    user = ["setpriv", "--reuid=4242", "--regid=gotunnel", "--clear-groups"]
+    user = ["env", "--unset=SUDO_UID", "setpriv", "--reuid=4242", "--regid=gotunnel", "--clear-groups"]
     assert sandbox.run(*user, "gotunnelctl", "connect", "w1", "ssh").startswith("SSH-2.0")
     fields = json.loads(sandbox.run("gotunnelctl", "events", "--json", "--filter", "user connected"))[0]["fields"]
     assert "4242" in (fields["uid"], fields.get("reported_uid"))
