@@ -95,8 +95,9 @@ def test_routing_survives_systemd_networkd(site):
     site.run("systemctl kill --signal=STOP gotunnel-client")
     try:
         site.on_worker("ip rule add priority 91 fwmark 7 lookup 7")
-        site.run(f"systemd-run --unit=networkd --property=NetworkNamespacePath=/run/netns/worker {NETWORKD}")
-        wait_for("networkd has started", lambda: "Enumeration completed" in site.run("journalctl --unit=networkd"))
+        # With a writable /sys, it would wait for udev.
+        properties = "--property=NetworkNamespacePath=/run/netns/worker --property=ReadOnlyPaths=/sys"
+        site.run(f"systemd-run --unit=networkd --service-type=notify {properties} {NETWORKD}")
         # It removes foreign rules whenever it configures a link, as it does after a reload.
         site.on_worker("ip link add managed up type veth peer name cable")
         site.on_worker("ip link set cable up")
