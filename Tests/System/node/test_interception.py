@@ -78,6 +78,26 @@ def test_foreign_marks_lead_to_no_listener(site, mark):
         site.on_worker("nft delete table ip vpn")
 
 
+def test_wg_quicks_filter_drops_no_reply(site):
+    before = site.on_worker("ip rule")
+    try:
+        for command in (
+            "ip link add wg0 up type bridge", "ip address add 10.64.0.2/32 dev wg0", "ip route add default dev wg0 table 51820",
+            "nft add table ip wg ; add chain ip wg preraw { type filter hook prerouting priority -300 ; }",
+            "nft add rule ip wg preraw iifname != wg0 ip daddr 10.64.0.2 drop",
+            "ip rule add priority 88 table main suppress_prefixlength 0", "ip rule add priority 89 not fwmark 51820 table 51820",
+        ):
+            site.on_worker(command)
+        assert "src 10.64.0.2" in site.on_worker(f"ip route get {APISERVER}")
+        lookup = f"ip route get {APISERVER} ipproto 6 dport 6443"
+        wait_for("the source is no longer the VPN's", lambda: "src 10.64.0.2" not in site.on_worker(lookup))
+        site.dial(APISERVER).assert_reaches("apiserver")
+    finally:
+        for command in "ip rule delete priority 89", "ip rule delete priority 88", "ip link delete wg0", "nft delete table ip wg":
+            site.on_worker(command)
+    wait_for("the rules are as before", lambda: site.on_worker("ip rule") == before)
+
+
 def test_egress_policy_sees_the_real_destination(site):
     site.on_worker("nft add table ip egress ; add chain ip egress in { type filter hook input priority 0 ; }")
     try:

@@ -48,7 +48,7 @@ package struct KernelRules: RuleInstaller {
         let (isNew, found) = (before?.ruleset != ruleset, try Nftables.listing(of: ruleset))
         var (listing, lackedRouting) = (found, false)
         if let owner = self.owners[ruleset.table], isNew || before?.generation != generation {
-            lackedRouting = try self.routing.install(ruleset.sets.flatMap(\.destinations), of: owner)
+            lackedRouting = try self.routing.install(ruleset.sets, of: owner)
         }
         if isNew || before?.listing != found {
             try Nftables.install(ruleset)

@@ -37,10 +37,10 @@ package struct PolicyRouting: Sendable {
         }
     }
 
-    /// Gives the owner these routes. Returns whether a route or the rule was missing.
-    func install(_ destinations: [CIDR], of owner: Owner) throws(InterceptError) -> Bool {
+    /// Gives the owner the routes for these sets. Returns whether a route or the rule was missing.
+    func install(_ sets: [Ruleset.NamedSet], of owner: Owner) throws(InterceptError) -> Bool {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
-        let (found, wanted) = (try self.destinations(of: owner), Set(destinations))
+        let (found, wanted) = (try self.destinations(of: owner), Set(sets.flatMap(\.destinations)))
         var missing = wanted.subtracting(found).map { self.route(to: $0, of: owner).message(RTM_NEWROUTE) }
         var moved: [RoutingRule] = []
         for family in self.families {
@@ -56,6 +56,7 @@ package struct PolicyRouting: Sendable {
         let stale = found.subtracting(wanted).dropFirst(owner == .apiserver ? Self.formerAddressLimit : 0)
         try Self.delete(stale.map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
         try Self.delete(moved.map { $0.message(RTM_DELRULE) })
+        if owner == .apiserver { try SourceRules.set(for: sets.flatMap(\.endpoints), table: self.table) }
         return missing.count > moved.count
     }
 
@@ -101,6 +102,7 @@ package struct PolicyRouting: Sendable {
     }
 
     func removeRoutes(of owner: Owner) throws(InterceptError) {
+        if owner == .apiserver { try SourceRules.set(for: [], table: self.table) }
         try Self.delete(try self.destinations(of: owner).map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
     }
 

@@ -16,7 +16,7 @@ struct RulePriorities: Sendable, Equatable {
 
     /// - Parameter table: the first of the daemon's three routing tables.
     init(among rules: [RoutingRule], table: UInt32) {
-        let foreign = rules.filter { !Self.isOwn($0, tables: table...(table + 2)) }
+        let foreign = rules.filter { !Self.isOwn($0, tables: table...(table + 2)) && !SourceRules.isOwn($0) }
         let taken = Set(foreign.map(\.priority))
         // A rule for a mark applies only to its own program's packets.
         let rivals = foreign.filter { ($0.mask == 0 || $0.isInverted) && $0.table != Self.localTable }.map(\.priority)

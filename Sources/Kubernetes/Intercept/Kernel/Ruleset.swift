@@ -73,6 +73,8 @@ package struct Ruleset: Sendable, Equatable {
             }
         }
 
+        var endpoints: [HostPort] { if case .endpoints(let endpoints) = self.elements { endpoints } else { [] } }
+
         var destinations: [CIDR] {
             switch self.elements {
             case .ranges(let ranges): ranges
