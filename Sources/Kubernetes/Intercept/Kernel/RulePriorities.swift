@@ -1,3 +1,5 @@
+import Addresses
+
 /// The four consecutive priorities of a daemon's routing rules. Pure.
 ///
 /// A rule that is added without a priority, as wg-quick's are, goes just before all others. So no fixed priority stays ahead of a
@@ -16,7 +18,7 @@ struct RulePriorities: Sendable, Equatable {
 
     /// - Parameter table: the first of the daemon's three routing tables.
     init(among rules: [RoutingRule], table: UInt32) {
-        let foreign = rules.filter { !Self.isOwn($0, tables: table...(table + 2)) && !SourceRules.isOwn($0) }
+        let foreign = rules.filter { !Self.isOwn($0, tables: table...(table + 2)) && !Self.isSourceRule($0) }
         let taken = Set(foreign.map(\.priority))
         // A rule for a mark applies only to its own program's packets.
         let rivals = foreign.filter { ($0.mask == 0 || $0.isInverted) && $0.table != Self.localTable }.map(\.priority)
@@ -26,6 +28,11 @@ struct RulePriorities: Sendable, Equatable {
             self.interception = start
             return
         }
+    }
+
+    /// The daemon's only rules for the main table. They choose the source of connections to the apiserver.
+    static func isSourceRule(_ rule: RoutingRule) -> Bool {
+        rule.isProtected && rule.table == Route.mainTable && rule.source == CIDR(.any) && rule.destinationPorts != nil
     }
 
     static func isOwn(_ rule: RoutingRule, tables: ClosedRange<UInt32>) -> Bool {

@@ -8,17 +8,13 @@ import Glibc
 ///
 /// wg-quick drops packets for the VPN's address that arrive on another interface, as intercepted replies do on `lo`.
 enum SourceRules {
-    static func isOwn(_ rule: RoutingRule) -> Bool {
-        rule.isProtected && rule.table == Route.mainTable && rule.source == CIDR(.any) && rule.destinationPorts != nil
-    }
-
     /// - Parameter table: the first of the daemon's routing tables.
     static func set(for endpoints: [HostPort], table: UInt32) throws(InterceptError) {
         let rules = try RoutingRule.all(.ipv4)
         let priority = RulePriorities(among: rules, table: table).interception
         let hasVPN = rules.contains { $0.isInverted && $0.mask != 0 }
         let wanted: Set<RoutingRule> = hasVPN ? Set(endpoints.compactMap { Self.rule(for: $0, priority: priority) }) : []
-        let present = Set(rules.filter(Self.isOwn))
+        let present = Set(rules.filter(RulePriorities.isSourceRule))
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         for rule in wanted.subtracting(present) {
             try socket.change(rule.message(RTM_NEWRULE, flags: NLM_F_CREATE), to: "add a routing rule")
