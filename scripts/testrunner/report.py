@@ -1,4 +1,4 @@
-"""The summary of a run: what failed, what was left unchecked, and a row for each suite."""
+"""The summary of a run: a row for each suite, what was left unchecked, and what failed."""
 
 import re
 from collections import Counter
@@ -37,8 +37,9 @@ def summarise(run: Run, may_skip: bool) -> tuple[str, bool]:
         rows.append(_row(suite.name, suite.title, f"{sum(result.seconds for result in results):.0f}", outcome + remark))
     rows.append(_row("(all)", "elapsed, with suites side by side", f"{run.seconds:.0f}"))
     total = f"{counts['passed']} passed, {counts['FAILED']} failed" + f", {counts['skipped']} skipped" * bool(counts["skipped"])
-    sections = ["\n  ".join([title, *lines]) for title, lines in (("What failed:", failures), ("Not checked:", skips)) if lines]
-    return "\n" + "\n\n".join([*sections, "\n".join(rows), total]), counts["FAILED"] == 0 and counts["passed"] > 0
+    # The failures come last, because a CI service may keep only the end of the output.
+    sections = ["\n  ".join([title, *lines]) for title, lines in (("Not checked:", skips), ("What failed:", failures)) if lines]
+    return "\n" + "\n\n".join(["\n".join(rows), *sections, total]), counts["FAILED"] == 0 and counts["passed"] > 0
 
 
 def _outcome(results: list[Result], skips: int, may_skip: bool) -> tuple[str, str]:

@@ -42,10 +42,10 @@ def test_in_ci_a_skipped_swift_test_fails_unless_it_is_long(reason, passes):
     assert summary(Job(f"echo '➜ Test one() skipped{reason}'"), may_skip=False)[1] == passes
 
 
-def test_a_failure_is_quoted_and_later_jobs_run(directory):
+def test_a_failure_is_quoted_last_and_later_jobs_run(directory):
     text, has_passed = summary(Job("echo error: broken; echo more; exit 1"), Job(f"touch {directory}/ran"))
     assert not has_passed
-    assert "What failed:\n  sample: error: broken\n" in text
+    assert text.endswith("What failed:\n  sample: error: broken\n\n0 passed, 1 failed")
     assert (directory / "ran").exists()
 
 
