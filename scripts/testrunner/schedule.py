@@ -8,8 +8,6 @@ from .execution import Executor
 from .model import CANNOT_RUN_HERE, Job, Load, Result, Run, Suite
 from .suites import BUILD_TIMEOUT, BUILDS
 
-WAITING_JOBS_PER_CPU = 2
-
 
 def run_suites(suites: list[Suite], executor: Executor, may_build: bool) -> Run:
     """First the jobs that can share the machine, then the others in turn. A failure keeps no other job from running."""
@@ -42,7 +40,8 @@ def _build(kind: str, suite: Suite, run: Run, executor: Executor) -> bool:
 def _run_side_by_side(jobs: list[tuple[Suite, Job]], run: Run, executor: Executor) -> None:
     if jobs:
         print(f"\n=== side by side: {' '.join(dict.fromkeys(suite.name for suite, _ in jobs))}", flush=True)
-    width = WAITING_JOBS_PER_CPU * len(os.sched_getaffinity(0)) if executor.can_isolate else 1
+    # On a slow machine, even a job that mostly waits takes more than half a CPU.
+    width = len(os.sched_getaffinity(0)) + 1 if executor.can_isolate else 1
     is_alone = len(jobs) == 1
     with ThreadPoolExecutor(width) as waiting, ThreadPoolExecutor(1) as computing:
         pools = {Load.WAITING: waiting, Load.COMPUTING: computing}
