@@ -135,7 +135,7 @@ import Yams
     @Test func ciliumNeedsOnlyItsTunnel() {
         #expect(CNI.cilium(configuration: ["routing-mode": "tunnel"]) == CNI(name: "Cilium"))
         for configuration in [["routing-mode": "native"], ["tunnel": "disabled"]] {
-            #expect(CNI.cilium(configuration: configuration).warnings.first?.contains("--pod-network") == true)
+            #expect(CNI.cilium(configuration: configuration).warnings.first?.hasSuffix("routingMode to tunnel.") == true)
         }
     }
 }

@@ -78,8 +78,9 @@ struct CNI: Equatable {
     static func cilium(configuration: [String: String]) -> CNI {
         var cni = CNI(name: "Cilium")
         if configuration["routing-mode"] == "native" || configuration["tunnel"] == "disabled" {
+            // The pod network is no alternative: Cilium's eBPF bypasses its rules.
             cni.warnings.append(
-                "Cilium's native routing has no overlay, so pods on workers will be out of reach. \(Self.alternative)")
+                "Cilium's native routing has no overlay, so pods on workers will be out of reach. Set its routingMode to tunnel.")
         }
         if configuration["enable-ipsec"] == "true" {
             cni.warnings.append(

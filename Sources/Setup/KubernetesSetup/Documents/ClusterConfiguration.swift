@@ -22,7 +22,7 @@ struct ClusterConfiguration: ApiserverDocument {
             throw SetupError(
                 .configuration,
                 "\(Self.title) has no ClusterConfiguration of version v1beta3 or v1beta4; "
-                    + "see \"Without kubeadm\" in docs/kubernetes.md")
+                    + "see \"Without kubeadm\" in docs/egress-selector.md")
         }
     }
 
