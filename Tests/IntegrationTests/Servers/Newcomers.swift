@@ -30,16 +30,22 @@ final class Newcomers: Sendable {
         var isEnding = false
     }
 
+    private let concurrencyLimit: Int
     private let port: Int
     private let state = Mutex(State())
 
-    private init(port: Int) { self.port = port }
+    private init(port: Int, concurrencyLimit: Int) {
+        self.port = port
+        self.concurrencyLimit = concurrencyLimit
+    }
 
     /// Opens connections to a port of 127.0.0.1 while `body` runs, then waits for the last of them.
+    /// - Parameter concurrencyLimit: without one, a slow machine builds a backlog until the connections time out.
     static func during(
-        port: Int, isolation: isolated (any Actor)? = #isolation, _ body: (Newcomers) async throws -> Void
+        port: Int, concurrencyLimit: Int = 32, isolation: isolated (any Actor)? = #isolation,
+        _ body: (Newcomers) async throws -> Void
     ) async throws -> Arrivals {
-        let newcomers = Newcomers(port: port)
+        let newcomers = Newcomers(port: port, concurrencyLimit: concurrencyLimit)
         let running = Task { await newcomers.run() }
         do {
             try await body(newcomers)
@@ -87,7 +93,7 @@ final class Newcomers: Sendable {
 
     private func next() -> Int? {
         self.state.withLock { state in
-            if state.isPaused { return nil }
+            if state.isPaused || state.begun - state.ended >= self.concurrencyLimit { return nil }
             defer { state.begun += 1 }
             return state.begun
         }

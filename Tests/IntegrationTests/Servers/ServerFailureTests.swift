@@ -133,7 +133,7 @@ extension Integration {
 
         @Test func connectionsAreHeldWhileEveryServerIsGone() async throws {
             try await ServerGroup.with { group in
-                let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
+                let arrivals = try await Newcomers.during(port: group.forward, concurrencyLimit: .max) { newcomers in
                     try await newcomers.more(20)
                     for server in group.servers { try server.signal(SIGKILL) }
                     newcomers.mark()
