@@ -180,7 +180,7 @@ extension Integration {
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()
                     for _ in 0..<3 {
-                        try await newcomers.more(10)
+                        try await newcomers.more(34)
                         let before = try await client.metric(series) ?? 0
                         let stalled = try await group.active()
                         try await stalled.proxy?.pause()
