@@ -58,6 +58,9 @@ def test_the_overview_leads_with_the_trouble_and_agrees_with_the_lists(troubled,
     tab.wait_for_text("[data-tile=workers]", "11 of 13")
     points = "return document.querySelector('polyline')?.points.length"
     wait_for("the charts have something to show", lambda: (tab.browser.execute_script(points) or 0) >= 10)
+    assert [line.partition(": seen ")[0] for line in tab.texts("#attention div div")[:2]] == OFF
+    assert tab.texts("#attention div div")[2:] == ["web of worker-1: its target is down"]
+    assert tab.texts("[data-tile=streams] .scale span") == ["1", "0"]
     tab.capture("fleet-overview")
     tab.activate("List")
     tab.wait("#rows td.name", lambda names: names == OFF)

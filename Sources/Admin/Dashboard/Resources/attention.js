@@ -61,7 +61,7 @@ export function attention(status, fleetProblems) {
       : listItems(status, fleetProblems)),
   ];
   const lines = (items.length > 0 ? items : [item("ok", "Nothing needs attention")]).map(({ tone, title, detail }) => {
-    return element("li", {}, state(title, tone), element("span", {}, ...detail));
+    return element("li", {}, state(title, tone), element("div", {}, ...detail));
   });
   return section(["Needs attention"], element("ul", { id: "attention", class: "panel" }, ...lines));
 }
@@ -108,8 +108,10 @@ function clientItems({ links, forwards, problems = [] }) {
  * @param {FleetProblems} fleetProblems
  */
 function listItems(status, { offline, unhealthy }) {
-  const workers = offline.rows.map((row) => [worker(status, row.name), muted(row.last_seen ? ` seen ${lastSeen(row)}` : "")]);
-  const exposures = unhealthy.rows.map((row) => [`${row.name} of `, worker(status, row.client), muted(` ${row.reason || ""}`)]);
+  const workers = offline.rows.map((row) => [worker(status, row.name), muted(row.last_seen ? `: seen ${lastSeen(row)}` : "")]);
+  const exposures = unhealthy.rows.map(({ name, client, reason }) => {
+    return [`${name} of `, worker(status, client), muted(reason ? `: ${reason}` : "")];
+  });
   return [
     ...listItem("warn", "worker", "offline", offline.total, workers),
     ...listItem("bad", "exposure", "unhealthy", unhealthy.total, exposures),
@@ -126,6 +128,7 @@ function listItems(status, { offline, unhealthy }) {
 function listItem(tone, noun, adjective, total, named) {
   if (total === 0) return [];
   const title = total === 1 ? `1 ${noun} is ${adjective}` : `${count(total)} ${noun}s are ${adjective}`;
-  const fields = named.flatMap((parts) => [element("span", { class: "field" }, ...parts), " "]);
-  return [item(tone, title, ...fields, link(`${noun}s`, filters[noun], "List"))];
+  const lines = named.map((parts) => element("div", {}, ...parts));
+  const rest = total > named.length ? `and ${count(total - named.length)} more. ` : "";
+  return [item(tone, title, ...lines, muted(rest), link(`${noun}s`, filters[noun], "List"))];
 }

@@ -1,5 +1,7 @@
 // The figures of the last minute, which the page collects while it is open, and their charts.
 
+import { element } from "./dom.js";
+
 /** @typedef {{time: number, in: number, out: number, streams: number, sessions: number, resident: number}} Sample */
 
 const spanMilliseconds = 60000;
@@ -41,22 +43,24 @@ export class History {
 
   /**
    * One line for each key, on a common scale from zero. The lines fill the width until a minute has passed.
+   * @param {(value: number) => string} format for the label of the highest value
    * @param {(keyof Sample)[]} keys
    */
-  chart(...keys) {
+  chart(format, ...keys) {
     const highest = Math.max(1, ...keys.flatMap((key) => this.samples.map((sample) => sample[key])));
     const start = Math.min(...this.samples.map((sample) => sample.time));
     const span = Math.max(1, this.latest.time - start);
     const chart = shape("svg", { class: "chart", viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" });
     keys.forEach((key, index) => {
       const tone = index === 0 ? "first" : "second";
-      const points = this.samples.map((sample) => `${(100 * (sample.time - start)) / span},${96 - (80 * sample[key]) / highest}`);
+      const points = this.samples.map((sample) => `${(100 * (sample.time - start)) / span},${98 - (96 * sample[key]) / highest}`);
       if (points.length < 2) return;
       chart.append(
         shape("polygon", { class: tone, points: `0,100 ${points.join(" ")} 100,100` }),
         shape("polyline", { class: tone, points: points.join(" ") }));
     });
-    return chart;
+    const scale = element("div", { class: "scale" }, element("span", {}, format(highest)), element("span", {}, "0"));
+    return element("div", { class: "plot" }, chart, scale);
   }
 }
 

@@ -116,12 +116,14 @@ function charts({ sessions, streams, process }, history) {
   const buffers = `buffers ${bytes(process.memory_bytes)} of ${bytes(process.memory_budget_bytes)}`;
   return element(
     "div", { class: "tiles" },
-    tile("Traffic", `${bytes(received + sent)}/s`, directions, { chart: history.chart("in", "out") }),
-    tile("Streams", count(streams), ["open now"], { chart: history.chart("streams") }),
-    tile("Sessions", count(sessions.linked), [`${count(sessions.waiting)} without a link, ${count(sessions.resumes)} resumed`], {
-      chart: history.chart("sessions"),
+    tile("Traffic", `${bytes(received + sent)}/s`, directions, {
+      chart: history.chart((rate) => `${bytes(rate)}/s`, "in", "out"),
     }),
-    tile("Memory", bytes(process.resident_bytes), [buffers], { chart: history.chart("resident") }));
+    tile("Streams", count(streams), ["open now"], { chart: history.chart(count, "streams") }),
+    tile("Sessions", count(sessions.linked), [`${count(sessions.waiting)} without a link, ${count(sessions.resumes)} resumed`], {
+      chart: history.chart(count, "sessions"),
+    }),
+    tile("Memory", bytes(process.resident_bytes), [buffers], { chart: history.chart(bytes, "resident") }));
 }
 
 /** @param {ServerStatus} status */
