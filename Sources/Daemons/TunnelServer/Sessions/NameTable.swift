@@ -87,6 +87,12 @@ final class NameTable {
             session.yieldName(to: holder?.address ?? elsewhere.first { $0.installation != session.installation }?.address)
         }
         holder?.takeName()
+        // Only a holder is challenged, so a restarted client's old session would now stay for the whole resume window.
+        for session in others where session !== linking && !session.driver.isAttached && !session.driver.isEnded {
+            if elsewhere.contains(where: { $0.installation == session.installation && $0.instance != session.instance }) {
+                session.driver.end(.closedHere(.superseded, "another instance of the client is linked to another server"))
+            }
+        }
     }
 
     /// To be called every second. Tells the holders' servers that a backup is waiting here, and lets timeouts expire.
