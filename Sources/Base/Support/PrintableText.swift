@@ -65,3 +65,10 @@ package enum PrintableText {
         }
     }
 }
+
+extension PrintableText {
+    /// `a, b and 3 more`.
+    package static func list(_ items: [String], limit: Int) -> String {
+        items.prefix(limit).joined(separator: ", ") + (items.count > limit ? " and \(items.count - limit) more" : "")
+    }
+}

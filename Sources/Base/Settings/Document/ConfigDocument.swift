@@ -20,7 +20,7 @@ package struct ConfigDocument {
             return nil
         }
         guard let root = compose(text, report: report) else { return nil }
-        var converter = Converter(report: report)
+        var converter = Converter(report: report, lines: text.utf8.split(separator: 0x0a, omittingEmptySubsequences: false))
         return converter.convert(root, line: 1, depth: 0)
     }
 
@@ -137,6 +137,7 @@ extension ConfigDocument {
     /// Converts the library's tree, counting nodes so that aliases cannot multiply them without bound.
     private struct Converter {
         let report: Report
+        let lines: [Substring.UTF8View]
         var nodes = 0
 
         mutating func convert(_ node: Node, line: Int, depth: Int) -> ConfigNode? {
@@ -155,7 +156,7 @@ extension ConfigDocument {
                     guard let converted = convert(item, line: line, depth: depth + 1) else { return nil }
                     items.append(converted)
                 }
-                return ConfigNode(content: .list(items), line: line)
+                return ConfigNode(content: .list(items), line: line, isBlank: items.isEmpty && !closesList(on: line))
             case .mapping(let mapping): return convert(mapping, line: line, depth: depth)
             case .alias:
                 report.problem(line, nil, "undefined YAML alias", "write the value out")
@@ -163,10 +164,14 @@ extension ConfigDocument {
             }
         }
 
+        private func closesList(on line: Int) -> Bool {
+            !lines.indices.contains(line - 1) || lines[line - 1].first { "]#".utf8.contains($0) } == UInt8(ascii: "]")
+        }
+
         private func convert(_ scalar: Node.Scalar, line: Int) -> ConfigNode {
             let isPlain = scalar.style == .plain || scalar.style == .any
             if isPlain, ["", "~", "null", "Null", "NULL"].contains(scalar.string) {
-                return ConfigNode(content: .nothing, line: line)
+                return ConfigNode(content: .nothing, line: line, isBlank: scalar.string.isEmpty)
             }
             return ConfigNode(content: .text(scalar.string, quoted: !isPlain), line: line)
         }

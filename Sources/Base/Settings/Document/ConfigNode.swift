@@ -24,6 +24,8 @@ package struct ConfigNode {
     package let content: Content
     /// The line on which it starts, from 1.
     package let line: Int
+    /// Nothing follows its key, or only comments follow its `[`. Unlike `null` and `[]`, that is what commenting lines out leaves.
+    package var isBlank: Bool = false
 
     /// What a message says was found here: `"two"`, `12`, `a list`, `a mapping`, `nothing`.
     package var shown: String {

@@ -45,6 +45,16 @@ extension ClientSettings: KeyedSettings {
         ]
     }
 
+    package var entryNames: KeyValuePairs<String, [String]> {
+        [
+            "server_addrs": self.servers.map(\.description),
+            "forwards": self.forwards.flatMap(\.listen).map(\.description),
+            "exposures": self.exposures.map(\.name),
+            "addresses": self.addresses.map(\.description),
+            "routes": self.routes.map(\.description),
+        ]
+    }
+
     package var certificateRules: CertificateRules? {
         get { self.tls?.rules }
         set { self.tls?.rules = newValue ?? CertificateRules() }

@@ -51,6 +51,14 @@ extension ServerSettings: KeyedSettings {
         ]
     }
 
+    package var entryNames: KeyValuePairs<String, [String]> {
+        [
+            "tokens": self.tokens.compactMap(\.id),
+            "services": self.services.map(\.name),
+            "clients": self.clients?.map(\.pattern.description) ?? [],
+        ]
+    }
+
     package var certificateRules: CertificateRules? {
         get { self.tls?.rules }
         set { self.tls?.rules = newValue ?? CertificateRules() }

@@ -1,3 +1,5 @@
+import Support
+
 /// What a reload would change: the key paths that can be applied while running, and those that need a restart.
 ///
 /// A secret or certificate file whose contents changed while its path did not is not seen here: a reload reads them again
@@ -8,11 +10,14 @@ package struct SettingsChange: Sendable, Equatable {
     /// Key paths that keep their old value until a restart.
     package private(set) var needsRestart: [String] = []
 
+    /// The entries that the applied keys have lost.
+    private var removals: [String] = []
+
     package var isEmpty: Bool { live.isEmpty && needsRestart.isEmpty }
 
     /// One line per changed key, saying whether the change was applied.
     package var lines: [String] {
-        self.live.map { "\($0): changed, applied" } + self.needsRestart.map { "\($0): changed, needs a restart" }
+        self.live.map { "\($0): changed, applied" } + self.needsRestart.map { "\($0): changed, needs a restart" } + self.removals
     }
 
     /// Adds keys whose files have new contents that were applied.
@@ -36,6 +41,11 @@ package struct SettingsChange: Sendable, Equatable {
                 key.copy(&settings, wanted)
                 change.live.append(path)
             }
+        }
+        for ((path, before), (_, after)) in zip(running.entryNames, settings.entryNames) {
+            let removed: [String] = Set(before).subtracting(after).sorted()
+            guard !removed.isEmpty else { continue }
+            change.removals.append("\(Settings.role.rawValue).\(path): removed \(PrintableText.list(removed, limit: 20))")
         }
         return (settings, change)
     }

@@ -5,6 +5,8 @@ package protocol KeyedSettings: Sendable, Equatable {
     static var keys: [SettingsKey<Self>] { get }
     /// Nil without `tls`.
     var certificateRules: CertificateRules? { get set }
+    /// By key path, the names of the entries whose removal a reload reports.
+    var entryNames: KeyValuePairs<String, [String]> { get }
 }
 
 /// A configuration key: the property that holds its value, and when a change takes effect.

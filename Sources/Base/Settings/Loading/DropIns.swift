@@ -24,8 +24,9 @@ package enum DropIns {
 
 extension ConfigNode {
     /// Mappings are merged, lists of mappings (such as `exposures`) are appended, and any other value is replaced: a list of
-    /// allowed ports or services must be able to get shorter.
+    /// allowed ports or services must be able to get shorter. A key whose lines are all commented out changes nothing.
     func overlaid(by dropIn: ConfigNode) -> ConfigNode {
+        guard !dropIn.isBlank else { return self }
         switch (self.content, dropIn.content) {
         case (.mapping(var entries), .mapping(let added)):
             for entry in added {
@@ -38,7 +39,6 @@ extension ConfigNode {
                 entries[index] = Entry(key: entry.key, line: line, value: value, firstLine: old.firstLine)
             }
             return ConfigNode(content: .mapping(entries), line: self.line)
-        // A section whose lines are all commented out.
         case (.mapping, .nothing): return self
         case (.list(let items), .list(let added)) where added.contains(where: { $0.entries != nil }):
             return ConfigNode(content: .list(items + added), line: self.line)
@@ -63,6 +63,6 @@ extension ConfigNode {
                             firstLine: $0.firstLine.map { $0 + offset })
                     })
             }
-        return ConfigNode(content: content, line: self.line + offset)
+        return ConfigNode(content: content, line: self.line + offset, isBlank: self.isBlank)
     }
 }

@@ -48,7 +48,9 @@ struct ConfigurationChange: Sendable {
         for (path, text) in existing.dropIns.sorted(by: { $0.key < $1.key }) {
             guard let dropIn = ConfigValue(parsing: text) else { continue }
             for key in keys {
-                guard let value = dropIn.value(at: key), !value.isMapping, value != new.value(at: key) else { continue }
+                guard let value = dropIn.value(at: key), !value.isMapping, value != .nothing, value != new.value(at: key) else {
+                    continue
+                }
                 if explicit.contains(key) { throw SetupError(.configuration, "\(path) sets \(key); change or remove it there") }
                 steps.append(.task("set \(key)") { .skipped("\(path) overrides it") })
             }
