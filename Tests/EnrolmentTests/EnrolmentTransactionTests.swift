@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import Enrolment
 import Identity
@@ -47,6 +48,29 @@ import TunnelWire
     }
 
     private mutating func wait(hours: Int64) { self.now = Timestamp(milliseconds: self.now.milliseconds + hours * 3_600_000) }
+
+    @Test mutating func bothTokensAreValidUntilAReplacementIsComplete() throws {
+        try self.invite("w1")
+        #expect(self.join("w1") == nil)
+        try self.invite("w1", 2, replaces: true)
+        try self.commit { try $0.join("w1", invitation: Self.key(2), credential: Self.key(101), keeping: Self.key(100).tokenID) }
+        #expect(self.records.worker("w1")?.accepts(Self.key(100)) == true)
+        #expect(self.records.worker("w1")?.accepts(Self.key(101)) == true)
+        self.commit { $0.completeReplacement(of: "w1", by: Self.key(100)) }
+        #expect(self.records.worker("w1")?.nextKey == Self.key(101), "the old token must not end the new one")
+        self.commit { $0.completeReplacement(of: "w1", by: Self.key(101)) }
+        #expect(self.records.worker("w1") == MachineRecord(key: Self.key(101), since: self.now))
+    }
+
+    @Test mutating func anEphemeralWorkerLeavesNoRecords() throws {
+        var worker = MachineRecord(key: Self.key(100), since: self.now)
+        worker.ephemeralSeconds = 60
+        let range = try #require(CIDR("198.19.0.0/29"))
+        try self.commit { try $0.restore("w1", worker) }
+        try self.commit { try $0.assignAddress(to: .worker("w1"), in: range) }
+        self.commit { $0.leave("w1", credential: worker.key) }
+        #expect(self.records.isEmpty)
+    }
 
     @Test mutating func anInvitationAdmitsItsNameOnce() throws {
         try self.invite("w1")

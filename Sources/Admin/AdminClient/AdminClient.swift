@@ -75,6 +75,21 @@ package struct AdminClient: Sendable {
     /// Returns just before the handoff. A changed start time shows that the new program is running.
     package func upgrade() async throws -> ActionResult { try await post("/v1/upgrade") }
 
+    /// Waits for the new program to answer. The old one may drain for as long as it does.
+    package func successor(of old: ProcessStatus) async throws -> ProcessStatus {
+        var lastAnswer = ContinuousClock.now
+        while ContinuousClock.now - lastAnswer < .seconds(30) {
+            if let now = try? await status().process {
+                if now.startedAt != old.startedAt { return now }
+                lastAnswer = .now
+            }
+            try await Task.sleep(for: .milliseconds(50))
+        }
+        throw AdminClientError(
+            description: "the new program does not respond on this socket; check its log, and whether admin.socket has changed",
+            exitCode: 69)
+    }
+
     /// Only test builds support it; see ``AdminLifecycle``.
     package func injectFault(_ fault: String) async throws -> ActionResult {
         try await post("/v1/faults/\(Self.pathSegment(fault))")
@@ -114,6 +129,10 @@ package struct AdminClient: Sendable {
 
     package func apply(_ settings: SettingsDocument) async throws -> ActionResult {
         try await post("/v1/settings", settings, timeout: .seconds(300))
+    }
+
+    package func preview(_ settings: SettingsDocument) async throws -> ActionResult {
+        try await post("/v1/settings/preview", settings, timeout: timeout)
     }
 
     package func enrolment() async throws -> EnrolmentList { try await get("/v1/enrolment") }
@@ -225,7 +244,7 @@ package struct AdminClient: Sendable {
     }
 
     /// A plain connect distinguishes failures that the HTTP client's errors do not.
-    func checkSocket() throws {
+    package func checkSocket() throws {
         switch UnixSocket.probe(socket) {
         case .live: return
         case .absent, .stale: throw notRunning()
@@ -233,7 +252,7 @@ package struct AdminClient: Sendable {
             throw AdminClientError(description: "\(PrintableText.clean(socket)) is not a socket; see --socket", exitCode: 69)
         case .failed(let code) where code == EACCES || code == EPERM:
             throw AdminClientError(
-                description: "no permission to use \(PrintableText.clean(socket)); join the group that owns it, or use sudo",
+                description: "no permission to use \(PrintableText.clean(socket)); \(permissionRemedy)",
                 exitCode: 77)
         case .failed(let code):
             throw AdminClientError(
@@ -241,10 +260,22 @@ package struct AdminClient: Sendable {
         }
     }
 
+    /// The directory may hide the socket, and has the same group.
+    private var permissionRemedy: String {
+        var status = stat()
+        let directory = String(socket[..<(socket.lastIndex(of: "/") ?? socket.startIndex)])
+        guard stat(socket, &status) == 0 || stat(directory, &status) == 0, status.st_gid != 0, status.st_mode & S_IRGRP != 0,
+            let group = getgrgid(status.st_gid).map({ String(cString: $0.pointee.gr_name) })
+        else { return "use sudo" }
+        return "use sudo, or join the group \(group) (sudo usermod -aG \(group) $USER) and log in again"
+    }
+
     private func notRunning() -> AdminClientError {
-        AdminClientError(
+        let instance: Substring? = socket.wholeMatch(of: #//run/gotunnel-client-(.+)/client\.sock/#)?.output.1
+        let unit: String = socket.hasSuffix("client.sock") ? "gotunnel-client" : "gotunnel-server"
+        return AdminClientError(
             description: "no gotunnel-server or -client is listening at \(PrintableText.clean(socket)); is it running?"
-                + " (systemctl status gotunnel-server)", exitCode: 69)
+                + " (systemctl status \(unit)\(instance.map { "@\(PrintableText.clean($0))" } ?? ""))", exitCode: 69)
     }
 
     private func explain(_ error: any Error, _ timeout: Duration) -> AdminClientError {

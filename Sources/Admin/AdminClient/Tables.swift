@@ -41,17 +41,20 @@ package enum Tables {
 
     /// - Parameter now: for the time since an offline worker was seen.
     package static func workers(_ rows: [WorkerRow], now: Timestamp) -> Table {
-        var table = Table([
+        let hasAddresses: Bool = rows.contains { $0.nodeAddress != nil }
+        let columns: [Table.Column] = [
             .init("WORKER"), .init("STATE"), .init("LAST SEEN"), .init("VERSION"), .init("IN", .right), .init("OUT", .right),
             .init("SERVERS"),
-        ])
+        ]
+        var table = Table(columns + (hasAddresses ? [.init("NODE ADDRESS")] : []))
         for row in rows {
             let seen = row.lastSeen.map { "\(HumanText.duration(now.seconds(since: $0))) ago" } ?? ""
-            table.add([
+            let cells: [String] = [
                 row.name, row.state.rawValue, row.state == .online ? "now" : seen,
                 String((row.version ?? "").trimmingPrefix("gotunnel/")), HumanText.bytes(row.bytesIn),
                 HumanText.bytes(row.bytesOut), row.links.filter(\.linked).map(\.server).joined(separator: ","),
-            ])
+            ]
+            table.add(cells + (hasAddresses ? [row.nodeAddress ?? ""] : []))
         }
         return table
     }

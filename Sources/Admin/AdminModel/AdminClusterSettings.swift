@@ -4,6 +4,8 @@ package protocol AdminClusterSettings: Sendable {
     func show() throws -> SettingsDocument
     /// Throws 422 if the text is invalid, and 409 unless `document.revision` is the current one.
     func apply(_ document: SettingsDocument) async throws -> ActionResult
+    /// Says which workers would lose what. Throws 422 if the text is invalid.
+    func preview(_ document: SettingsDocument) async throws -> ActionResult
 }
 
 /// `GET /v1/settings`, and the body of `POST /v1/settings`.
@@ -31,12 +33,21 @@ package struct SettingsDocument: Codable, Sendable, Equatable {
     /// The text below a comment with the revision; an example if there is none.
     package var fileText: String { "\(Self.revisionPrefix)\(self.revision)\n\(self.text.isEmpty ? Self.example : self.text)" }
 
+    /// Whether the text has only comments and document markers.
+    package var isBlank: Bool {
+        self.text.split(whereSeparator: \.isNewline).allSatisfy { line in
+            ["", "---", "..."].contains(line.prefix { $0 != "#" }.filter { !$0.isWhitespace })
+        }
+    }
+
     /// From `fileText` after an editor has saved it, or from any other file.
     package init(fileText: String, defaultRevision: UInt64) {
         var lines = fileText.trimmingPrefix("\u{feff}").split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        let isHeader = lines.first?.hasPrefix(Self.revisionPrefix) == true
-        let revision =
-            isHeader ? UInt64(lines.removeFirst().dropFirst(Self.revisionPrefix.count).filter { !$0.isWhitespace }) : nil
+        // An editor or a linter may have put `---` or a comment above it.
+        let header: Substring? = lines.firstIndex { $0.drop { "- \t".contains($0) }.hasPrefix(Self.revisionPrefix) }.map {
+            lines.remove(at: $0)
+        }
+        let revision: UInt64? = header.flatMap { UInt64($0.drop { !$0.isNumber }.prefix(while: \.isNumber)) }
         while lines.last?.allSatisfy(\.isWhitespace) == true { lines.removeLast() }
         let text = lines.map { "\($0)\n" }.joined()
         self.init(revision: revision ?? defaultRevision, text: text == Self.example ? "" : text)

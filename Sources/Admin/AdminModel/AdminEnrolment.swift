@@ -21,6 +21,10 @@ package struct InviteRequest: Codable, Sendable {
     /// Default 1.
     package var uses: Int?
     package var replace: Bool?
+    /// Revoke its workers once they have been offline this long.
+    package var ephemeralSeconds: Double?
+    /// For `gotunnelctl init`: only the first such request makes an invitation. Later ones return it while it is open, else 404.
+    package var initial: Bool?
     /// Only check the request. The answer's `string` is empty.
     package var dryRun: Bool?
 
@@ -53,6 +57,8 @@ package struct InviteResult: Codable, Sendable {
     /// The argument of `gotunnelctl join`. It is a secret.
     package var string: String
     package var invitation: InvitationRow
+    /// True if an earlier `initial` request has made it; left out otherwise.
+    package var existed: Bool?
 
     package init(string: String, invitation: InvitationRow) {
         self.string = string
@@ -67,6 +73,7 @@ package struct InvitationRow: Codable, Sendable, Equatable {
     package var names: String
     package var usesLeft: Int
     package var expires: Timestamp
+    package var ephemeralSeconds: UInt32?
 
     package init(id: String, role: String, names: String, usesLeft: Int, expires: Timestamp) {
         self.id = id
@@ -84,6 +91,9 @@ package struct EnrolmentList: Codable, Sendable, Equatable {
         /// The id of its token.
         package var token: String
         package var since: Timestamp
+        /// The id of a second valid token, while a replacement is unfinished.
+        package var nextToken: String?
+        package var ephemeralSeconds: UInt32?
 
         package init(name: String, token: String, since: Timestamp) {
             self.name = name

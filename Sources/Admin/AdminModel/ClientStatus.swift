@@ -133,9 +133,11 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
     /// The linked servers that have accepted it, and those that have not; nil from a daemon before version 0.3.0.
     package var acceptedBy: [String]?
     package var refusedBy: [String]?
+    /// By server, the address that its port listens on; left out if no server has said so.
+    package var listensOn: [String: String]?
 
     private enum CodingKeys: String, CodingKey {
-        case name, target, port, healthy, reason, `protocol`, bind, acceptedBy, refusedBy
+        case name, target, port, healthy, reason, `protocol`, bind, acceptedBy, refusedBy, listensOn
     }
 
     package init(

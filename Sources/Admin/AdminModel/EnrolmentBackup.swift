@@ -8,6 +8,10 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
         package var token: String
         package var key: Data
         package var since: Timestamp
+        /// The credential that is replacing the one above.
+        package var nextToken: String?
+        package var nextKey: Data?
+        package var ephemeralSeconds: UInt32?
 
         package init(name: String, token: String, key: Data, since: Timestamp) {
             self.name = name
@@ -52,7 +56,10 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
 
     /// Why this backup should not take the place of an earlier one; nil if it may.
     package func objection(toReplacing old: EnrolmentBackup) -> String? {
-        guard !old.workers.isEmpty else { return nil }
+        guard !old.workers.isEmpty else {
+            if old.settings != nil, self.settings == nil { return "it holds cluster settings, and this server has none" }
+            return old.addresses != nil && self.addresses == nil ? "it holds node addresses, and this server knows none" : nil
+        }
         let held = "it holds \(old.workers.count == 1 ? "1 worker" : "\(old.workers.count) workers")"
         if self.workers.isEmpty { return "\(held), and this server knows none" }
         let names = Set(self.workers.map(\.name))

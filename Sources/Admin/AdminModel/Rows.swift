@@ -87,14 +87,16 @@ package struct ExposureRow: Codable, Sendable, Equatable {
     package var `protocol`: String?
     /// The address that its port listens on; left out if the servers choose it.
     package var bind: String?
+    /// The sources that may use its port; left out if any may.
+    package var allowFrom: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case client, name, port, healthy, servers, reason, `protocol`, bind
+        case client, name, port, healthy, servers, reason, `protocol`, bind, allowFrom
     }
 
     package init(
         client: String, name: String, port: Int?, healthy: Bool, servers: [String], reason: String? = nil, isUDP: Bool = false,
-        bind: String? = nil
+        bind: String? = nil, allowFrom: [String]? = nil
     ) {
         self.client = client
         self.name = name
@@ -104,6 +106,7 @@ package struct ExposureRow: Codable, Sendable, Equatable {
         self.reason = reason
         self.protocol = isUDP ? "udp" : nil
         self.bind = bind
+        self.allowFrom = allowFrom
     }
 }
 

@@ -40,9 +40,11 @@ package struct WorkerRow: Codable, Sendable, Equatable {
     package var bytesOut: Int
     package var links: [Link]
     package var node: ClientRow.Node?
+    /// Its address in the node network; left out if it has none.
+    package var nodeAddress: String?
 
     private enum CodingKeys: String, CodingKey {
-        case name, state, enrolled, lastSeen, version, addr, bytesIn, bytesOut, links, node
+        case name, state, enrolled, lastSeen, version, addr, bytesIn, bytesOut, links, node, nodeAddress
     }
 
     package init(

@@ -156,11 +156,19 @@ struct AdminRoutes {
         post("/v1/cluster/rotate-secret", router) { request, _ in
             try await source.rotateSecret(force: try await body(RotateSecretRequest.self, of: request)?.force ?? false)
         }
-        post("/v1/settings", router) { request, _ in
+        @Sendable func document(in request: Request) async throws -> SettingsDocument {
             guard let document = try await body(SettingsDocument.self, in: request.body, limit: SettingsDocument.sizeLimit) else {
                 throw AdminError(400, "missing body: expected {\"revision\": NUMBER, \"text\": \"YAML\"}")
             }
+            return document
+        }
+        post("/v1/settings", router) { request, _ in
+            let document = try await document(in: request)
             return try await source.clusterSettings().apply(document)
+        }
+        post("/v1/settings/preview", router) { request, _ in
+            let document = try await document(in: request)
+            return try await source.clusterSettings().preview(document)
         }
         post("/v1/cluster/transfer", router) { request, _ in
             let name = try await body(ServerRequest.self, of: request)?.server

@@ -32,7 +32,7 @@ package struct RotationStep: Codable, Equatable, Sendable {
         self = step
     }
 
-    private init(generation: UInt32, step: Int, secrets: [String], recipients: [Data]) {
+    fileprivate init(generation: UInt32, step: Int, secrets: [String], recipients: [Data]) {
         (self.generation, self.step, self.secrets, self.recipients) = (generation, step, secrets, recipients)
     }
 
@@ -77,7 +77,20 @@ package struct RotatedSecrets: Codable, Sendable {
         }
     }
 
-    private static func digest(_ secret: Token) -> String {
+    /// The digests of the configured secrets that no voter uses any longer.
+    package var retired: [String] {
+        self.current.step < 3 ? [] : Set(self.replaces).subtracting(self.current.tokens.map(Self.digest)).sorted()
+    }
+
+    /// Replaces the configured secrets with one that no other server has. The rotation that this server has missed is later.
+    package init(isolatedWith secret: Token, replacing configured: [Token], after earlier: RotatedSecrets?) {
+        let step = RotationStep(
+            generation: earlier?.current.generation ?? 0, step: earlier?.current.step ?? 1, secrets: [secret.reveal()],
+            recipients: [])
+        self.init(step, replacing: configured, after: earlier)
+    }
+
+    package static func digest(_ secret: Token) -> String {
         Hex.text(AuthenticationKey(secret, for: .clusterSecret).tag(for: "replaced"))
     }
 

@@ -45,6 +45,25 @@ package enum Spawn {
         return pid
     }
 
+    /// Runs a program from `PATH` on this process's terminal, and returns its exit code as a shell would.
+    package static func runInForeground(_ command: [String], environment: [String: String]) throws(Failure) -> CInt {
+        self.unblockSignals()
+        var pid = pid_t()
+        let code: CInt = self.withVectors(command, environment) { posix_spawnp(&pid, command.first ?? "", nil, nil, $0, $1) }
+        guard code == 0 else { throw Failure(code: code) }
+        var status: CInt = 0
+        while waitpid(pid, &status, 0) < 0 { if errno != EINTR { throw Failure(code: errno) } }
+        let signal: CInt = status & 0x7f
+        return signal == 0 ? status >> 8 : 128 + signal
+    }
+
+    /// The threads of Swift's concurrency pool block nearly all signals, and a program that they start inherits that.
+    package static func unblockSignals() {
+        var none = sigset_t()
+        sigemptyset(&none)
+        pthread_sigmask(SIG_SETMASK, &none, nil)
+    }
+
     /// Calls `body` with the `argv` and `envp` that execve(2) and posix_spawn(3) take.
     package static func withVectors<Result>(
         _ arguments: [String], _ environment: [String: String],

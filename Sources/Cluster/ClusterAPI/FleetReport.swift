@@ -7,6 +7,8 @@ package struct WorkerLink: Equatable, Sendable {
     package var streams: UInt32
     /// In microseconds; 0 until it is measured.
     package var roundTrip: UInt32
+    /// Its link has timed out, as opposed to being closed or reset.
+    package var hasTimedOut: Bool = false
 
     package init(isAttached: Bool, streams: UInt32 = 0, roundTrip: UInt32 = 0) {
         (self.isAttached, self.streams, self.roundTrip) = (isAttached, streams, roundTrip)
@@ -16,7 +18,7 @@ package struct WorkerLink: Equatable, Sendable {
     package func resembles(_ other: WorkerLink) -> Bool {
         let (low, high) = (Int(min(self.roundTrip, other.roundTrip)), Int(max(self.roundTrip, other.roundTrip)))
         return self.isAttached == other.isAttached && self.streams == other.streams && (low == 0) == (high == 0)
-            && high - low <= max(1_000, low / 4)
+            && self.hasTimedOut == other.hasTimedOut && high - low <= max(1_000, low / 4)
     }
 }
 
@@ -58,7 +60,7 @@ package struct FleetReport: Equatable, Sendable {
         for item in self.items {
             buffer.writeWireName(item.name)
             item.history.write(into: &buffer)
-            buffer.writeInteger(UInt8(item.link.map { $0.isAttached ? 2 : 1 } ?? 0))
+            buffer.writeInteger(UInt8(item.link.map { $0.isAttached ? 2 : $0.hasTimedOut ? 3 : 1 } ?? 0))
             if let link = item.link { buffer.writeMultipleIntegers(link.streams, link.roundTrip) }
         }
         return buffer
@@ -80,6 +82,7 @@ extension FleetReport {
                 item.link = WorkerLink(
                     isAttached: state == 2, streams: try buffer.readWire(UInt32.self, "streams"),
                     roundTrip: try buffer.readWire(UInt32.self, "round trip"))
+                item.link?.hasTimedOut = state == 3
             }
             self.items.append(item)
         }

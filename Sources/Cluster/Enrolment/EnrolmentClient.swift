@@ -36,11 +36,14 @@ package struct EnrolmentClient: Sendable {
 
     /// Exchanges the invitation for `credential`, a new token that the caller has already stored: with the same one the call can
     /// be repeated. Only the key derived from it is sent, and only after the server has proved that it knows the invitation.
-    /// - Parameter further: addresses to try after those of the invitation.
+    /// - Parameters:
+    ///   - current: the token that the worker uses now. It stays valid until `completeReplacement`.
+    ///   - further: addresses to try after those of the invitation.
     package func join(
-        _ invitation: Invitation, name: String, credential: Token, further: [PeerAddress] = []
+        _ invitation: Invitation, name: String, credential: Token, keeping current: Token? = nil, further: [PeerAddress] = []
     ) async throws(EnrolmentError) -> JoinAnswer {
-        let request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
+        var request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
+        if let current { request.body.writeWireText(current.id) }
         let link = self.link(name: name, key: invitation.key)
         let body = try await Self.send(request, over: link, to: invitation.addresses + further) {
             Self.explain(invitation, unknownTo: $0)
@@ -49,6 +52,23 @@ package struct EnrolmentClient: Sendable {
             throw EnrolmentError(.unanswered, "the server's answer is invalid: run the same version on both machines")
         }
         return answer
+    }
+
+    /// Ends the token that `credential` replaces, by a join that `credential` itself authenticates. False if there is none.
+    package func completeReplacement(
+        name: String, credential: Token, addresses: [PeerAddress]
+    ) async throws(EnrolmentError) -> Bool {
+        let key = AuthenticationKey(credential, for: .clientToken)
+        let unknown: String = "the servers do not accept the new token of \(name): join with a new invitation"
+        do {
+            let link: RequestLink = self.link(name: name, key: key)
+            return try await Self.send(LinkRequest(joiningWith: key), over: link, to: addresses) { _ in unknown }.readableBytes
+                > 0
+        } catch {
+            // A server before 0.4.0 refuses the request, but knows the new token only once the old one has ended.
+            guard error.kind == .refused, error.description != unknown else { throw error }
+            return false
+        }
     }
 
     /// Revokes this worker's own credential. Throws `refused` if it is not an enrolled one, or no longer.
@@ -127,6 +147,12 @@ extension LinkRequest {
     init(joiningWith credential: AuthenticationKey) {
         self.init(.join)
         self.body.writeKey(credential)
+    }
+
+    /// The id of the token that a joining worker uses until its new one works.
+    package var currentTokenID: String? {
+        var body = self.body
+        return (try? body.readKey()) == nil ? nil : try? body.readWireText("token id")
     }
 
     /// The credential of a join; nil if the body is invalid.

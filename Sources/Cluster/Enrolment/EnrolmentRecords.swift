@@ -18,6 +18,8 @@ package enum RecordKind: String, CaseIterable, Sendable {
     case node
     /// The `AddressHolder` of an address of the node network.
     case address
+    /// A cluster secret that a rotation has replaced, named by its digest.
+    case retired
 
     package func key(_ name: String) -> String { "\(self.rawValue)/\(name)" }
 
@@ -31,6 +33,10 @@ package enum RecordKind: String, CaseIterable, Sendable {
 package struct MachineRecord: Equatable, Sendable {
     package var key: AuthenticationKey
     package var since: Timestamp
+    /// The credential that is replacing `key`. Both are valid until the worker has confirmed that it uses this one.
+    package var nextKey: AuthenticationKey?
+    /// After how many seconds offline the worker is revoked; nil for never.
+    package var ephemeralSeconds: UInt32?
 
     package init(key: AuthenticationKey, since: Timestamp) {
         self.key = key
@@ -41,12 +47,25 @@ package struct MachineRecord: Equatable, Sendable {
         var buffer = ByteBuffer(bytes: bytes ?? [])
         guard let key = try? buffer.readKey(), let since = try? buffer.readTimestamp() else { return nil }
         self.init(key: key, since: since)
+        guard let (seconds, flags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self) else { return }
+        self.ephemeralSeconds = seconds == 0 ? nil : seconds
+        self.nextKey = flags & 1 == 0 ? nil : try? buffer.readKey()
     }
+
+    package func key(withID id: String) -> AuthenticationKey? {
+        self.key.tokenID == id ? self.key : self.nextKey?.tokenID == id ? self.nextKey : nil
+    }
+
+    package func accepts(_ credential: AuthenticationKey) -> Bool { self.key == credential || self.nextKey == credential }
 
     package var bytes: [UInt8] {
         var buffer = ByteBuffer()
         buffer.writeKey(self.key)
         buffer.writeTimestamp(self.since)
+        if self.ephemeralSeconds != nil || self.nextKey != nil {
+            buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, UInt8(self.nextKey == nil ? 0 : 1))
+        }
+        if let nextKey { buffer.writeKey(nextKey) }
         return Array(buffer.readableBytesView)
     }
 }
@@ -118,6 +137,8 @@ package struct InvitationRecord: Equatable, Sendable {
     package var replaces: Bool
     /// Nil for a worker's invitation, and for one of version 0.2.0.
     package var issuer: Issuer?
+    /// For the workers that join with it.
+    package var ephemeralSeconds: UInt32?
 
     package init(terms: InvitationTerms, key: AuthenticationKey, usesLeft: UInt32, replaces: Bool) {
         self.terms = terms
@@ -132,6 +153,7 @@ package struct InvitationRecord: Equatable, Sendable {
             let (uses, flags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self)
         else { return nil }
         self.init(terms: terms, key: key, usesLeft: uses, replaces: flags & 1 != 0)
+        if flags & 2 != 0 { self.ephemeralSeconds = buffer.readInteger() }
         self.issuer = Issuer(reading: &buffer)
     }
 
@@ -139,7 +161,8 @@ package struct InvitationRecord: Equatable, Sendable {
         var buffer = ByteBuffer()
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
-        buffer.writeMultipleIntegers(self.usesLeft, UInt8(self.replaces ? 1 : 0))
+        buffer.writeMultipleIntegers(self.usesLeft, UInt8(self.replaces ? 1 : 0) | (self.ephemeralSeconds == nil ? 0 : 2))
+        if let ephemeralSeconds { buffer.writeInteger(ephemeralSeconds) }
         self.issuer?.write(into: &buffer)
         return Array(buffer.readableBytesView)
     }

@@ -41,6 +41,12 @@ extension EnrolmentTransaction {
         let key = AddressHolder.worker(name).key
         // Not a condition of the transaction if there is none: clusters without the node network never have one.
         guard let record = NodeAddressRecord(self.records[key]), record.released == nil else { return false }
+        // With the quarantine, an autoscaler would use up the range.
+        guard self.records.worker(name)?.ephemeralSeconds == nil else {
+            self.write(key, nil)
+            self.write(Self.key(of: record.address), nil)
+            return true
+        }
         self.write(key, NodeAddressRecord(address: record.address, released: self.now).bytes)
         return true
     }

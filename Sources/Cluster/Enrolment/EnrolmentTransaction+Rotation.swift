@@ -10,6 +10,10 @@ extension EnrolmentTransaction {
         self.write(RecordKind.server.key(server), key.bytes)
     }
 
+    package mutating func retire(secrets digests: [String]) {
+        for digest in digests.prefix(Self.batchLimit) { self.write(RecordKind.retired.key(digest), [1]) }
+    }
+
     /// Numbers a new rotation, so that of two concurrent ones every server follows the same.
     /// - Parameter known: the latest generation that this server has taken part in, which outlasts a loss of the records.
     package mutating func beginRotation(after known: UInt32) -> UInt32 {

@@ -12,7 +12,9 @@ package struct EnrolmentTransaction {
     private var touched: [String: RecordWrite] = [:]
 
     /// Records that one operation deletes or adds in bulk.
-    static let batchLimit = RecordLimits.transaction - 2
+    static let batchLimit = RecordLimits.transaction - 3
+    /// Holds the id of the invitation that `gotunnelctl init` has made.
+    private static let initialInvitationKey: String = "init/invitation"
 
     package init(_ records: Records, voters: Set<ServerName> = [], now: Timestamp) {
         self.records = records
@@ -32,10 +34,22 @@ package struct EnrolmentTransaction {
         try self.add(key, invitation.bytes)
     }
 
+    /// Stores the invitation only the first time. Returns that first one, if it still exists.
+    package mutating func inviteOnce(_ invitation: InvitationRecord) throws(EnrolmentError) -> InvitationRecord? {
+        if let id = self.read(Self.initialInvitationKey) {
+            return InvitationRecord(self.read(RecordKind.invitation.key(String(decoding: id, as: UTF8.self))))
+        }
+        try self.invite(invitation)
+        self.write(Self.initialInvitationKey, Array(invitation.key.tokenID.utf8))
+        return invitation
+    }
+
     /// Succeeds again for the same credential, even if the invitation is used up or has expired within the last day.
-    /// - Parameter invitation: the key that the machine has proved to hold.
+    /// - Parameters:
+    ///   - key: the one that the machine has proved to hold.
+    ///   - currentID: of the token that the worker uses now, which then stays valid until `completeReplacement`.
     package mutating func join(
-        _ name: String, invitation key: AuthenticationKey, credential: AuthenticationKey
+        _ name: String, invitation key: AuthenticationKey, credential: AuthenticationKey, keeping currentID: String? = nil
     ) throws(EnrolmentError) -> MachineRole {
         let invitationKey = RecordKind.invitation.key(key.tokenID)
         guard var invitation = InvitationRecord(self.read(invitationKey)), invitation.key == key else {
@@ -44,14 +58,29 @@ package struct EnrolmentTransaction {
         let terms = invitation.terms
         let machineKey = (terms.role == .worker ? RecordKind.worker : .controller).key(name)
         guard terms.names.matches(name) else { throw Self.refusal("the invitation is for \(terms.names), not for \(name)") }
-        if MachineRecord(self.read(machineKey))?.key == credential, !invitation.isObsolete(at: self.now) { return terms.role }
+        let old = MachineRecord(self.read(machineKey))
+        if old?.accepts(credential) == true, !invitation.isObsolete(at: self.now) { return terms.role }
         guard invitation.usesLeft > 0 else { throw Self.refusal("the invitation has already been used") }
         guard self.now < terms.expires else { throw Self.refusal("the invitation expired at \(terms.expires)") }
         if !invitation.replaces { try self.expectUnused(name, by: terms.role) }
-        try self.add(machineKey, MachineRecord(key: credential, since: self.now).bytes)
+        let kept: AuthenticationKey? = terms.role == .worker ? currentID.flatMap { old?.key(withID: $0) } : nil
+        var machine = MachineRecord(key: kept ?? credential, since: self.now)
+        machine.nextKey = kept == nil ? nil : credential
+        machine.ephemeralSeconds = invitation.ephemeralSeconds
+        try self.add(machineKey, machine.bytes)
         invitation.usesLeft -= 1
         self.write(invitationKey, invitation.bytes)
         return terms.role
+    }
+
+    /// Ends the token that `credential` replaces. False if there is none.
+    package mutating func completeReplacement(of name: String, by credential: AuthenticationKey) -> Bool {
+        let key: String = RecordKind.worker.key(name)
+        guard var worker = MachineRecord(self.read(key)), worker.nextKey == credential else { return false }
+        worker.key = credential
+        worker.nextKey = nil
+        self.write(key, worker.bytes)
+        return true
     }
 
     /// What one transaction of a revocation has deleted.
@@ -92,12 +121,14 @@ package struct EnrolmentTransaction {
         return revocation
     }
 
-    /// A worker revokes itself, unless another machine has taken its name since.
-    package mutating func leave(_ name: String, credential: AuthenticationKey) {
+    /// Revokes a worker, unless another machine has taken its name since.
+    @discardableResult
+    package mutating func leave(_ name: String, credential: AuthenticationKey) -> Bool {
         let key = RecordKind.worker.key(name)
-        guard MachineRecord(self.read(key))?.key == credential else { return }
+        guard MachineRecord(self.read(key))?.accepts(credential) == true else { return false }
         self.write(key, nil)
         self.releaseAddress(ofWorker: name)
+        return true
     }
 
     /// The controller has become a voter, or has been removed.

@@ -86,7 +86,8 @@ struct ClientAdmin: AdminSource {
             let serving = entry.health.isHealthy ? servers.filter { entry.problems[$0] == nil } : []
             return ExposureRow(
                 client: name, name: status.name, port: status.port, healthy: status.healthy && !serving.isEmpty,
-                servers: serving, reason: status.reason, isUDP: entry.listener.isUDP, bind: entry.listener.bind)
+                servers: serving, reason: status.reason, isUDP: entry.listener.isUDP, bind: status.bind,
+                allowFrom: entry.settings.allowFrom?.map(\.description))
         }
     }
 

@@ -63,7 +63,7 @@ final class ServerLoop {
             isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         weak var packets: PacketSwitch?
         self.sessions = SessionTable(
-            instance: shared.instance, admission: shared.admission, missing: shared.missing, fleet: shared.fleetInbox,
+            instance: shared.instance, admission: shared.admission, fleet: shared.fleetInbox,
             refusals: shared.refusals,
             environment: environment,
             ClientSession.Dependencies(

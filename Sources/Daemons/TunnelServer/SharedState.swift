@@ -31,7 +31,6 @@ final class SharedState: Sendable {
     let refusals: RefusalLog
     let admission = Admission()
     let enrolment: EnrolmentStore
-    let missing = MissingClients()
     let fleetInbox = FleetInbox()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()

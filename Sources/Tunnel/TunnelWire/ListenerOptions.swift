@@ -3,7 +3,7 @@ import NIOCore
 /// How servers listen for an exposure. Version 0.1.0 knows only the default: TCP, at the server's own `exposures.bind`.
 package struct ListenerOptions: Hashable, Sendable {
     package var isUDP: Bool
-    /// An IP address in its canonical form; nil leaves it to each server.
+    /// The text of a `PortBinding`: the address to listen on, and the sources to admit.
     package var bind: String?
 
     package init(isUDP: Bool = false, bind: String? = nil) {

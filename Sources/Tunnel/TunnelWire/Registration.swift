@@ -113,8 +113,11 @@ package struct Registered: WirePayload, Equatable {
 
     package var version: UInt64
     package var results: [ExposureResult]
+    /// Where the server listens for an exposure that names no address; nil from a version before 0.4.0.
+    package var defaultAddress: String?
 
-    package init(version: UInt64, results: [ExposureResult]) {
+    package init(version: UInt64, results: [ExposureResult], defaultAddress: String? = nil) {
+        self.defaultAddress = defaultAddress
         self.version = version
         self.results = Self.fitting(results)
     }
@@ -128,6 +131,7 @@ package struct Registered: WirePayload, Equatable {
             buffer.writeInteger(UInt8(result.problem == nil ? 0 : 1))
             if let problem = result.problem { buffer.writeWireText(problem) }
         }
+        if let defaultAddress { buffer.writeWireText(defaultAddress) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -141,11 +145,12 @@ package struct Registered: WirePayload, Equatable {
             let problem = hasProblem ? try buffer.readWireText("problem") : nil
             self.results.append(ExposureResult(name: name, mappedPort: port == 0 ? nil : port, problem: problem))
         }
+        self.defaultAddress = try? buffer.readWireText("default address")
     }
 
     /// As many results as one frame holds: a thousand refusals with long reasons would not fit.
     private static func fitting(_ results: [ExposureResult]) -> [ExposureResult] {
-        var room = Limits.framePayload - 16
+        var room = Limits.framePayload - 64
         return Array(
             results.prefix(Limits.listEntries).prefix { result in
                 room -= result.name.utf8.count + (result.problem?.utf8.count ?? 0) + 8

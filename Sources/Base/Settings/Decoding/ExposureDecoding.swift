@@ -43,6 +43,7 @@ struct ExposureDecoder {
         let ports = entry.found("remote_port", Self.remotePorts(count: targets?.value.count ?? 1))
         let (portProtocol, bind) = (entry.portProtocol(), entry.value("bind", .ipAddress))
         let (proxyProtocol, idleTimeout) = (entry.proxyProtocol(over: portProtocol), entry.idleTimeout(over: portProtocol))
+        let sources: [CIDR]? = allowFrom(of: entry, bind: bind, ports: ports?.value)
         entry.finish()
         if let ports, ports.value == 0...0, portProtocol == .udp || bind != nil {
             report.problem(
@@ -58,9 +59,26 @@ struct ExposureDecoder {
                 remotePort: ports.map { $0.value == 0...0 ? 0 : $0.value.lowerBound + index })
             (exposure.portProtocol, exposure.bind, exposure.proxyProtocol) = (portProtocol, bind, proxyProtocol)
             exposure.idleTimeout = idleTimeout
+            exposure.allowFrom = sources
             return exposure
         }
         record(added, name: name, ports: ports)
+    }
+
+    private func allowFrom(of entry: Section, bind: IPAddress?, ports: ClosedRange<Int>?) -> [CIDR]? {
+        guard let sources = entry.list("allow_from", .cidr)?.map(\.value) else { return nil }
+        func refuse(_ message: String, _ hint: String) {
+            report.problem(entry.line(of: "allow_from"), entry.keyPath("allow_from"), message, hint)
+        }
+        let excess: Int = (PortBinding(address: bind, sources: sources).text?.utf8.count ?? 0) - PortBinding.textLimit
+        if !entry.hasItems("allow_from") {
+            refuse("it lists no range", "write allow_from: [\"192.0.2.0/24\"], or remove the key to admit any source")
+        } else if !entry.has("remote_port") || ports == 0...0 {
+            refuse("it needs a fixed mapped port", "write one, such as remote_port: 20022")
+        } else if excess > 0 {
+            refuse("the list is \(excess) characters too long", "merge some ranges, or filter in the controllers' firewall")
+        }
+        return sources
     }
 
     /// Of two ranges that overlap, only the first name and port that they share is reported.

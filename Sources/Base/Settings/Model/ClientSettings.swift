@@ -95,6 +95,8 @@ package struct ExposureSettings: Sendable, Equatable {
     package var portProtocol = PortProtocol.tcp
     /// The address that the mapped port listens on; nil: each server's `exposures.bind`.
     package var bind: IPAddress?
+    /// The sources that may use the mapped port; nil: any.
+    package var allowFrom: [CIDR]?
     /// The header that tells the target the caller's address; nil: none.
     package var proxyProtocol: ProxyProtocolVersion?
     /// When a UDP flow ends for lack of datagrams; nil: the default.

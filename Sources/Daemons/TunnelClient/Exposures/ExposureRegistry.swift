@@ -1,3 +1,4 @@
+import Addresses
 import Daemon
 import Logging
 import NIOCore
@@ -23,6 +24,8 @@ final class ExposureRegistry: Sendable {
         let precedingVersion: UInt64
         /// The dynamic port that the servers assigned.
         var chosenPort: Int?
+        /// By server, the address that the mapped port listens on.
+        var addresses: [String: String] = [:]
 
         init(_ settings: ExposureSettings, after version: UInt64) {
             self.precedingVersion = version
@@ -32,11 +35,15 @@ final class ExposureRegistry: Sendable {
         }
 
         var listener: ListenerOptions {
-            ListenerOptions(isUDP: self.settings.portProtocol == .udp, bind: self.settings.bind?.description)
+            ListenerOptions(
+                isUDP: self.settings.portProtocol == .udp,
+                bind: PortBinding(address: self.settings.bind, sources: self.settings.allowFrom).text)
         }
 
         /// Version 0.1.0 takes an exposure with listener options for one without a port, and accepts it as that.
-        func problem(in result: ExposureResult) -> String? {
+        /// - Parameter knowsSources: the server enforces `allow_from`.
+        func problem(in result: ExposureResult, knowsSources: Bool) -> String? {
+            if self.settings.allowFrom != nil, !knowsSources { return ExposureRegistry.lacksAllowFrom }
             let isPortMissing = !self.listener.isDefault && self.settings.remotePort != nil && result.mappedPort == nil
             return result.problem ?? (isPortMissing ? ExposureRegistry.outdatedServer : nil)
         }
@@ -56,6 +63,7 @@ final class ExposureRegistry: Sendable {
         var version: UInt64 = 0
     }
 
+    static let lacksAllowFrom: String = "the server runs a version before 0.4.0, which cannot enforce allow_from; upgrade it"
     static let outdatedServer = "the server runs version 0.1.0, which knows neither bind nor protocol: udp; upgrade it"
 
     private let state = Mutex(State())
@@ -108,7 +116,10 @@ final class ExposureRegistry: Sendable {
             let newProblem: String? = self.state.withLock { state in
                 guard let entry = state.entries[result.name], registered.version > entry.precedingVersion else { return nil }
                 state.entries[result.name]?.answered.insert(server)
-                let problem = entry.problem(in: result)
+                let problem = entry.problem(in: result, knowsSources: registered.defaultAddress != nil)
+                state.entries[result.name]?.addresses[server] =
+                    problem == nil && result.mappedPort != nil
+                    ? entry.settings.bind?.description ?? registered.defaultAddress : nil
                 if let port = result.mappedPort, problem == nil { state.entries[result.name]?.chosenPort = Int(port) }
                 state.entries[result.name]?.problems[server] = problem
                 return entry.problems[server] == problem ? nil : problem
@@ -131,6 +142,7 @@ final class ExposureRegistry: Sendable {
             for name in state.entries.keys {
                 state.entries[name]?.problems[server] = nil
                 state.entries[name]?.answered.remove(server)
+                state.entries[name]?.addresses[server] = nil
             }
         }
     }
@@ -149,8 +161,10 @@ final class ExposureRegistry: Sendable {
             throw Refusal(.unhealthy, "exposure \(exposure): \(entry.health.reason ?? "its target is down")")
         }
         // Such a server may still listen on an earlier port of the exposure, at an address that is no longer wanted.
-        if !entry.problems.isEmpty, server().flatMap({ entry.problems[$0] }) == Self.outdatedServer {
-            throw Refusal(.notHere, "exposure \(exposure): \(Self.outdatedServer)")
+        if !entry.problems.isEmpty, let problem = server().flatMap({ entry.problems[$0] }),
+            [Self.outdatedServer, Self.lacksAllowFrom].contains(problem)
+        {
+            throw Refusal(.notHere, "exposure \(exposure): \(problem)")
         }
         return entry.target.forStream(open)
     }

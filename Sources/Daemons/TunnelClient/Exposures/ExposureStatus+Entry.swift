@@ -13,8 +13,9 @@ extension ExposureStatus {
             healthy: entry.health.isHealthy && !isRefused,
             reason: entry.problem ?? healthProblem ?? (servers.isEmpty ? "no link to a server" : nil),
             isUDP: entry.listener.isUDP,
-            bind: entry.listener.bind)
+            bind: entry.settings.bind?.description)
         self.acceptedBy = servers.filter { entry.answered.contains($0) && entry.problems[$0] == nil }
+        self.listensOn = entry.addresses.isEmpty ? nil : entry.addresses
         self.refusedBy = servers.filter { entry.problems[$0] != nil }
     }
 }

@@ -143,7 +143,7 @@ final class ForwardListeners {
     }
 
     private func failed(_ key: Key, _ reason: String, _ hint: String) -> String {
-        self.table[key]?.problem = "cannot listen: \(reason)"
+        self.table[key]?.problem = "cannot listen: \(reason); \(hint)"
         return "client.forwards: cannot listen on \(key): \(reason); \(hint)"
     }
 

@@ -34,7 +34,7 @@ struct ClientAccess {
 
     private func credential(of name: String, tokenID: String, key: AuthenticationKey?) -> ClientCredential? {
         func isProved(_ known: AuthenticationKey) -> Bool { known.tokenID == tokenID && (key == nil || key == known) }
-        if let worker = self.records.worker(name), isProved(worker.key) { return .enrolled(tokenID: tokenID) }
+        if let known = self.records.worker(name)?.key(withID: tokenID), isProved(known) { return .enrolled(tokenID: tokenID) }
         guard let token = self.rules.tokens?.token(withID: tokenID), isProved(token.key), token.permits(client: name) else {
             return nil
         }
@@ -45,7 +45,7 @@ struct ClientAccess {
     /// - Parameter credential: nil from a server of a version before 0.3.0, which has to be trusted.
     func denial(of name: String, with credential: ClientCredential?) -> Denial? {
         switch credential {
-        case .enrolled(let tokenID): self.records.worker(name)?.key.tokenID == tokenID ? nil : Self.revoked(name)
+        case .enrolled(let tokenID): self.records.worker(name)?.key(withID: tokenID) != nil ? nil : Self.revoked(name)
         case .shared where self.isTunnelled(name):
             Denial(reason: "\(name) is a Kubernetes node: use a certificate, or a token with clients: [\(name)]")
         case .shared where self.records.worker(name) != nil:

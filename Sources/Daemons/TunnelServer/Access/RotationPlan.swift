@@ -20,8 +20,10 @@ struct RotationPlan: Equatable {
     private(set) var lockedOut: [ServerName] = []
     /// Why the rotation must not begin.
     private(set) var obstacle: String?
+    private let usesEtcd: Bool
 
     init(on own: ServerName, _ view: ClusterView, _ records: Records, force: Bool) {
+        self.usesEtcd = view.leadership?.engine == .etcd
         let voters = view.leadership?.voters.voters ?? []
         for voter in voters {
             let isUp = voter.name == own || view.linked[voter.name] != nil
@@ -67,6 +69,15 @@ struct RotationPlan: Equatable {
         return ["the cluster secret is replaced on \(up.map(\.name).joined(separator: ", "))"]
             + down.map { "\($0.name) is not linked: it fetches the new secret with its own key when it returns" }
             + self.keyless.map { "\($0) is not linked and has no key of its own: \(rejoin) \($0) --controller --replace" }
-            + (self.lockedOut.isEmpty ? [] : ["locked out: \(self.lockedOut.joined(separator: ", "))"])
+            + self.lockOut
+    }
+
+    private var lockOut: [String] {
+        let names: String = self.lockedOut.joined(separator: ", ")
+        guard self.usesEtcd else { return names.isEmpty ? [] : ["locked out: \(names)"] }
+        let warning: String =
+            "WARNING: this does not end a removed server's access to etcd, where it can read and change the workers' keys; "
+            + "end that access first, then repeat this command: see \"After a controller was compromised\" in docs/credentials.md"
+        return names.isEmpty ? [warning] : ["can no longer link: \(names)", warning]
     }
 }

@@ -54,6 +54,35 @@ final class SecretRotation: Sendable {
         return self.key?.authenticationKey(with: record.publicKey)
     }
 
+    // MARK: Retired secrets
+
+    /// The digests that this server has to add to the records.
+    var unpublishedRetirements: [String] {
+        let records: Records = self.shared.enrolment.records
+        guard !records.isEmpty, self.shared.directory.leadership?.voters.contains(self.voter) == true else { return [] }
+        return self.access.credentials.current.rotated?.retired.filter { records[RecordKind.retired.key($0)] == nil } ?? []
+    }
+
+    /// A server that has lost `cluster-secrets.json` falls back on its configured secret, which a removed server knows.
+    func abandonSecret(ifRetiredIn records: Records) async {
+        let isRetired: @Sendable (Token) -> Bool = { records[RecordKind.retired.key(RotatedSecrets.digest($0))] != nil }
+        guard self.access.credentials.current.clusterSecrets.first.map(isRetired) == true else { return }
+        _ = try? await self.turns.run { [self] in
+            let old: ServerCredentials = self.access.credentials.current
+            guard old.clusterSecrets.first.map(isRetired) == true else { return [] }
+            var rng = SystemRandomNumberGenerator()
+            let rotated = RotatedSecrets(
+                isolatedWith: Token.generate(using: &rng), replacing: old.configuredSecrets.filter(isRetired), after: old.rotated)
+            await self.access.use(self.shared.settings.current, try old.using(rotated))
+            self.shared.logger.error(
+                "the cluster secret was retired by a rotation, and is no longer used",
+                metadata: ["mend": "unless a peer hands out the new one, see \"Lost data\" in docs/etcd.md"])
+            // If this fails, the next start finds the same record.
+            try rotated.save(directory: self.shared.settings.current.stateDirectory)
+            return []
+        }
+    }
+
     // MARK: Rotating
 
     func rotate(force: Bool) async throws -> ActionResult {
@@ -81,6 +110,8 @@ final class SecretRotation: Sendable {
             if step.step == steps.count { try await Task.sleep(for: .seconds(1)) }
             try await self.push(step, to: plan.recipients)
         }
+        let retired: [String] = self.unpublishedRetirements
+        if !retired.isEmpty { try await self.writer.administer { $0.retire(secrets: retired) } }
         self.shared.logger.notice("cluster secret was rotated", metadata: ["generation": "\(generation)"])
         return ActionResult(messages: plan.messages(on: self.voter.name))
     }
@@ -141,6 +172,7 @@ final class SecretRotation: Sendable {
             let credentials = try old.using(rotated)
             try rotated.save(directory: settings.stateDirectory)
             await self.access.use(settings, credentials)
+            self.shared.enrolment.changes.continuation.yield()
             self.shared.logger.notice(
                 "cluster secret changed", metadata: ["generation": "\(step.generation)", "step": "\(step.step)"])
             return []

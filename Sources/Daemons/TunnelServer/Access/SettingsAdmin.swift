@@ -13,10 +13,25 @@ struct SettingsAdmin: AdminClusterSettings {
         return SettingsDocument(revision: StoredSettings.revision(in: records), text: StoredSettings(in: records)?.text ?? "")
     }
 
+    func preview(_ document: SettingsDocument) throws -> ActionResult {
+        let directory: ClusterDirectory = self.shared.directory
+        let names = Set(self.shared.enrolment.records.names(of: .worker)).union(directory.clientNames)
+        let workers: [PolicyChange.Worker] = names.map { name in
+            let record: ClientRecord? = directory.ownRecord(of: name) ?? directory.holders(of: name).first?.record
+            return .init(name: name, exposures: record?.exposures ?? [], isNode: self.shared.routing.isTunnelled(name))
+        }
+        let new = ServerRules(self.shared.settings.current, cluster: try Self.parse(document))
+        return ActionResult(messages: PolicyChange(old: self.shared.rules.current, new: new).warnings(for: workers))
+    }
+
+    private static func parse(_ document: SettingsDocument) throws -> SharedSettings {
+        do { return try SharedSettings(parsing: document.text, name: "settings") } catch { throw AdminError(422, "\(error)") }
+    }
+
     func apply(_ document: SettingsDocument) async throws -> ActionResult {
-        let settings: SharedSettings
-        do { settings = try SharedSettings(parsing: document.text, name: "settings") } catch { throw AdminError(422, "\(error)") }
-        if settings.nodePorts != nil, let old = self.serverWithoutNodePorts {
+        let settings: SharedSettings = try Self.parse(document)
+        // It would admit no clients under settings that it cannot read.
+        if settings.nodePorts != nil, let old = self.shared.directory.serverBefore040 {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
         }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
@@ -29,13 +44,6 @@ struct SettingsAdmin: AdminClusterSettings {
         return ActionResult(
             messages: ["the settings are stored as revision \(upload.revision)"]
                 + confirmation.messages(consequence: "does not apply them") + self.overlaps(with: settings))
-    }
-
-    /// It would admit no clients under settings that it cannot read.
-    private var serverWithoutNodePorts: String? {
-        self.shared.directory.otherServers.first { $0.record?.software.contains(/\/0\.[1-3]\./) == true }.map {
-            "\($0.member.name)"
-        }
     }
 
     /// Says where this server's own file takes away from the new settings, which would otherwise seem to have no effect.

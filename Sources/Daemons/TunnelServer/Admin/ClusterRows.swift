@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import ClusterAPI
 import Support
@@ -112,7 +113,8 @@ enum ClusterExposures {
             ExposureRow(
                 client: holder.client, name: holder.exposure, port: row.port, healthy: row.isHealthy,
                 servers: row.servers.sorted(),
-                reason: row.isHealthy ? nil : row.reason, isUDP: row.listener.isUDP, bind: row.listener.bind)
+                reason: row.isHealthy ? nil : row.reason, isUDP: row.listener.isUDP, bind: PortBinding(row.listener.bind).address,
+                allowFrom: PortBinding(row.listener.bind).sources?.map(\.description))
         }.sorted { ($0.client, $0.name) < ($1.client, $1.name) }
     }
 

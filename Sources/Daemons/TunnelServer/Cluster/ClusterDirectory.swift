@@ -133,6 +133,14 @@ final class ClusterDirectory: Sendable {
 
     var leadership: Leadership? { self.state.withLock { $0.leadership } }
 
+    /// Those with a session on any server.
+    var clientNames: Set<String> { self.state.withLock { Set($0.own.keys).union($0.owners.keys) } }
+
+    /// Any peer that runs a version before 0.4.0.
+    var serverBefore040: ServerName? {
+        self.otherServers.first { $0.record?.software.contains(/\/0\.[1-3]\./) == true }?.member.name
+    }
+
     // MARK: Ports
 
     /// The holder of a port, ignoring ports that are only kept for an absent client.

@@ -1,7 +1,6 @@
 import AdminModel
 import ClusterAPI
 import Enrolment
-import Foundation
 import Identity
 import Settings
 import Support
@@ -15,7 +14,7 @@ struct EnrolmentAdmin: AdminEnrolment {
     func list() -> EnrolmentList {
         let (records, now) = (self.shared.enrolment.records, Timestamp.now())
         let workers = records.names(of: .worker).compactMap { name in
-            records.worker(name).map { EnrolmentList.Worker(name: name, token: $0.key.tokenID, since: $0.since) }
+            records.worker(name).map { EnrolmentList.Worker(name, $0) }
         }
         let usable = records.invitations.filter { records.isUsable($0, at: now) && self.service.honours($0) }
         return EnrolmentList(workers: workers, invitations: usable.map(InvitationRow.init))
@@ -32,6 +31,7 @@ struct EnrolmentAdmin: AdminEnrolment {
         let key = AuthenticationKey(Token.generate(using: &rng), for: .invitation)
         var draft = InvitationRecord(terms: terms, key: key, usesLeft: uses, replaces: request.replace ?? false)
         if terms.role == .controller { draft.issuer = try self.issuer(of: key) }
+        draft.ephemeralSeconds = try self.ephemeralSeconds(of: request)
         let record = draft
         let addresses = ((terms.role == .controller ? self.shared.peerAddresses : []) + self.shared.clientAddresses).distinct
         guard !addresses.isEmpty else {
@@ -39,15 +39,40 @@ struct EnrolmentAdmin: AdminEnrolment {
                 409, "this server does not know the address that other machines dial: set server.advertise and reload")
         }
         let dryRun = request.dryRun ?? false
-        try await self.service.writer.administer(dryRun: dryRun) { transaction throws(EnrolmentError) in
+        let stored: InvitationRecord? = try await self.service.writer.administer(dryRun: dryRun) {
+            transaction throws(EnrolmentError) in
+            if request.initial == true { return try transaction.inviteOnce(record) }
             try transaction.invite(record)
+            return record
         }
         if dryRun { return InviteResult(string: "", invitation: InvitationRow(record)) }
+        guard stored == record else {
+            guard let stored, stored.isOpen(at: .now()), self.service.honours(stored) else {
+                throw AdminError.notFound("the initial invitation is no longer open")
+            }
+            var result: InviteResult = self.result(for: stored, addresses: addresses)
+            result.existed = true
+            return result
+        }
         self.shared.logger.notice(
             "invitation was created",
             metadata: ["invitation": "\(key.tokenID)", "role": "\(terms.role)", "names": "\(terms.names)", "uses": "\(uses)"])
+        return self.result(for: record, addresses: addresses)
+    }
+
+    private func ephemeralSeconds(of request: InviteRequest) throws -> UInt32? {
+        guard let seconds = request.ephemeralSeconds else { return nil }
+        guard request.controller != true else { throw AdminError(400, "only workers can be ephemeral") }
+        guard seconds >= 1, seconds <= 365 * 86_400 else { throw AdminError(400, "ephemeral must be from 1 second to 365 days") }
+        if let old = self.shared.directory.serverBefore040 {
+            throw AdminError(409, "\(old) runs a version before 0.4.0, which would enrol them for good: upgrade it first")
+        }
+        return UInt32(seconds.rounded(.up))
+    }
+
+    private func result(for record: InvitationRecord, addresses: [PeerAddress]) -> InviteResult {
         var invitation = Invitation(
-            terms: terms, key: key, cluster: self.shared.proof.party.cluster,
+            terms: record.terms, key: record.key, cluster: self.shared.proof.party.cluster,
             isKubernetes: self.shared.settings.current.kubernetes != nil,
             hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork == true, addresses: addresses)
         invitation.hasNodeNetwork = self.shared.routing.nodes != nil
@@ -139,7 +164,7 @@ struct EnrolmentAdmin: AdminEnrolment {
         let records = self.shared.enrolment.records
         var backup = EnrolmentBackup(
             workers: records.names(of: .worker).compactMap { name in
-                records.worker(name).map { .init(name: name, token: $0.key.tokenID, key: Data($0.key.reveal()), since: $0.since) }
+                records.worker(name).map { EnrolmentBackup.Worker(name, $0) }
             }, settings: StoredSettings(in: records).flatMap { $0.text.isEmpty ? nil : $0.text },
             cluster: self.shared.directory.leadership?.cluster?.description)
         backup.addresses = NodeAddressBackup.export(records)
@@ -148,16 +173,11 @@ struct EnrolmentAdmin: AdminEnrolment {
 
     func restore(_ backup: EnrolmentBackup) async throws -> ActionResult {
         let workers = try backup.workers.map { worker in
-            guard Names.processName(worker.name) == worker.name, Token.isID(worker.token),
-                worker.key.count == AuthenticationKey.length, (0..<1 << 48).contains(worker.since.milliseconds)
-            else {
+            guard Names.processName(worker.name) == worker.name, let record = MachineRecord(restoring: worker) else {
                 throw AdminError(
                     400, "the entry of \(PrintableText.clean(worker.name, limit: 80)) is invalid; nothing was imported")
             }
-            return (
-                worker.name,
-                MachineRecord(key: AuthenticationKey(tokenID: worker.token, revealed: Array(worker.key)), since: worker.since)
-            )
+            return (worker.name, record)
         }
         let addresses = try NodeAddressBackup(backup.addresses ?? [:])
         // First, so that no worker is admitted without its policy, or is given a new address.
@@ -181,13 +201,5 @@ struct EnrolmentAdmin: AdminEnrolment {
         guard let text, text != current.text else { return [] }
         guard current.text.isEmpty else { return ["the cluster has other settings than the backup, and keeps them"] }
         return try await admin.apply(SettingsDocument(revision: current.revision, text: text)).messages
-    }
-}
-
-extension InvitationRow {
-    fileprivate init(_ record: InvitationRecord) {
-        self.init(
-            id: record.key.tokenID, role: record.terms.role.rawValue, names: record.terms.names.description,
-            usesLeft: Int(record.usesLeft), expires: record.terms.expires)
     }
 }

@@ -52,6 +52,7 @@ final class EnrolmentService: EnrolmentHost {
                 self.shared.logger.notice("worker has left", metadata: metadata)
                 return LinkResponse()
             }
+            if let key = peer.token?.key, key == request.credential { return try await self.completeReplacement(peer) }
             let answer = try await self.join(request, peer)
             self.shared.logger.notice(
                 answer.controller == nil ? "worker has joined" : "controller has joined",
@@ -85,7 +86,7 @@ final class EnrolmentService: EnrolmentHost {
             },
             controller: controller)
         _ = try await self.writer.commit { transaction throws(EnrolmentError) in
-            try transaction.join(name, invitation: key, credential: credential)
+            try transaction.join(name, invitation: key, credential: credential, keeping: request.currentTokenID)
         }
         return answer
     }
@@ -159,7 +160,7 @@ final class EnrolmentService: EnrolmentHost {
 
     private func enrolledKey(of peer: AuthenticatedPeer) throws -> AuthenticationKey {
         let name = peer.hello.name
-        guard let key = peer.token?.key, self.shared.enrolment.worker(name)?.key == key else {
+        guard let key = peer.token?.key, self.shared.enrolment.worker(name)?.accepts(key) == true else {
             throw EnrolmentError(
                 .refused, "\(name) did not join by invitation: remove its credential from the servers' configuration")
         }
@@ -168,7 +169,17 @@ final class EnrolmentService: EnrolmentHost {
 
     private func leave(_ peer: AuthenticatedPeer) async throws {
         let key = try self.enrolledKey(of: peer)
-        try await self.writer.commit { $0.leave(peer.hello.name, credential: key) }
+        _ = try await self.writer.commit { $0.leave(peer.hello.name, credential: key) }
+    }
+
+    private func completeReplacement(_ peer: AuthenticatedPeer) async throws -> LinkResponse {
+        let key: AuthenticationKey = try self.enrolledKey(of: peer)
+        guard try await self.writer.commit({ $0.completeReplacement(of: peer.hello.name, by: key) }) else {
+            return LinkResponse()
+        }
+        self.shared.logger.notice(
+            "worker's token was replaced", metadata: ["client": "\(peer.hello.name)", "token": "\(key.tokenID)"])
+        return LinkResponse(body: ByteBuffer(integer: UInt8(1)))
     }
 
     private func sessions(of peer: AuthenticatedPeer) throws -> LinkResponse {
@@ -179,13 +190,16 @@ final class EnrolmentService: EnrolmentHost {
         return LinkResponse(body: ByteBuffer(bytes: try JSONEncoder().encode(sessions)))
     }
 
-    /// Makes this server a voter if it has joined by invitation, once, and publishes its key. Runs until it is cancelled.
+    /// Makes this server a voter if it has joined by invitation, once, and publishes its key and its retired secrets.
+    /// Runs until it is cancelled.
     func maintainOwnRecords() async {
         let (name, store) = (self.shared.name, self.shared.enrolment)
         for await _ in store.changes.stream {
             while true {
+                await self.rotation.abandonSecret(ifRetiredIn: store.records)
+                let retired: [String] = self.rotation.unpublishedRetirements
                 let (isJoining, key) = (store.contains(RecordKind.controller.key(name)), self.rotation.unpublishedKey)
-                guard isJoining || key != nil else { break }
+                guard isJoining || key != nil || !retired.isEmpty else { break }
                 let leadership = self.shared.directory.leadership
                 if leadership?.role == .learner {
                     if isJoining, (try? await self.shared.cluster.administer(.addVoter(name))) == .done {
@@ -195,6 +209,7 @@ final class EnrolmentService: EnrolmentHost {
                     try? await self.writer.commit { transaction in
                         if isJoining { transaction.completeJoin(ofController: name) }
                         if let key { transaction.publish(key, of: name) }
+                        transaction.retire(secrets: retired)
                     }
                 }
                 guard (try? await Task.sleep(for: .milliseconds(200))) != nil else { return }

@@ -22,7 +22,7 @@ final class EnrolmentStore: Sendable {
     /// Workers are found by name, because among 10 000 token ids two may well be the same.
     func key(for dialer: Hello) -> AuthenticationKey? {
         self.state.withLock { records in
-            if let key = records.worker(dialer.name)?.key, key.tokenID == dialer.tokenID { return key }
+            if let key = records.worker(dialer.name)?.key(withID: dialer.tokenID) { return key }
             return dialer.isRequestLink ? records.invitation(dialer.tokenID)?.key : nil
         }
     }

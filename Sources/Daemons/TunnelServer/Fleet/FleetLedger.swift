@@ -14,6 +14,8 @@ struct SessionSample: Sendable {
     var link: WorkerLink?
     /// The client was there a moment ago.
     var isSeen: Bool
+    /// The session has ended because no new link came.
+    var hasExpired: Bool = false
 }
 
 /// One server's knowledge of all workers: where they are linked, and their history. Sans-IO.
@@ -28,6 +30,8 @@ struct FleetLedger {
         /// The servers that have a session, sorted.
         var holders: [ServerName] = []
         var isOnline = false
+        /// A link has timed out since it was last online.
+        var hasTimedOut: Bool = false
         /// The version and the address of the session here.
         var description: (version: String, address: String)?
         var listedAt: UInt64
@@ -42,10 +46,15 @@ struct FleetLedger {
     /// In milliseconds. After a longer gap between updates, this server was paused and its sessions may be long dead.
     private static let longestGap: UInt64 = 30_000
     private static let capacity = 200_000
+    /// In milliseconds.
+    private static let lostRetention: UInt64 = 24 * 3_600_000
+    private static let lostCapacity: Int = 10_000
 
     let server: ServerName
     private var entries: [String: Entry] = [:]
     private var enrolled: Set<String> = []
+    /// When the session of each client expired that is not enrolled, and so is not listed any longer.
+    private var lost: [String: UInt64] = [:]
     private var updatedAt: UInt64
     private var trustedFrom: UInt64 = 0
     /// The workers that peers have to be told about.
@@ -106,6 +115,10 @@ struct FleetLedger {
             self.entries.values[index] = entry
         }
         for name in forgotten { self.entries[name] = nil }
+        for sample in samples where sample.hasExpired && self.lost.count < Self.lostCapacity { self.lost[sample.name] = now }
+        self.lost = self.lost.filter { name, since in
+            now < since + Self.lostRetention && !enrolled.contains(name) && self.entries[name]?.isOnline != true
+        }
     }
 
     private func hasRoom(for name: String) -> Bool { self.entries.count < Self.capacity || self.entries[name] != nil }
@@ -140,6 +153,7 @@ struct FleetLedger {
             self.hasNews = true
         }
         (entry.holders, entry.isOnline) = (holders, isOnline)
+        entry.hasTimedOut = !isOnline && (entry.hasTimedOut || holders.contains { entry.link(at: $0).hasTimedOut })
         if isOnline, now >= self.trustedFrom { entry.history.lastSeen = now }
     }
 
@@ -150,6 +164,15 @@ struct FleetLedger {
     /// The enrolled workers, and the other clients that have a session.
     private var listed: [String] {
         Array(self.enrolled) + self.entries.filter { !$1.holders.isEmpty && !self.enrolled.contains($0) }.keys
+    }
+
+    /// Whoever is listed as offline, and the other clients that were cut off.
+    var missing: Set<String> { Set(self.listed.filter { self.entries[$0]?.isOnline != true }).union(self.lost.keys) }
+
+    var isAnyOnline: Bool { self.entries.values.contains(where: \.isOnline) }
+
+    func presence(of name: String) -> EphemeralWorkers.Presence {
+        self.entries[name].map { $0.isOnline ? .online : $0.hasTimedOut ? .timedOut : .disconnected } ?? .disconnected
     }
 
     var totals: WorkerTotals {

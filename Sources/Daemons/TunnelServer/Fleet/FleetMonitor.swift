@@ -1,17 +1,28 @@
+import Addresses
 import AdminModel
 import ClusterAPI
 import Enrolment
+import Identity
 import Logging
 import NIOCore
+import Observability
 import Settings
+import Support
+import TunnelTransport
 import TunnelWire
 
-/// The driver of `FleetLedger` and `FleetExchange`: reads the sessions, exchanges reports, and keeps the history on disk.
+/// The driver of `FleetLedger`, `FleetExchange` and `EphemeralWorkers`: reads the sessions, exchanges reports, keeps the history
+/// on disk, and revokes the workers that have expired.
 actor FleetMonitor {
     private let shared: SharedState
     private let loops: PerLoop<ServerLoop>
     private let unsaved = Live<[String: WorkerHistory]>([:])
     private let writer: StateWriter
+    private let enrolment: EnrolmentWriter
+    /// A scrape cannot wait for this actor.
+    private let missing = Live<Set<String>>([])
+    private var ephemeral = EphemeralWorkers()
+    private var expired: [String: AuthenticationKey] = [:]
     private var ledger: FleetLedger
     private var exchange = FleetExchange()
     private var enrolled = (records: Records(), names: Set<String>())
@@ -21,7 +32,8 @@ actor FleetMonitor {
     /// How often a history is saved in which only the times and the traffic have changed.
     private static let saveInterval = Duration.seconds(300)
 
-    init(_ shared: SharedState, loops: PerLoop<ServerLoop>) {
+    init(_ shared: SharedState, loops: PerLoop<ServerLoop>, writer: EnrolmentWriter) {
+        self.enrolment = writer
         let file = FleetFile(directory: shared.settings.current.stateDirectory)
         var stored: [String: WorkerHistory] = [:]
         do { stored = try file.load() } catch {
@@ -40,8 +52,21 @@ actor FleetMonitor {
         while (try? await Task.sleep(for: self.interval)) != nil {
             await self.update()
             await self.report()
+            self.missing.replace(with: self.ledger.missing)
+            await self.revokeExpired()
             let spacing = self.ledger.hasNews ? .milliseconds(5 * self.ledger.names.count) : Self.saveInterval
             if .now - self.savedAt >= spacing { self.save() }
+        }
+    }
+
+    /// A worker that is cut off cannot be scraped, so its servers have to say that it is.
+    nonisolated func observe(_ registry: MetricsRegistry) {
+        let series = GaugeFamily("gotunnel_client_missing", help: "1 for a worker that is offline.", in: registry)
+        let total = registry.gauge("gotunnel_clients_missing", help: "Workers that are offline.")
+        registry.onScrape { [missing, routing = self.shared.routing] in
+            let names: [String] = missing.current.union(routing.offlineNodes).sorted()
+            series.set(names.map { ([("client", $0)], 1) })
+            total.set(names.count)
         }
     }
 
@@ -61,7 +86,11 @@ actor FleetMonitor {
     func page(_ query: ListQuery) async -> Page<WorkerRow> {
         await self.updateIfStale()
         var page = self.ledger.page(query)
-        for index in page.rows.indices { page.rows[index].node = ClientRow.Node(page.rows[index].name, self.shared.routing) }
+        let addresses: [String: NodeAddress] = self.shared.routing.nodes?.current.workers ?? [:]
+        for (index, row) in page.rows.enumerated() {
+            page.rows[index].node = ClientRow.Node(row.name, self.shared.routing)
+            page.rows[index].nodeAddress = addresses[row.name].map { "\(IPAddress(ipv4: $0))" }
+        }
         return page
     }
 
@@ -82,11 +111,37 @@ actor FleetMonitor {
                 self.shared.logger.warning("peer broke the protocol", metadata: ["peer": "\(peer)", "reason": "\(error)"])
             }
         }
-        if records != self.enrolled.records { self.enrolled = (records, Set(records.names(of: .worker))) }
+        if records != self.enrolled.records {
+            self.ephemeral.apply(records.changes(since: self.enrolled.records))
+            self.enrolled = (records, Set(records.names(of: .worker)))
+        }
         self.ledger.update(
             inbox.ended + samples.joined(), elsewhere: self.shared.directory.registrations.mapValues { Array($0.keys) },
             enrolled: self.enrolled.names, now: now)
         self.updatedAt = .now
+        self.expired = self.ephemeral.observe(
+            isComplete: self.knowsAllSessions, isAnyOnline: self.ledger.isAnyOnline, longestGap: self.interval * 3, now: .now,
+            presence: self.ledger.presence)
+    }
+
+    /// A worker may be linked to a server that this one does not hear.
+    private var knowsAllSessions: Bool {
+        guard self.shared.admission.obstacle == nil, let leadership = self.shared.directory.leadership else { return false }
+        let others = self.shared.directory.otherServers.filter { $0.member.state != .left }
+        let alive = Set(others.filter { $0.member.state == .alive && $0.record != nil }.map(\.member.name))
+        return leadership.leader != nil && alive.count == others.count
+            && leadership.voters.voters.allSatisfy { $0.name == self.shared.name || alive.contains($0.name) }
+    }
+
+    /// One transaction for each update, so that none acts on old information.
+    private func revokeExpired() async {
+        guard !self.expired.isEmpty, self.shared.directory.leadership?.role == .leader else { return }
+        // A worker has up to three records.
+        let batch = Array(self.expired.prefix(RecordLimits.transaction / 3))
+        let revoked: [String]? = try? await self.enrolment.commit { transaction in
+            batch.filter { transaction.leave($0.key, credential: $0.value) }.map(\.key)
+        }
+        for name in revoked ?? [] { self.shared.logger.notice("ephemeral worker was revoked", metadata: ["client": "\(name)"]) }
     }
 
     private func report() async {

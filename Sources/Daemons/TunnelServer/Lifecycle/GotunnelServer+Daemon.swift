@@ -60,7 +60,7 @@ extension GotunnelServer: DaemonService {
         shared.podInterception?.observe(metrics.registry)
         shared.nodeDevice?.observe(metrics.registry)
         shared.services.observe(metrics.registry)
-        shared.missing.observe(metrics.registry, routing: shared.routing, directory: shared.directory)
+        self.fleet.observe(metrics.registry)
         let differences = GaugeFamily(
             "gotunnel_peer_policy_differs", help: "1 for a linked peer whose own file has another policy than this server's.",
             in: metrics.registry)

@@ -56,10 +56,11 @@ package final class GotunnelServer: Service {
         var party = LocalParty(
             role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
             software: "gotunnel/\(Version.current)")
+        let etcd: EtcdAccess? = try EtcdAccess.load(settings.cluster, in: configEnvironment)
         let plan = try ClusterPlan.load(
             settings, isSetUp: configEnvironment.files.exists(PackageLayout.setupRecord(beside: loaded.path)),
             installation: party.installation, instance: instance, software: party.software,
-            etcd: try EtcdAccess.load(settings.cluster, in: configEnvironment), using: &rng)
+            etcd: etcd, using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
         let proof = PeerProof(party: party, tls: credentials.peerTLS, credentials: credentials.peer)
         let engine = try await ClusterService(
@@ -70,6 +71,10 @@ package final class GotunnelServer: Service {
         let server = try await GotunnelServer(
             loaded.path, configEnvironment, credentials, plan, engine: engine, shared: shared, egress: egress, lock: lock,
             threads: threads)
+        // Before any peer can link.
+        if plan.stored == nil, settings.cluster?.engine == .etcd, let records = await etcd?.records(group: server.group) {
+            await server.enrolment.rotation.abandonSecret(ifRetiredIn: records)
+        }
         credentials.announce(logger)
         plan.announce(logger)
         if shared.clusterSettings.current.revision > 0 { shared.clusterSettings.current.announce(logger) }
@@ -112,7 +117,7 @@ package final class GotunnelServer: Service {
             path: path, configEnvironment: configEnvironment, shared: shared, access: self.access, turns: turns,
             links: links,
             egress: egress, cluster: self.cluster, announcer: self.announcer)
-        (self.fleet, self.pinger) = (FleetMonitor(shared, loops: loops), pinger)
+        (self.fleet, self.pinger) = (FleetMonitor(shared, loops: loops, writer: self.enrolment.writer), pinger)
         self.listener = LinkListener(links, settings: shared.settings)
         self.interception = ServerInterception(shared: shared, loops: loops)
         (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)

@@ -19,8 +19,9 @@ struct BindPolicy: Sendable {
         self.lists = lists.compactMap { list, key in list.map { (Set($0.map(\.description)), key) } }
     }
 
-    func access(to address: String?) -> AccessDecision {
-        guard let address, address != self.defaultAddress,
+    /// - Parameter binding: the text of a `PortBinding`.
+    func access(to binding: String?) -> AccessDecision {
+        guard let address = PortBinding(binding).address, address != self.defaultAddress,
             let key = self.lists.isEmpty ? Self.ownKey : self.lists.first(where: { !$0.addresses.contains(address) })?.key
         else { return .allowed }
         return .refused("bind address \(PrintableText.clean(address, limit: 45)) is not allowed: add it to \(key)")

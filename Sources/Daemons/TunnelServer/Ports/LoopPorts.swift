@@ -1,3 +1,4 @@
+import Addresses
 import Daemon
 import Identity
 import Logging
@@ -42,6 +43,7 @@ final class LoopPorts {
     private var isClosed = false
     /// An attempt to bind a holder's port has succeeded or failed.
     var onBindResult: (PortHolder) -> Void = { _ in }
+    var onForbiddenSource: (PortHolder, _ source: String) -> Void = { _, _ in }
     var onAccept: (PortHolder, any LocalEnd, _ source: String) -> Void = { _, end, _ in end.abandon() }
 
     init(
@@ -158,7 +160,8 @@ final class LoopPorts {
             if let inherited = self.inherited?.take(.port(port)) { Glibc.close(inherited.descriptor) }
             return self.failed(port, wanted, reason)
         }
-        let address = wanted.bind ?? self.rules.current.bind.defaultAddress
+        let binding = PortBinding(wanted.bind)
+        let address = binding.address ?? self.rules.current.bind.defaultAddress
         guard let place = try? SocketAddress(ipAddress: address, port: Int(port.number)) else {
             return self.failed(port, wanted, "\(address) is not a valid listen address")
         }
@@ -166,6 +169,10 @@ final class LoopPorts {
         LocalListener.bind(place, isUDP: port.isUDP, inherited: inherited, environment: self.environment) {
             [weak self] end, source in
             guard let self else { return end.abandon() }
+            guard binding.admits(source) else {
+                end.abandon()
+                return self.onForbiddenSource(wanted.holder, source)
+            }
             self.onAccept(wanted.holder, end, source)
         } completion: { result in
             switch result {

@@ -11,7 +11,7 @@ struct PortHolder: Hashable, Sendable {
 /// The listener that a mapped port should have.
 struct PortListener: Equatable, Sendable {
     var holder: PortHolder
-    /// The address that the exposure asks for; nil: the server's `exposures.bind`.
+    /// The text of the exposure's `PortBinding`.
     var bind: String?
 }
 
@@ -115,7 +115,7 @@ struct PortTable: Sendable {
     func listener(on port: ListenPort) -> PortListener? {
         guard self.isWanted(port), let holder = self.holder(of: port) else { return nil }
         let claims = self.claims[port]?.values.filter { $0.holder == holder } ?? []
-        // Servers disagree only while a reload of the client spreads. An explicit address wins meanwhile.
+        // Servers disagree only while a reload of the client spreads. An explicit address or allow_from wins meanwhile.
         if !claims.isEmpty { return PortListener(holder: holder, bind: claims.compactMap(\.bind).max()) }
         return PortListener(holder: holder, bind: self.lingering[port].flatMap { $0.holder == holder ? $0.bind : nil })
     }

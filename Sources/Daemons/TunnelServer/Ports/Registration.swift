@@ -272,7 +272,8 @@ final class Registration {
         var results = self.entries.map(self.result)
         if let name = self.surplus { results.append(ExposureResult(name: name, mappedPort: nil, problem: tooMany)) }
         self.told = Dictionary(results.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
-        self.driver.send(.registered(Registered(version: version, results: results)))
+        self.driver.send(
+            .registered(Registered(version: version, results: results, defaultAddress: self.rules.current.bind.defaultAddress)))
     }
 
     private func result(of entry: Entry) -> ExposureResult {

@@ -57,6 +57,8 @@ final class ClientSession: SessionDelegate {
     /// When the last PING that the client answered was sent.
     private(set) var answeredPing: Instant?
     private var isLate = false
+    /// Whether its last link was lost in silence.
+    private var hasTimedOut: Bool = false
     /// The traffic that samples have covered, including those of the previous process.
     private var sampled: WorkerHistory.Traffic
     /// After a handoff: until when relayed streams wait for the client to resume.
@@ -148,9 +150,10 @@ final class ClientSession: SessionDelegate {
         let state = self.driver.snapshot()
         let total = WorkerHistory.Traffic(received: state.bytesReceived, sent: state.bytesSent)
         let before = exchange(&self.sampled, with: total)
-        let link = WorkerLink(
+        var link = WorkerLink(
             isAttached: state.isAttached, streams: UInt32(clamping: state.streams),
             roundTrip: UInt32(clamping: (state.roundTrip?.wholeNanoseconds ?? 0) / 1_000))
+        link.hasTimedOut = !state.isAttached && self.hasTimedOut
         return SessionSample(
             name: self.name, version: self.software, address: self.address,
             traffic: .init(
@@ -311,7 +314,8 @@ final class ClientSession: SessionDelegate {
         let results = register.exposures.prefix(Limits.exposures).map {
             ExposureResult(name: $0.name, mappedPort: $0.mappedPort, problem: reason)
         }
-        self.driver.send(.registered(Registered(version: register.version, results: results)))
+        let address: String = self.dependencies.rules.current.bind.defaultAddress
+        self.driver.send(.registered(Registered(version: register.version, results: results, defaultAddress: address)))
     }
 
     // MARK: SessionDelegate
@@ -336,6 +340,7 @@ final class ClientSession: SessionDelegate {
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
         self.route?.localLost()
         self.routing.isLinked = false
+        self.hasTimedOut = cause == .silent || self.isLate
         self.dependencies.logger.info("client lost its link", metadata: self.logMetadata.merging(["cause": "\(cause)"]) { $1 })
     }
 

@@ -58,6 +58,11 @@ struct NameArbiter {
         }
     }
 
+    /// Whether a client has restarted since this instance, and is linked to another server.
+    static func isSuperseded(installation: WireID, instance: WireID, by elsewhere: [ClientRecord]) -> Bool {
+        elsewhere.contains { $0.installation == installation && $0.instance != instance }
+    }
+
     /// Two servers can give a name to different installations, at the same moment or during a partition. Every server then
     /// sides with the installation that got it first.
     private static func isFirst(_ holder: Session, _ elsewhere: [ClientRecord]) -> Bool {

@@ -89,7 +89,7 @@ final class NameTable {
         holder?.takeName()
         // Only a holder is challenged, so a restarted client's old session would now stay for the whole resume window.
         for session in others where session !== linking && !session.driver.isAttached && !session.driver.isEnded {
-            if elsewhere.contains(where: { $0.installation == session.installation && $0.instance != session.instance }) {
+            if NameArbiter.isSuperseded(installation: session.installation, instance: session.instance, by: elsewhere) {
                 session.driver.end(.closedHere(.superseded, "another instance of the client is linked to another server"))
             }
         }

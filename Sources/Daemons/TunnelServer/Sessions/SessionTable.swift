@@ -13,7 +13,6 @@ final class SessionTable: LinkHost {
     private(set) var isFrozen = false
     private let instance: WireID
     private let admission: Admission
-    private let missing: MissingClients
     private let fleet: FleetInbox
     private let refusals: RefusalLog
     private let dependencies: ClientSession.Dependencies
@@ -26,13 +25,12 @@ final class SessionTable: LinkHost {
 
     /// - Parameter instance: of this server.
     init(
-        instance: WireID, admission: Admission, missing: MissingClients, fleet: FleetInbox, refusals: RefusalLog,
+        instance: WireID, admission: Admission, fleet: FleetInbox, refusals: RefusalLog,
         environment: TransportEnvironment,
         _ dependencies: ClientSession.Dependencies
     ) {
         self.instance = instance
         self.admission = admission
-        self.missing = missing
         self.fleet = fleet
         self.refusals = refusals
         self.environment = environment
@@ -40,6 +38,11 @@ final class SessionTable: LinkHost {
         self.names = NameTable(directory: dependencies.directory, environment: environment)
         dependencies.ports.onBindResult = { [weak self] in
             self?.session(named: $0.client)?.registration?.portSettled(of: $0.exposure)
+        }
+        dependencies.ports.onForbiddenSource = { holder, source in
+            refusals.note(
+                Refusal(.forbidden, "the source is not in allow_from"),
+                destination: .exposure(client: holder.client, name: holder.exposure), source: source, client: holder.client)
         }
         dependencies.ports.onAccept = { [weak self] holder, socket, source in
             guard let self else { return socket.abandon() }
@@ -132,7 +135,6 @@ final class SessionTable: LinkHost {
         session.onEnd = { [weak self] in self?.remove($0, $1) }
         session.onDrain = { [weak self] in self?.review($0.name) }
         self.byID[session.id] = session
-        self.missing.found(session.name)
     }
 
     private func remove(_ session: ClientSession, _ end: SessionEnd) {
@@ -141,8 +143,8 @@ final class SessionTable: LinkHost {
         self.admission.release()
         var sample = session.takeSample()
         sample.isSeen = end != .resumeExpired
+        sample.hasExpired = end == .resumeExpired
         self.fleet.add(ended: sample)
-        if end == .resumeExpired, self.all(named: session.name).isEmpty { self.missing.lost(session.name) }
     }
 
     private func review(_ name: String) { if !self.isFrozen { self.names.review(name) } }
@@ -161,7 +163,7 @@ final class SessionTable: LinkHost {
     func challenge(_ client: String, instance: WireID) {
         guard let session = self.session(named: client), session.instance == instance else { return }
         let others = self.directory.holders(of: client).map(\.record)
-        guard others.contains(where: { $0.installation == session.installation && $0.instance != instance }) else {
+        guard NameArbiter.isSuperseded(installation: session.installation, instance: instance, by: others) else {
             self.names.challenged(client)
             return self.review(client)
         }

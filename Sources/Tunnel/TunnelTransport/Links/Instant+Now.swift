@@ -3,5 +3,5 @@ import Support
 
 extension Instant {
     /// On the monotonic clock of the event loops.
-    static var now: Instant { Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
+    package static var now: Instant { Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
 }

@@ -69,6 +69,13 @@ package struct ListenFailure: Sendable {
     package let hint: String
 
     package init(_ error: any Error) {
+        if (error as? IOError)?.errnoCode == EACCES {
+            self.reason = ConnectFailure(error).reason
+            self.hint =
+                "a port below 1024 needs CAP_NET_BIND_SERVICE, which the service's sandbox drops: choose a higher port, "
+                + "or see \"Ports below 1024\" in docs/systemd.md"
+            return
+        }
         guard let error = error as? IOError, error.errnoCode == EADDRNOTAVAIL else {
             (self.reason, self.hint) = (ConnectFailure(error).reason, "free the port or choose another")
             return
