@@ -31,7 +31,7 @@ extension Installation {
         result.record = plan.record
         for case .file(let path, let contents, _, let conflict) in try plan.steps() {
             if path == configurationPath, configuration == nil || conflict == .replace { result.configuration = contents }
-            if path == machine.secret(role.secretName) { result.secret = String(contents.dropLast()) }
+            if path == machine.secret(machine.secretName(of: role)) { result.secret = String(contents.dropLast()) }
         }
         for case .rewrite(_, let contents) in try plan.steps() { result.configuration = contents }
         return result

@@ -1,3 +1,5 @@
+import Synchronization
+
 #if canImport(Glibc)
 import Glibc
 #elseif canImport(Musl)
@@ -6,14 +8,29 @@ import Musl
 
 /// Unbuffered writes to standard output and standard error.
 enum Console {
+    private static let continuesWithoutOutput = Atomic<Bool>(false)
+    private static let outputError = Atomic<CInt>(0)
+
+    /// From now on, losing the terminal or the reader of the output does not end the process. Call `exitIfOutputFailed` last.
+    static func outliveTerminal() {
+        for number in [SIGHUP, SIGPIPE] { signal(number, SIG_IGN) }
+        continuesWithoutOutput.store(true, ordering: .relaxed)
+    }
+
     static func write(_ text: String) {
         write(Array(text.utf8))
     }
 
-    /// Exits on failure, so that truncated output is not mistaken for complete.
     static func write(_ bytes: [UInt8]) {
         guard !write(bytes, to: STDOUT_FILENO) else { return }
-        remark("cannot write to standard output: \(String(cString: strerror(errno)))")
+        outputError.store(errno, ordering: .relaxed)
+        if !continuesWithoutOutput.load(ordering: .relaxed) { exitIfOutputFailed() }
+    }
+
+    /// Truncated output must not be mistaken for complete.
+    static func exitIfOutputFailed() {
+        guard case let code = outputError.load(ordering: .relaxed), code != 0 else { return }
+        remark("cannot write to standard output: \(String(cString: strerror(code)))")
         exit(74)
     }
 

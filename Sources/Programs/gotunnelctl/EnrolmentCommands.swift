@@ -21,16 +21,23 @@ struct EnrolmentCommands: AsyncParsableCommand {
             let (list, now) = (try await connection.client.enrolment(), Timestamp.now())
             var table = Table([.init("NAME"), .init("KIND"), .init("ID"), .init("STATE")])
             for worker in list.workers {
-                table.add([
-                    worker.name, "worker", worker.token, "joined \(HumanText.duration(now.seconds(since: worker.since))) ago",
-                ])
+                var state: String = "joined \(HumanText.duration(now.seconds(since: worker.since))) ago"
+                if worker.nextToken != nil { state += "; has two tokens: repeat its join" }
+                table.add([worker.name, "worker", worker.token, state + Self.note(ephemeral: worker.ephemeralSeconds)])
             }
             for invitation in list.invitations {
                 let uses = invitation.usesLeft == 1 ? "1 use" : "\(invitation.usesLeft) uses"
                 let state = "\(uses) left, expires in \(HumanText.duration(invitation.expires.seconds(since: now)))"
-                table.add([invitation.names, "\(invitation.role) invitation", invitation.id, state])
+                table.add([
+                    invitation.names, "\(invitation.role) invitation", invitation.id,
+                    state + Self.note(ephemeral: invitation.ephemeralSeconds),
+                ])
             }
             show(table, empty: "no enrolled workers and no open invitations")
+        }
+
+        private static func note(ephemeral seconds: UInt32?) -> String {
+            seconds.map { "; ephemeral (\(DurationText.format(.seconds($0))))" } ?? ""
         }
     }
 

@@ -1,10 +1,14 @@
 import ArgumentParser
+import FoundationEssentials
 import Settings
 import Support
 import TLSProviders
 
 /// `gotunnelctl`: inspects and controls a running daemon, creates tokens and certificates, checks configurations.
 struct GotunnelCtl: AsyncParsableCommand {
+    /// Of this program's file.
+    static var path: String { (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? "gotunnelctl" }
+
     static let configuration = CommandConfiguration(
         commandName: "gotunnelctl",
         abstract: "Manage gotunnel-server and gotunnel-client.",
@@ -16,6 +20,7 @@ struct GotunnelCtl: AsyncParsableCommand {
             74 output error, 75 try again later, 77 permission denied, 78 invalid configuration.
             """,
         version: "gotunnelctl \(Version.current)\n\(TLSProviderName.versions)",
+        subcommands: [CleanUp.self, ReceiveConnection.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Setup",
@@ -25,12 +30,13 @@ struct GotunnelCtl: AsyncParsableCommand {
                     EnrolmentCommands.self,
                 ]),
             CommandGroup(
-                name: "Everyday", subcommands: [Expose.self, Connect.self, Forward.self, ServiceCommands.self, Ping.self]),
+                name: "Everyday",
+                subcommands: [Expose.self, SSH.self, Connect.self, Forward.self, ServiceCommands.self, Ping.self]),
             CommandGroup(
                 name: "Inspection",
                 subcommands: [
                     Status.self, DashboardCommand.self, DoctorCommand.self, Peers.self, Workers.self, Clients.self,
-                    Exposures.self, Streams.self, Routes.self, Events.self, OpenTest.self, Leader.self,
+                    Exposures.self, Streams.self, Routes.self, Events.self, OpenTest.self, Leader.self, VersionCommand.self,
                 ]),
             CommandGroup(
                 name: "Control",

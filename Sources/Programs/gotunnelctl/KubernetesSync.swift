@@ -5,7 +5,7 @@ import Provisioning
 import Settings
 
 /// `gotunnelctl kubernetes-sync`.
-struct KubernetesSync: AsyncParsableCommand {
+struct KubernetesSync: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Repair a controller's Kubernetes setup, and pick up a new token or CA.",
         discussion: """

@@ -23,11 +23,13 @@ enum Main {
         signal(SIGPIPE, SIG_DFL)
         do {
             var command = try GotunnelCtl.parseAsRoot(Connection.movingLeadingOptions(Array(CommandLine.arguments.dropFirst())))
+            if command is any MachineCommand { Console.outliveTerminal() }
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {
                 try command.run()
             }
+            Console.exitIfOutputFailed()
         } catch {
             guard let failure = Failure(error) else { GotunnelCtl.exit(withError: error) }
             Console.remark(failure.message)

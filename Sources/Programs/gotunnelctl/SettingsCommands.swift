@@ -36,6 +36,7 @@ struct SettingsCommands: AsyncParsableCommand {
             discussion: "If they are invalid, or someone else has changed them meanwhile, your text is kept in a file.")
 
         @OptionGroup var connection: Connection
+        @OptionGroup var consent: Consent
 
         func run() async throws {
             let current = try await connection.client.settings()
@@ -45,7 +46,7 @@ struct SettingsCommands: AsyncParsableCommand {
             try StateFile.write(Array(current.fileText.utf8), to: path, mode: 0o600)
             do {
                 try Editor.edit(path, environment: environment)
-                try await SettingsCommands.apply(file: path, over: current, isDryRun: false, connection.client)
+                try await SettingsCommands.apply(file: path, over: current, isDryRun: false, consent, connection.client)
             } catch {
                 Console.remark("Your text is in \(path). When it is ready: gotunnelctl settings apply \(path)")
                 throw error
@@ -58,8 +59,8 @@ struct SettingsCommands: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Replace the cluster settings with a file.",
             discussion: """
-                Shows the difference, and names the servers that have not confirmed it. A file that begins with the revision \
-                line of settings show is refused if the settings have changed since.
+                Shows the difference and the workers that lose access, and names the servers that have not confirmed it. A \
+                file with the revision line of settings show is refused if the settings have changed since.
                 """)
 
         @Argument(help: "A YAML file.", completion: .file())
@@ -68,18 +69,25 @@ struct SettingsCommands: AsyncParsableCommand {
         @Flag(help: "Check the file and show the difference, and change nothing.")
         var dryRun = false
 
+        @OptionGroup var consent: Consent
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            try await SettingsCommands.apply(file: file, over: connection.client.settings(), isDryRun: dryRun, connection.client)
+            try await SettingsCommands.apply(
+                file: file, over: connection.client.settings(), isDryRun: dryRun, consent, connection.client)
         }
     }
 
-    private static func apply(file: String, over current: SettingsDocument, isDryRun: Bool, _ admin: AdminClient) async throws {
+    private static func apply(
+        file: String, over current: SettingsDocument, isDryRun: Bool, _ consent: Consent, _ admin: AdminClient
+    ) async throws {
         let text = try SettingsLoader.text(of: file, in: ConfigSource.configEnvironment)
-        _ = try SharedSettings(parsing: text, name: file)
         let new = SettingsDocument(fileText: text, defaultRevision: current.revision)
         guard new.text != current.text else { return Console.write("nothing changed\n") }
+        guard !new.isBlank || current.isBlank else {
+            throw Failure("\(PrintableText.clean(file)) has no settings; to delete all of them, write {} in it", exitCode: 78)
+        }
+        _ = try SharedSettings(parsing: text, name: file)
         guard new.revision == current.revision else {
             throw Failure(
                 "\(PrintableText.clean(file)) is based on revision \(new.revision), but the settings are now at \(current.revision): "
@@ -88,6 +96,19 @@ struct SettingsCommands: AsyncParsableCommand {
         for line in LineDiff.lines(from: current.text, to: new.text) {
             Console.write(PrintableText.clean(line, limit: 1_000) + "\n")
         }
-        if !isDryRun { report(try await admin.apply(new)) }
+        let losses: [String] = try await Self.losses(under: new, admin)
+        for loss in losses { Console.warn(loss) }
+        guard !isDryRun else { return }
+        if !losses.isEmpty, consent.canAsk { try Console.confirm("Apply anyway?") }
+        report(try await admin.apply(new))
+    }
+
+    private static func losses(under settings: SettingsDocument, _ admin: AdminClient) async throws -> [String] {
+        do {
+            return try await admin.preview(settings).messages
+        } catch let error as AdminClientError where error.status == 404 {
+            Console.warn("this server is too old to say which workers lose access")
+            return []
+        }
     }
 }

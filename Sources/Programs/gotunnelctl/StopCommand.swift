@@ -8,7 +8,7 @@ import Glibc
 #endif
 
 /// `gotunnelctl stop`.
-struct Stop: AsyncParsableCommand {
+struct Stop: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Drain and stop the process.",
         discussion: """
@@ -22,8 +22,11 @@ struct Stop: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The service; by default the one that this command runs in.", valueName: "unit"))
     var unit: String?
 
+    @OptionGroup var consent: Consent
+
     func run() async throws {
         let client = self.connection.client
+        try await self.consent.confirmLockout(client)
         // systemd passes the main PID to ExecStop=.
         let named = ProcessInfo.processInfo.environment["MAINPID"].flatMap { pid_t($0) }
         let process = try await self.retryingDuringUpgrade(named) { try await client.status().process.pid }

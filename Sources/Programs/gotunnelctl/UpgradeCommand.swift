@@ -3,7 +3,7 @@ import AdminModel
 import ArgumentParser
 
 /// `gotunnelctl upgrade`.
-struct Upgrade: AsyncParsableCommand {
+struct Upgrade: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Upgrade the running process to the installed program.",
         discussion: """
@@ -14,14 +14,11 @@ struct Upgrade: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
 
-    /// How long the admin API may be unreachable before the upgrade counts as failed.
-    private static let timeout = Duration.seconds(30)
-
     func run() async throws {
         let client = self.connection.client
         let before = try await client.status().process
         report(try await client.upgrade())
-        let after = try await self.successor(of: before, client)
+        let after = try await client.successor(of: before)
         guard after.pid == before.pid else {
             throw Failure("the process exited during the upgrade and was restarted; see its log", exitCode: 70)
         }
@@ -32,19 +29,5 @@ struct Upgrade: AsyncParsableCommand {
             "the new program is running: \(handoff.carried) connections preserved, \(handoff.lost) reset, paused for "
                 + "\(Int(handoff.pauseSeconds * 1_000)) ms\n")
         if handoff.lost > 0 { throw Failure("connections were lost; see the process's log", exitCode: 70) }
-    }
-
-    /// Waits for the new program to answer.
-    private func successor(of old: ProcessStatus, _ client: AdminClient) async throws -> ProcessStatus {
-        var lastAnswer = ContinuousClock.now
-        while ContinuousClock.now - lastAnswer < Self.timeout {
-            if let now = try? await client.status().process {
-                if now.startedAt != old.startedAt { return now }
-                lastAnswer = .now
-            }
-            try await Task.sleep(for: .milliseconds(50))
-        }
-        throw Failure(
-            "the new program does not respond on this socket; check its log, and whether admin.socket has changed", exitCode: 69)
     }
 }

@@ -46,8 +46,10 @@ package struct PodNetworkSteps: Sendable {
         return steps
     }
 
+    package func leave() throws -> ExtraSteps { ExtraSteps(after: self.kernelCleanup + (try self.fileRemoval())) }
+
     /// A daemon removes its rules when it stops, the apiserver's included, but not if it had crashed.
-    package func leave() throws -> ExtraSteps {
+    package var kernelCleanup: [Step] {
         let marker = InterceptMarker(directory: self.machine.stateDirectory(of: self.role))
         let cleanup = Step.task("remove the interception rules") {
             do {
@@ -56,7 +58,7 @@ package struct PodNetworkSteps: Sendable {
                 return .skipped("\(error); see \"Interception\" in docs/kubernetes.md")
             }
         }
-        return ExtraSteps(after: (marker.exists ? [cleanup] : []) + (try self.fileRemoval()))
+        return marker.exists ? [cleanup] : []
     }
 
     private func fileRemoval() throws -> [Step] { try Self.privileges.revoke(from: self.role, on: self.machine) }
@@ -67,7 +69,7 @@ package struct PodNetworkSteps: Sendable {
         let deadline = ContinuousClock.now + Self.routesTimeout
         while true {
             let routes = try await admin.routes().filter { $0.kind == .podNetwork }
-            if routes.contains(where: { $0.state == .ok }) { return .done }
+            if routes.contains(where: { $0.state == .ok }) { return .verified }
             guard ContinuousClock.now < deadline else { return .skipped(routes.first?.reason ?? "it has no routes yet") }
             try await Task.sleep(for: .milliseconds(200))
         }

@@ -11,16 +11,18 @@ struct Privileges {
     /// Empty without systemd.
     func grant(to role: Role, on machine: Machine) -> [Step] {
         guard machine.usesSystemd else { return [] }
-        return [.file(machine.path(self.dropInPath(role)), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
+        return [.file(machine.path(self.dropInPath(role, machine)), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
             + self.modules.steps(listingAt: machine.path(self.modulesPath(role)))
     }
 
     /// A drop-in that the operator has changed stays.
     func revoke(from role: Role, on machine: Machine) throws -> [Step] {
-        let isOurs = try machine.text(at: self.dropInPath(role)) == self.dropIn
-        return ([self.modulesPath(role)] + (isOurs ? [self.dropInPath(role)] : [])).map { .remove(machine.path($0)) }
+        let isOurs = try machine.text(at: self.dropInPath(role, machine)) == self.dropIn
+        return ([self.modulesPath(role)] + (isOurs ? [self.dropInPath(role, machine)] : [])).map { .remove(machine.path($0)) }
     }
 
-    private func dropInPath(_ role: Role) -> String { "/etc/systemd/system/\(role.daemon).service.d/\(self.name).conf" }
+    private func dropInPath(_ role: Role, _ machine: Machine) -> String {
+        "/etc/systemd/system/\(machine.unit(of: role)).service.d/\(self.name).conf"
+    }
     private func modulesPath(_ role: Role) -> String { "/etc/modules-load.d/\(role.daemon)-\(self.name).conf" }
 }

@@ -7,7 +7,10 @@ import Settings
 
 /// The Kubernetes part of setting up and removing a worker. Planning only reads.
 package enum WorkerSteps {
-    static let dropInPath = "/etc/systemd/system/gotunnel-client.service.d/intercept.conf"
+    private static func dropInPath(_ machine: Machine) -> String {
+        "/etc/systemd/system/\(machine.unit(of: .client)).service.d/intercept.conf"
+    }
+
     /// The same settings as `systemd/intercept.conf`.
     static let dropIn = """
         # Written by gotunnelctl join. It lets the client change this machine's routing and firewall rules.
@@ -28,7 +31,7 @@ package enum WorkerSteps {
     package static func join(_ machine: Machine, apiserverHost: String?, intercepts: Bool = true) -> ExtraSteps {
         var before: [Step] = []
         if machine.usesSystemd {
-            before = [.file(machine.path(self.dropInPath), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
+            before = [.file(machine.path(self.dropInPath(machine)), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
             before += KernelModules.interception.steps(listingAt: machine.path(self.modulesPath))
         }
         guard intercepts else { return ExtraSteps(before: before) }
@@ -48,7 +51,9 @@ package enum WorkerSteps {
         let machine = existing.machine
         var steps = ExtraSteps()
         if try machine.text(at: self.modulesPath) != nil { steps.after.append(.remove(machine.path(self.modulesPath))) }
-        if try machine.text(at: self.dropInPath) == self.dropIn { steps.after.append(.remove(machine.path(self.dropInPath))) }
+        if try machine.text(at: self.dropInPath(machine)) == self.dropIn {
+            steps.after.append(.remove(machine.path(self.dropInPath(machine))))
+        }
         if existing.record?.kubernetes == true || !steps.after.isEmpty, machine.isKubernetesNode {
             let details =
                 "This machine is still a Kubernetes node, and will lose its apiserver. "

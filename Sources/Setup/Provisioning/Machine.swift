@@ -7,11 +7,14 @@ package struct Machine: Sendable {
     package let hostName: String
     /// Whether systemd runs and has the daemon's unit. Otherwise the operator starts and stops the daemon.
     package let usesSystemd: Bool
+    /// The NAME of `gotunnel-client@NAME`; nil for the machine's default client.
+    package let instance: String?
 
-    package init(root: String = "", hostName: String, usesSystemd: Bool) {
+    package init(root: String = "", hostName: String, usesSystemd: Bool, instance: String? = nil) {
         self.root = root
         self.hostName = hostName
         self.usesSystemd = usesSystemd
+        self.instance = instance
     }
 
     /// An absolute path such as `/etc/hosts`, under the root.
@@ -23,10 +26,31 @@ package struct Machine: Sendable {
     package var configurationDirectory: String { path(PackageLayout.directory) }
     package var secretsDirectory: String { "\(configurationDirectory)/secrets" }
 
-    package func configuration(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).yaml" }
+    package func configuration(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).yaml" }
     package func secret(_ name: String) -> String { "\(secretsDirectory)/\(name)" }
-    package func stateDirectory(of role: Role) -> String { path("/var/lib/gotunnel/\(role.rawValue)") }
-    package func adminSocket(of role: Role) -> String { path("/run/gotunnel/\(role.rawValue).sock") }
+    package func stateDirectory(of role: Role) -> String { path("/var/lib/gotunnel/\(baseName(of: role))") }
+    package func adminSocket(of role: Role) -> String {
+        path(
+            role == .client && instance != nil
+                ? "/run/gotunnel-\(baseName(of: role))/client.sock" : "/run/gotunnel/\(role.rawValue).sock")
+    }
+
+    package func unit(of role: Role) -> String { role == .client ? role.daemon + (instance.map { "@\($0)" } ?? "") : role.daemon }
+
+    /// What a daemon's files are named after: `server`, `client` or `client-NAME`.
+    func baseName(of role: Role) -> String { role == .client ? ofClient(role.rawValue) : role.rawValue }
+
+    /// The name of one of a client's files, which share their directories with those of other instances.
+    func ofClient(_ name: String) -> String { instance.map { "\(name)-\($0)" } ?? name }
+
+    /// This machine as each of its configured clients sees it.
+    package var clients: [Machine] {
+        ((try? SystemFiles().names(in: configurationDirectory)) ?? []).sorted().compactMap { name in
+            name.wholeMatch(of: /client(?:-(.+))?\.yaml/).map {
+                Machine(root: root, hostName: hostName, usesSystemd: usesSystemd, instance: $0.output.1.map(String.init))
+            }
+        }
+    }
 }
 
 extension Role {

@@ -17,6 +17,7 @@ package struct Interface: Sendable {
     /// The ID of the network namespace that has its peer or parent, if that is another.
     private let linkedNamespace: Int32?
     private let isUp: Bool
+    let hasCarrier: Bool
     private let sysctls: [UInt8]
 
     private static let headerLength = MemoryLayout<ifinfomsg>.size
@@ -49,6 +50,7 @@ package struct Interface: Sendable {
         self.index = body.dropFirst(4).integer(UInt32.self)
         self.linkedNamespace = attributes[IFLA_LINK_NETNSID]?.integer(Int32.self)
         self.isUp = body.dropFirst(8).integer(UInt32.self) & 1 != 0
+        self.hasCarrier = attributes[IFLA_CARRIER]?.first == 1
         self.sysctls = Array(NetlinkAttributes(NetlinkAttributes(attributes[IFLA_AF_SPEC])[Int(AF_INET)])[IFLA_INET_CONF] ?? [])
         let source = NetlinkAttributes(kind[IFLA_INFO_DATA])[IFLA_VXLAN_LOCAL].flatMap { IPAddress(packed: $0) }
         self.vxlanSource = kind[IFLA_INFO_KIND]?.text == "vxlan" ? source : nil

@@ -50,8 +50,11 @@ package struct NodeKernel: Sendable {
         return counts
     }
 
+    /// Whether the device exists, and no process has it open.
+    package static var isAbandoned: Bool { (try? Interface.named(NodeNetworkSettings.interface))?.hasCarrier == false }
+
     /// Removes everything, the device too.
-    package static func remove(_ file: NodeAssignmentFile) throws(InterceptError) {
+    package static func remove(_ file: NodeAssignmentFile?) throws(InterceptError) {
         try Interface.named(NodeNetworkSettings.interface)?.delete()
         // The configuration may be gone, but the rule for node_cidr still names the second table.
         let rule = try RoutingRule.all(.ipv4).first {
@@ -61,7 +64,7 @@ package struct NodeKernel: Sendable {
         try Self.set([Route](), tables)
         try Self.set([RoutingRule](), tables)
         try Nftables.remove(table: NodeRules.table)
-        file.remove()
+        file?.remove()
     }
 
     private static func set(_ wanted: [RoutingRule], _ tables: ClosedRange<UInt32>) throws(InterceptError) {

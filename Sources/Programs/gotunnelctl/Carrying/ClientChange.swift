@@ -70,7 +70,7 @@ final class ClientChange {
         }
     }
 
-    private static func status(_ admin: AdminClient) async throws -> ClientStatus {
+    static func status(_ admin: AdminClient) async throws -> ClientStatus {
         guard case .client(let status) = try await admin.status() else {
             throw Failure("this is a controller; run the command on a worker, or see gotunnelctl service add", exitCode: 69)
         }
@@ -82,7 +82,11 @@ final class ClientChange {
 
 extension TargetAddress {
     /// Nil if it accepts a connection. The daemons' own checks take several seconds to notice that it does not.
-    func warningIfDown() async -> String? {
+    /// - Parameter daemon: the one that will dial it.
+    func warningIfDown(for daemon: ProcessStatus) async -> String? {
+        if case .unix(let path) = self, let obstacle = SandboxedSocket.obstacle(to: path, forProcess: daemon.pid) {
+            return obstacle
+        }
         let target = DialTarget(self, proxyProtocol: nil)
         return await TCPProbe.check(target, timeout: .seconds(2), group: MultiThreadedEventLoopGroup.singleton).map {
             "\(self) does not answer yet: \($0)"

@@ -1,3 +1,4 @@
+import Addresses
 import AdminClient
 import AdminModel
 import ArgumentParser
@@ -5,12 +6,12 @@ import Provisioning
 import Support
 
 /// `gotunnelctl expose`.
-struct Expose: AsyncParsableCommand {
+struct Expose: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Let the controllers reach a port of this worker.",
         usage: """
-            gotunnelctl expose <target> [--name <name>] [--port <port>] [--remove]
-                               [--socket <path>]
+            gotunnelctl expose [<target>] [--name <name>] [--port <port>] [--remove]
+                               [--yes] [--json] [--socket <path>]
             """,
         discussion: """
             The exposure lasts and applies at once. If the controllers refuse it, nothing is changed. They reach it with \
@@ -19,8 +20,8 @@ struct Expose: AsyncParsableCommand {
               gotunnelctl expose 22
             """)
 
-    @Argument(help: "A port on 127.0.0.1, HOST:PORT or unix:/PATH; with --remove, also a name.")
-    var target: String
+    @Argument(help: "A port on 127.0.0.1, HOST:PORT or unix:/PATH; with --remove, also a name. Without it, lists the exposures.")
+    var target: String?
 
     @Option(help: "Its name; by default that of a well-known port, such as ssh, or else port-NUMBER.")
     var name: String?
@@ -31,36 +32,62 @@ struct Expose: AsyncParsableCommand {
     @Flag(help: "Remove the exposure.")
     var remove = false
 
+    @OptionGroup var consent: Consent
+    @OptionGroup var output: Output
     @OptionGroup var connection: Connection
+
+    func validate() throws {
+        guard target != nil || name == nil && port == nil && !remove else {
+            throw ValidationError("Missing expected argument '<target>'")
+        }
+    }
 
     func run() async throws {
         let admin = connection.client(preferring: .client)
-        guard remove else {
-            return Console.write(try await ExposureRequest(target: target, name: name, port: port).offer(admin) + "\n")
+        guard let target else {
+            let rows: [ExposureStatus] = try await ClientChange.status(admin).exposures
+            return output.json ? try Console.write(json: rows) : show(Tables.exposures(rows), empty: "no exposures")
         }
+        guard remove else { return try await ExposureRequest(target: target, name: name, port: port).offer(admin).print(output) }
         let change = try await ClientChange(admin)
         let removal = try change.files.removeExposure(name ?? target)
+        try await consent.confirmLockout(admin, exposure: removal.name)
         try await change.apply(removal.steps, to: removal.name)
-        Console.write("\(removal.name) is no longer exposed.\n")
+        try ChangeReport(changed: true, text: "\(removal.name) is no longer exposed.").print(output)
     }
 }
 
 extension ExposureRequest {
-    /// Returns how to reach it.
-    func offer(_ admin: AdminClient) async throws -> String {
+    func offer(_ admin: AdminClient) async throws -> ChangeReport {
         let change = try await ClientChange(admin)
-        let (status, warning) = try await change.apply(change.files.expose([self]), to: "the exposure \(name)") {
-            Verdict.ofExposure(name, in: $0)
+        let steps: [Step] = try change.files.expose([self])
+        let (status, warning) = try await change.apply(steps, to: "the exposure \(name)") { Verdict.ofExposure(name, in: $0) }
+        let exposure: ExposureStatus? = status.exposures.first { $0.name == name }
+        let way: String = exposure?.port.map { "use port \($0), or run" } ?? "run"
+        let paragraphs: [String?] = [
+            "\(target) is exposed as \(name). To reach it on a controller, \(way):",
+            "  \(command(for: PrintableText.clean(status.name)))", exposure.flatMap(Self.listeners),
+        ]
+        return ChangeReport(
+            changed: !steps.isEmpty, text: paragraphs.compactMap(\.self).joined(separator: "\n\n"),
+            warnings: [warning, await target.warningIfDown(for: status.process)].compactMap(\.self), exposure: exposure)
+    }
+
+    private func command(for worker: String) -> String {
+        let port: Int = target.hostPort?.port ?? 0
+        if name == "ssh" { return "gotunnelctl ssh \(worker)" }
+        if port == 22 { return "gotunnelctl ssh --exposure \(name) \(worker)" }
+        return "gotunnelctl connect \(worker) \(name) --listen \(port < 1_024 ? 8_000 + port : port)"
+    }
+
+    private static func listeners(of exposure: ExposureStatus) -> String? {
+        guard let port = exposure.port, let addresses = exposure.listensOn else { return nil }
+        let places: [String] = addresses.sorted { $0.key < $1.key }.map { server, address in
+            PrintableText.clean("\(address.contains(":") ? "[\(address)]" : address):\(port) of \(server)")
         }
-        Console.warn(warning)
-        Console.warn(await target.warningIfDown())
-        let (worker, targetPort) = (PrintableText.clean(status.name), target.hostPort?.port ?? 0)
-        let command =
-            name == "ssh" || targetPort == 22
-            ? "ssh -o ProxyCommand='gotunnelctl connect %h \(name)' \(worker)"
-            : "gotunnelctl connect \(worker) \(name) --listen \(targetPort < 1_024 ? 8_000 + targetPort : targetPort)"
-        let way = status.exposures.first { $0.name == name }?.port.map { "use port \($0), or run" } ?? "run"
-        return "\(target) is exposed as \(name). To reach it on a controller, \(way):\n\n  \(command)"
+        let isLocal: Bool = addresses.values.allSatisfy { IPAddress($0)?.isLoopback == true }
+        return "It listens on \(places.joined(separator: " and "))."
+            + (isLocal ? " To open it to other machines, see bind and allow_from in docs/ports.md." : "")
     }
 }
 

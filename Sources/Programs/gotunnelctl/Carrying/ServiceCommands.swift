@@ -6,8 +6,32 @@ import Provisioning
 /// `gotunnelctl service`.
 struct ServiceCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "service", abstract: "Add and remove services in the cluster settings.",
-        subcommands: [Add.self, Remove.self])
+        commandName: "service", abstract: "List, add and remove the services for workers.",
+        subcommands: [List.self, Add.self, Remove.self])
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List this controller's services, or those that this worker is offered.")
+
+        private struct Offered: Encodable {
+            let name: String
+        }
+
+        @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
+
+        func run() async throws {
+            switch try await connection.client.status() {
+            case .server(let status):
+                guard !output.json else { return try Console.write(json: status.services) }
+                show(Tables.services(status.services), empty: "no services")
+            case .client(let status):
+                let names: [String] = status.services ?? []
+                guard !output.json else { return try Console.write(json: names.map(Offered.init)) }
+                show(names.reduce(into: Table([.init("SERVICE")])) { $0.add([$1]) }, empty: "no services")
+            }
+        }
+    }
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -24,15 +48,21 @@ struct ServiceCommands: AsyncParsableCommand {
         @Argument(help: "A port on 127.0.0.1, HOST:PORT or unix:/PATH.")
         var target: String
 
+        @OptionGroup var output: Output
         @OptionGroup var connection: Connection
 
         func run() async throws {
             let (name, target) = (try Endpoint.name(name), try Endpoint.target(target))
-            try await ServiceCommands.change(connection.client) { try ServiceEdit.adding(name, target: target, to: $0) }
-            Console.warn(await target.warningIfDown())
+            let result = try await ServiceCommands.change(connection.client) {
+                try ServiceEdit.adding(name, target: target, to: $0)
+            }
+            let warning: String? = try await target.warningIfDown(for: connection.client.status().process)
             let port = target.hostPort?.port ?? 0
             let command = "gotunnelctl forward \(port < 1_024 ? 8_000 + port : port) \(name)"
-            Console.write("\(target) is offered as \(name). To reach it on a worker, run:\n\n  \(command)\n")
+            try ChangeReport(
+                changed: result != nil, text: "\(target) is offered as \(name). To reach it on a worker, run:\n\n  \(command)",
+                warnings: warning.map { [$0] } ?? [], messages: result?.messages
+            ).print(output)
         }
     }
 
@@ -42,34 +72,39 @@ struct ServiceCommands: AsyncParsableCommand {
         @Argument(help: "The name of the service.", completion: .services(of: .server))
         var name: String
 
+        @OptionGroup var output: Output
         @OptionGroup var connection: Connection
 
         func run() async throws {
             let name = try Endpoint.name(name)
-            try await ServiceCommands.change(connection.client) { text in
+            let result = try await ServiceCommands.change(connection.client) { text in
                 guard let edited = try ServiceEdit.removing(name, from: text) else {
                     throw Failure(
                         "the cluster settings have no service \(name); remove one from a server's file there", exitCode: 69)
                 }
                 return edited
             }
-            Console.write("\(name) is removed from the cluster settings.\n")
+            var report = ChangeReport(
+                changed: true, text: "\(name) is removed from the cluster settings.", messages: result?.messages)
             if case .server(let status) = try await connection.client.status(),
                 status.services.contains(where: { $0.name == name })
             {
-                Console.warn("the file of \(status.name) also defines \(name), which it still offers")
+                report.warnings = ["the file of \(status.name) also defines \(name), which it still offers"]
             }
+            try report.print(output)
         }
     }
 
-    /// Edits the current settings, and again if someone else has changed them meanwhile.
-    private static func change(_ admin: AdminClient, _ edit: (String) throws -> String) async throws {
-        for attempt in 1... {
+    /// Edits the current settings, and again if someone else has changed them meanwhile. Nil if nothing had to change.
+    private static func change(_ admin: AdminClient, _ edit: (String) throws -> String) async throws -> ActionResult? {
+        var attempt: Int = 0
+        while true {
+            attempt += 1
             let current = try await admin.settings()
             let text = try edit(current.text)
-            guard text != current.text else { return }
+            guard text != current.text else { return nil }
             do {
-                return report(try await admin.apply(SettingsDocument(revision: current.revision, text: text)))
+                return try await admin.apply(SettingsDocument(revision: current.revision, text: text))
             } catch let error as AdminClientError where error.status == 409 && attempt < 10 {
                 try await Task.sleep(for: .milliseconds(.random(in: 10...200)))
             }

@@ -4,7 +4,7 @@ import Provisioning
 import Settings
 
 /// `gotunnelctl firewall-sync`.
-struct FirewallSync: AsyncParsableCommand {
+struct FirewallSync: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Make ufw or firewalld accept what this machine's daemon needs.",
         discussion: """
@@ -16,7 +16,7 @@ struct FirewallSync: AsyncParsableCommand {
 
     func run() async throws {
         let report = SetupReport(options)
-        for role in [Role.server, .client] {
+        for role in options.roles {
             let existing = try await options.inspect(role)
             guard existing.configuration != nil else { continue }
             let path = existing.configurationPath
@@ -24,7 +24,7 @@ struct FirewallSync: AsyncParsableCommand {
                 throw SetupError(.configuration, "\(path) is invalid; see gotunnelctl config check")
             }
             let needs = role == .server ? settings.server.map { FirewallNeeds($0) } : settings.client.map { FirewallNeeds($0) }
-            let steps = await HostFirewalls.steps(for: needs ?? FirewallNeeds(), of: role, on: existing.machine)
+            let steps = await HostFirewalls.steps(for: needs ?? FirewallNeeds(), of: existing)
             try await report.run(steps, on: existing.machine)
         }
         try report.finish([

@@ -6,7 +6,7 @@ import KubernetesSetup
 import Provisioning
 
 /// `gotunnelctl init`.
-struct Init: AsyncParsableCommand {
+struct Init: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Set up the first controller.",
         discussion: """
@@ -69,7 +69,9 @@ struct Init: AsyncParsableCommand {
         if report.summary.running == true, let invitation = try await inviteControllers(existing) {
             let command = Invite.joinCommand(invitation)
             (report.summary.invitation, report.summary.command) = (invitation.string, command)
-            controllers = "To add up to two controllers within an hour, run this on each. Keep it secret.\n\n  \(command)"
+            if invitation.existed != true { report.summary.changed = true }
+            let period: String = invitation.existed == true ? "before \(invitation.invitation.expires)" : "within an hour"
+            controllers = "To add up to two controllers \(period), run this on each. Keep it secret.\n\n  \(command)"
         }
         if report.summary.running == true { report.summary.advice = try await status(of: existing)?.engineWarning }
         if !self.addresses.isEmpty { report.warn(about: addresses) }
@@ -81,11 +83,13 @@ struct Init: AsyncParsableCommand {
         return if case .server(let server) = status { server } else { nil }
     }
 
-    /// Nil once the cluster has grown: repeating `init` must not leave invitations that no machine needs.
+    /// The same one on every run; nil once it has expired, or the cluster has grown.
     private func inviteControllers(_ existing: Installation) async throws -> InviteResult? {
         let admin = AdminClient(socket: existing.machine.adminSocket(of: .server))
         guard try await status(of: existing)?.members.count == 1 else { return nil }
-        return try await admin.invite(InviteRequest(name: nil, controller: true, uses: Self.furtherControllers))
+        var request = InviteRequest(name: nil, controller: true, uses: Self.furtherControllers)
+        request.initial = true
+        do { return try await admin.invite(request) } catch let error as AdminClientError where error.status == 404 { return nil }
     }
 }
 

@@ -21,6 +21,7 @@ struct Invite: AsyncParsableCommand {
         let role: String
         let names: String
         let uses: Int
+        var ephemeralSeconds: UInt32?
         var id: String?
         var expires: Timestamp?
         var invitation: String?
@@ -42,6 +43,9 @@ struct Invite: AsyncParsableCommand {
     @Flag(help: "Let it take over a name that has already joined, as for a reinstalled machine.")
     var replace = false
 
+    @Option(help: ArgumentHelp("Revoke each of its workers once it has been offline this long.", valueName: "duration"))
+    var ephemeral: String?
+
     @OptionGroup var connection: Connection
     @OptionGroup var options: ReportOptions
 
@@ -49,16 +53,20 @@ struct Invite: AsyncParsableCommand {
         guard name != nil || controller else {
             throw Failure("name the worker (gotunnelctl invite NAME), or pass --controller", exitCode: 64)
         }
-        guard let lifetime = DurationText.parse(ttl) else {
-            throw Failure("--ttl \"\(PrintableText.clean(ttl, limit: 80))\" is not a duration such as 30m or 24h", exitCode: 64)
-        }
+        let lifetime: Duration = try Self.duration(ttl, of: "--ttl")
         var summary = Summary(dryRun: options.dryRun, role: controller ? "controller" : "worker", names: name ?? "*", uses: uses)
         let machines = "\(uses == 1 ? "one" : "up to \(uses)") \(summary.role)\(uses == 1 ? "" : "s")"
         let terms = "\(machines)\(name.map { " named \(PrintableText.clean($0))" } ?? "") within \(DurationText.format(lifetime))"
-        let request = InviteRequest(
+        var request = InviteRequest(
             name: name, controller: controller, ttlSeconds: lifetime / .seconds(1), uses: uses, replace: replace,
             dryRun: options.dryRun)
+        request.ephemeralSeconds = try ephemeral.map { try Self.duration($0, of: "--ephemeral") / .seconds(1) }
         let result = try await connection.client.invite(request)
+        summary.ephemeralSeconds = result.invitation.ephemeralSeconds
+        guard ephemeral == nil || summary.ephemeralSeconds != nil else {
+            if !options.dryRun { _ = try await connection.client.revoke(result.invitation.id) }
+            throw Failure("this server is too old for --ephemeral; run gotunnelctl upgrade", exitCode: 69)
+        }
         if !options.dryRun {
             (summary.id, summary.expires) = (result.invitation.id, result.invitation.expires)
             (summary.invitation, summary.command) = (result.string, Self.joinCommand(result))
@@ -67,6 +75,14 @@ struct Invite: AsyncParsableCommand {
         guard let command = summary.command else { return Console.write("Dry run: the invitation would admit \(terms).\n") }
         Console.remark("This admits \(terms). Keep it secret, and run it there as root:")
         Console.write(command + "\n")
+    }
+
+    private static func duration(_ text: String, of option: String) throws -> Duration {
+        guard let duration = DurationText.parse(text) else {
+            throw Failure(
+                "\(option) \"\(PrintableText.clean(text, limit: 80))\" is not a duration such as 30m or 24h", exitCode: 64)
+        }
+        return duration
     }
 
     static func joinCommand(_ result: InviteResult) -> String {

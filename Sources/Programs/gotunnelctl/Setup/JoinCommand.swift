@@ -8,7 +8,7 @@ import Support
 import TunnelTransport
 
 /// `gotunnelctl join`.
-struct Join: AsyncParsableCommand {
+struct Join: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Set up a worker or a further controller from an invitation.",
         discussion: """
@@ -18,7 +18,7 @@ struct Join: AsyncParsableCommand {
               gotunnelctl join gtj1_...
               ssh c1 gotunnelctl invite w1 | gotunnelctl join
 
-            A machine that has joined needs no invitation to switch the node network or the pod network on or off:
+            A machine that has joined needs no invitation to repeat it, also with other options:
 
               gotunnelctl join --node-network
             """)
@@ -40,11 +40,13 @@ struct Join: AsyncParsableCommand {
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
-        if string == nil, !networks.isEmpty, try await switchNetworks() { return }
+        if string == nil, !networks.isEmpty, try await repeatEarlierJoin() { return }
         guard let timeout = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
             throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
         }
-        let invitation = try readInvitation()
+        let input: [UInt8] = readInput()
+        if input.allSatisfy({ " \t\r\n".utf8.contains($0) }), try await repeatEarlierJoin() { return }
+        let invitation: Invitation = try Self.parse(input)
         let isController = invitation.terms.role == .controller
         guard isController || addresses.isEmpty else {
             throw SetupError(
@@ -61,12 +63,20 @@ struct Join: AsyncParsableCommand {
     }
 
     /// Returns false if this machine has not joined yet.
-    private func switchNetworks() async throws -> Bool {
-        for existing in [try await options.inspect(.client), try await options.inspect(.server)] {
+    private func repeatEarlierJoin() async throws -> Bool {
+        let roles: [Role] = !addresses.isEmpty ? [.server] : exposures.expose.isEmpty ? options.roles.reversed() : [.client]
+        for role in roles {
+            let existing: Installation = try await options.inspect(role)
             guard let record = existing.record, let secret = existing.secret else { continue }
             guard record.origin != nil else {
+                if networks.isEmpty { continue }
                 throw SetupError(.usage, "this machine started its cluster; pass the option to gotunnelctl init instead")
             }
+            _ = try existing.name(requested: name)
+            if role == .client, let pending = PendingJoin(existing.pendingJoin), pending.token != secret {
+                throw SetupError(.temporary, "a join was interrupted; repeat it with its invitation, or with a new one")
+            }
+            if networks.isEmpty { Console.remark("No invitation was given, so \(record.name) keeps its credential.") }
             try await setup(of: existing).repeat(record, secret: secret)
             return true
         }
@@ -81,10 +91,10 @@ struct Join: AsyncParsableCommand {
             exposures: try exposures.requests(for: existing), report: SetupReport(options))
     }
 
-    private func readInvitation() throws -> Invitation {
-        if let string, string != "-" { return try Self.parse(Array(string.utf8)) }
+    private func readInput() -> [UInt8] {
+        if let string, string != "-" { return Array(string.utf8) }
         let isTerminal = isatty(STDIN_FILENO) == 1
-        if isTerminal { Console.remark("Paste the invitation and press Enter:") }
+        if isTerminal { Console.remark("Paste the invitation and press Enter (Ctrl-D to repeat an earlier join):") }
         var bytes: [UInt8] = []
         while bytes.count < PastedInvitation.maximumLength, case let byte = getchar(), byte != EOF {
             bytes.append(UInt8(byte))
@@ -95,7 +105,7 @@ struct Join: AsyncParsableCommand {
         }
         // The rest of a pasted mail must not reach the shell, or answer a question.
         if isTerminal { tcflush(STDIN_FILENO, TCIFLUSH) }
-        return try Self.parse(bytes)
+        return bytes
     }
 
     private static func parse(_ bytes: [UInt8]) throws -> Invitation {

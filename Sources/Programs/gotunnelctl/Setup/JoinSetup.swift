@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import Enrolment
+import Identity
 import KubernetesSetup
 import Provisioning
 import Settings
@@ -40,12 +41,17 @@ struct JoinSetup: JoinHost {
         let (client, further) = (
             try existing.enrolmentClient(proxy: settings), existing.record == nil ? [] : existing.knownAddresses
         )
-        return { (try await client.join($0, name: $1, credential: $2, further: further), client.usedProxy) }
+        let current: Token? = existing.role == .client ? existing.secret.flatMap { try? Token($0) } : nil
+        return { (try await client.join($0, name: $1, credential: $2, keeping: current, further: further), client.usedProxy) }
     }
 
     func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps {
         guard record.kubernetes else {
             guard let option = request.optionNeedingKubernetes else { return ExtraSteps() }
+            if let owner = existing.nodeOwner {
+                throw SetupError(
+                    .configuration, "\(owner) already makes this machine a Node, and only one client can; remove \(option)")
+            }
             throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
@@ -62,7 +68,12 @@ struct JoinSetup: JoinHost {
     private func setUp(_ joined: Joined) async throws {
         let newProxy: ProxyURL? = if case .url(let url, _)? = proxy { url } else { joined.inheritedProxy }
         let websocketCA = joined.record.websocketCAFromEnvironment(newProxy: newProxy)
-        let plan = try joined.plan(addresses: addresses, proxy: proxy, websocketCA: websocketCA)
+        var plan = try joined.plan(addresses: addresses, proxy: proxy, websocketCA: websocketCA)
+        plan.revokeOldToken = { [machine = existing.machine, name = joined.record.name] token in
+            let worker: Installation = try .inspect(.client, on: machine)
+            return try await worker.enrolmentClient().completeReplacement(
+                name: name, credential: Token(token), addresses: worker.knownAddresses) ? .done : .unchanged
+        }
         report.summary.advice = joined.advice
         let nodes = NodeNetworkSteps(existing)
         var paragraphs = [try await report.setUp(plan, with: joined.extra, over: joined.existing, startCommand: startCommand)]
@@ -89,12 +100,14 @@ struct JoinSetup: JoinHost {
         var paragraphs: [String] = []
         for request in exposures {
             do {
-                paragraphs.append(try await request.offer(AdminClient(socket: existing.machine.adminSocket(of: .client))))
+                let offer = try await request.offer(AdminClient(socket: existing.machine.adminSocket(of: .client)))
+                for warning in offer.warnings { Console.warn(warning) }
+                paragraphs.append(offer.text)
+                report.report("expose \(request.target) as \(request.name)", offer.changed ? .done : .unchanged)
             } catch let failure as Failure {
                 let reason = failure.message.trimmingPrefix("gotunnelctl: ")
                 throw Failure("the worker has joined, but \(reason)", exitCode: failure.exitCode)
             }
-            report.report("expose \(request.target) as \(request.name)", .done)
         }
         return paragraphs
     }

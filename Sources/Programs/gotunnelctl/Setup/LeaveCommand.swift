@@ -9,13 +9,13 @@ import Provisioning
 import Settings
 
 /// `gotunnelctl leave`.
-struct Leave: AsyncParsableCommand {
+struct Leave: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Undo init or join on this machine.",
         discussion: """
             A worker has its token revoked, and a controller gives up its vote. The daemon is stopped, and its secret, state \
             and configuration are removed; a configuration that you have edited is saved. Asks first if data could be lost, \
-            or if another machine may be using the token.
+            if another machine may be using the token, or if your login may depend on the tunnel.
             """)
 
     enum Side: EnumerableFlag {
@@ -35,9 +35,7 @@ struct Leave: AsyncParsableCommand {
 
     func run() async throws {
         let report = SetupReport(options)
-        guard let existing = try await find(), try LeavePlan.isNeeded(existing) else {
-            return try report.finish(["There is nothing to leave: this machine was not set up by init or join."])
-        }
+        guard let existing = try await find(), try LeavePlan.isNeeded(existing) else { return try await leaveNothing(report) }
         let plan: LeavePlan
         let extra: ExtraSteps
         if existing.role == .server {
@@ -50,20 +48,40 @@ struct Leave: AsyncParsableCommand {
                 : LeavePlan(worker: existing, elsewhere: await Self.otherUsers(of: existing)) {
                     try await Self.revoke($0, $1, existing)
                 }
-            extra = try WorkerSteps.leave(existing)
+            extra = existing.nodeOwner == nil ? try WorkerSteps.leave(existing) : ExtraSteps()
+            if !options.report.dryRun {
+                try await options.consent.confirmLockout(AdminClient(socket: existing.machine.adminSocket(of: .client)))
+            }
         }
-        let networks = try NodeNetworkSteps(existing).leave() + PodNetworkSteps(existing.role, on: existing.machine).leave()
-        let firewall = await HostFirewalls.steps(for: FirewallNeeds(), of: existing.role, on: existing.machine)
+        let networks: ExtraSteps =
+            try existing.nodeOwner != nil
+            ? ExtraSteps() : NodeNetworkSteps(existing).leave() + PodNetworkSteps(existing.role, on: existing.machine).leave()
+        let firewall = await HostFirewalls.steps(for: FirewallNeeds(), of: existing)
         try await report.run(plan.steps(with: extra + networks + ExtraSteps(after: firewall)), on: existing.machine)
         (report.summary.role, report.summary.name, report.summary.advice) = (
             existing.role.machine, existing.record?.name, plan.advice
         )
-        try report.finish(["This machine is no longer a \(existing.role.machine)."])
+        try report.finish([
+            "This machine is no longer a \(existing.role.machine)\(existing.machine.instance.map { " in \($0)" } ?? "")."
+        ])
+    }
+
+    /// The files may have been deleted by hand, which leaves the node network in the kernel.
+    private func leaveNothing(_ report: SetupReport) async throws {
+        let machine: Machine = try await options.inspect(.client).machine
+        if side == nil, machine.instance == nil, machine.root.isEmpty, machine.clients.isEmpty {
+            try await report.run(NodeNetworkSteps.orphanCleanup, on: machine)
+        }
+        let instances: [String] = machine.clients.compactMap(\.instance).map {
+            "For gotunnel-client@\($0), pass --instance \($0)."
+        }
+        try report.finish(["There is nothing to leave: this machine was not set up by init or join."] + instances)
     }
 
     /// What a setup command wrote, or else a configuration that was written by hand.
     private func find() async throws -> Installation? {
         if let side { return try await options.inspect(side == .controller ? .server : .client) }
+        if options.instance != nil { return try await options.inspect(.client) }
         let both = [try await options.inspect(.server), try await options.inspect(.client)]
         let ours = both.filter { (try? LeavePlan.isNeeded($0)) == true }
         guard ours.count < 2 else {

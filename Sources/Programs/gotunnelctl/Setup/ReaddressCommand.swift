@@ -8,7 +8,7 @@ import Settings
 import TunnelTransport
 
 /// `gotunnelctl readdress`.
-struct Readdress: AsyncParsableCommand {
+struct Readdress: MachineCommand {
     static let configuration = CommandConfiguration(
         abstract: "Change a controller's address, or tell a worker where its controller is now.",
         discussion: """
@@ -67,6 +67,9 @@ struct Readdress: AsyncParsableCommand {
     }
 
     private func worker(_ existing: Installation, _ earlier: SetupRecord, _ secret: String) async throws -> SetupPlan {
+        // An interrupted replacement of the token is left for join to finish.
+        var existing: Installation = existing
+        existing.pendingJoin = nil
         var record: SetupRecord = earlier
         let servers: [HostPort] = try server.map { try ControllerAddresses.dialled($0, option: "--server") }
         record.addresses = servers.map(\.description)

@@ -22,12 +22,18 @@ struct SetupOptions: ParsableArguments {
         completion: .directory)
     var root: String?
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
-    var yes = false
+    @Option(help: ArgumentHelp("On a worker of several clusters: the client gotunnel-client@NAME.", valueName: "name"))
+    var instance: InstanceName?
+
+    @OptionGroup var consent: Consent
 
     @OptionGroup var report: ReportOptions
 
+    /// The daemons that the command can mean.
+    var roles: [Role] { instance == nil ? [.server, .client] : [.client] }
+
     func inspect(_ role: Role) async throws -> Installation {
+        guard roles.contains(role) else { throw SetupError(.usage, "--instance is for workers; a machine has one controller") }
         guard root != "" else { throw SetupError(.usage, "--root is empty; name a directory") }
         let path = root.map { URL(filePath: $0).absoluteURL.standardized.path } ?? "/"
         let prefix = path.split(separator: "/").map { "/\($0)" }.joined()
@@ -36,7 +42,7 @@ struct SetupOptions: ParsableArguments {
                 .denied, "only root can change \(PackageLayout.directory); use sudo, or --root DIR for a directory of yours")
         }
         let usesSystemd = prefix.isEmpty ? await Self.isLoaded(role.daemon) : false
-        let machine = Machine(root: prefix, hostName: MachineName.current, usesSystemd: usesSystemd)
+        let machine = Machine(root: prefix, hostName: MachineName.current, usesSystemd: usesSystemd, instance: instance?.text)
         guard machine.adminSocket(of: role).utf8.count <= UnixSocket.longestPath else {
             throw SetupError(.usage, "--root is too long for the path of a Unix socket; choose a shorter one")
         }
@@ -94,9 +100,8 @@ extension Installation {
     /// The command that starts the daemon; nil under systemd. Throws if the program is not installed.
     func startCommand() throws -> String? {
         guard !machine.usesSystemd else { return nil }
-        let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
         let searched = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)
-        let places = [URL(filePath: own).deletingLastPathComponent().path] + searched
+        let places = [URL(filePath: GotunnelCtl.path).deletingLastPathComponent().path] + searched
         let installed = places.map { "\($0)/\(role.daemon)" }.first(where: FileManager.default.isExecutableFile)
         // Files under another root may be meant for an image or a pod.
         guard let program = installed ?? (machine.root.isEmpty ? nil : role.daemon) else {
@@ -107,13 +112,14 @@ extension Installation {
 
     /// A `gotunnelctl` command for this daemon.
     func command(_ arguments: String) -> String {
-        "gotunnelctl \(arguments)" + (machine.root.isEmpty ? "" : " --socket \(machine.adminSocket(of: role).shellWord)")
+        guard machine.root.isEmpty else { return "gotunnelctl \(arguments) --socket \(machine.adminSocket(of: role).shellWord)" }
+        return "gotunnelctl \(arguments)" + (machine.instance.map { " --instance \($0)" } ?? "")
     }
 }
 
 extension String {
     /// Quoted for a shell where necessary.
-    fileprivate var shellWord: String {
+    var shellWord: String {
         allSatisfy { $0.isLetter || $0.isNumber || "/.-_".contains($0) } ? self : "'\(replacing("'", with: "'\\''"))'"
     }
 }

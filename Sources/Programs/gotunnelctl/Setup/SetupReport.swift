@@ -18,6 +18,7 @@ final class SetupReport: SetupConsole {
         }
 
         let dryRun: Bool
+        var changed: Bool = false
         var steps: [Step] = []
         var role: String?
         var name: String?
@@ -96,11 +97,12 @@ final class SetupReport: SetupConsole {
     func report(_ step: String, _ outcome: Outcome) {
         let (result, reason): (String, String?) =
             switch outcome {
-            case .done: ("done", nil)
+            case .done, .verified: ("done", nil)
             case .unchanged: ("unchanged", nil)
             case .planned: ("planned", nil)
             case .skipped(let reason): ("skipped", reason)
             }
+        if outcome == .done { summary.changed = true }
         summary.steps.append(Summary.Step(step: step, result: result, reason: reason))
         eraseAnnouncement()
         if !options.report.json { Console.write(Self.line(result, step) + (reason.map { ": \($0)" } ?? "") + "\n") }
@@ -108,20 +110,8 @@ final class SetupReport: SetupConsole {
 
     func show(_ details: String) { Console.remark(details) }
 
-    /// Reads the terminal, because standard input may have carried the invitation.
     func confirm(_ question: String) throws {
-        guard !options.yes else { return }
-        guard isatty(STDERR_FILENO) == 1, let terminal = fopen("/dev/tty", "r") else {
-            throw SetupError(.usage, "this needs confirmation, and there is no terminal to ask on; pass --yes")
-        }
-        defer { fclose(terminal) }
-        let prompt = Array("\(question) [y/N] ".utf8)
-        write(STDERR_FILENO, prompt, prompt.count)
-        var buffer = [CChar](repeating: 0, count: 64)
-        let answer = buffer.withUnsafeMutableBufferPointer { fgets($0.baseAddress, 64, terminal).map { String(cString: $0) } }
-        guard ["y", "yes"].contains(answer?.lowercased().filter { !$0.isWhitespace }) else {
-            throw SetupError.cancelled
-        }
+        if !options.consent.yes { try Console.confirm(question) }
     }
 
     func eraseAnnouncement() {
@@ -140,7 +130,7 @@ extension SetupReport {
     func setUp(
         _ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation, startCommand: String?
     ) async throws -> String {
-        let firewall = await HostFirewalls.steps(for: plan.firewallNeeds, of: existing.role, on: existing.machine)
+        let firewall = await HostFirewalls.steps(for: plan.firewallNeeds, of: existing)
         warnBeforehand(extra.warnings)
         if firewall.isEmpty, geteuid() == 0 {
             let blocks = await PlainFirewall.blocks(of: plan.firewallNeeds, uplink: HostNetworks.defaultInterface)

@@ -28,6 +28,9 @@ struct CNI: Equatable {
     private static let calicoMethod = (name: "IP_AUTODETECTION_METHOD", value: "kubernetes-internal-ip")
     static let alternative = "Switch it to VXLAN, or use --pod-network instead of --node-network."
 
+    /// Whether it is known, and no warning says that pods will be out of reach over the node network.
+    var hasOverlay: Bool { self != .unknown && self != .missing && !self.warnings.contains { $0.contains("out of reach") } }
+
     /// The name of the operator's `Installation`, which would undo a change to the DaemonSet.
     static func installation(of daemonSet: Workload) -> String? {
         daemonSet.metadata.ownerReferences?.first { $0.kind == "Installation" }?.name

@@ -45,6 +45,15 @@ struct CNISteps: Sendable {
         return steps
     }
 
+    /// For a cluster that is being set up with the egress selector alone.
+    func recommendation() async -> [String] {
+        guard let cni = try? await self.recognise().cni, cni.hasOverlay else { return [] }
+        return [
+            "\(cni.name) has an overlay, so --node-network is the recommended mode. Without it the apiserver is restarted, and "
+                + "pods on workers cannot reach pods in other networks; see \"Choose a mode\" in docs/kubernetes.md."
+        ]
+    }
+
     /// Also returns the DaemonSet if the CNI is Calico. Canal has both containers, and its overlay is flannel's.
     func recognise() async throws -> (cni: CNI, calico: Workload?) {
         let daemonSets = try await self.kubectl.get(Workload.List.self, "daemonsets", "--all-namespaces")?.items ?? []

@@ -20,7 +20,11 @@ package enum ControllerSteps {
                 "this is not a kubeadm control plane node: \(ApiserverManifest.title) is missing; "
                     + "run kubeadm init first, or for another distribution gotunnelctl init --kubeconfig FILE")
         }
-        return try await self.setUp(existing, mode, cluster)
+        var steps: ExtraSteps = try await self.setUp(existing, mode, cluster)
+        if existing.record?.kubernetes != true, mode.nodeNetwork == nil, mode.podNetwork == nil {
+            steps.warnings += await CNISteps(kubectl: cluster.kubectl).recommendation()
+        }
+        return steps
     }
 
     /// For a joining controller, before or after it becomes a control plane node.

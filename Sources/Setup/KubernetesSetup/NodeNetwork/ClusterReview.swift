@@ -56,8 +56,5 @@ struct ClusterReview {
             + "and can get a neighbour's address. If a worker's LAN is in that range, give \(self.cni.name) another pool."
     }
 
-    private static func list(_ items: [String]) -> String {
-        items.prefix(Self.namesShown).joined(separator: ", ")
-            + (items.count > Self.namesShown ? " and \(items.count - Self.namesShown) more" : "")
-    }
+    private static func list(_ items: [String]) -> String { PrintableText.list(items, limit: Self.namesShown) }
 }

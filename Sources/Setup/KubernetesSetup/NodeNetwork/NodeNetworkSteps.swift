@@ -60,7 +60,7 @@ package struct NodeNetworkSteps: Sendable {
         }
         let wait = Step.task("wait until \(NodeNetworkSettings.interface) has its address") {
             _ = try await self.address()
-            return .done
+            return .verified
         }
         // Files under another root may be meant for another machine.
         let lacksTUN = self.machine.root.isEmpty && !self.machine.hasFile(TUN.path)
@@ -71,20 +71,35 @@ package struct NodeNetworkSteps: Sendable {
             warnings: self.kubelet?.warnings ?? [])
     }
 
-    /// The device and its rules outlast the daemon. The kubelet gives up the address first.
+    /// The kubelet gives up the address first.
     package func leave() throws -> ExtraSteps {
+        ExtraSteps(
+            before: try self.kubelet?.undo() ?? [],
+            after: self.kernelCleanup(keepsAddress: false)
+                + (try Self.privileges.revoke(from: self.existing.role, on: self.machine)))
+    }
+
+    /// The device and its rules outlast the daemon, and its state directory too.
+    /// - Parameter keepsAddress: in the state directory, for a daemon that is installed again.
+    package func kernelCleanup(keepsAddress: Bool) -> [Step] {
         let file = NodeAssignmentFile(directory: self.existing.stateDirectory)
-        let cleanup = Step.task("remove \(NodeNetworkSettings.interface) and its rules") {
+        let isOwn: Bool = file.exists || self.existing.record?.nodeNetwork != nil && NodeKernel.isAbandoned
+        return isOwn ? [Self.deviceRemoval(forgetting: keepsAddress ? nil : file)] : []
+    }
+
+    /// For a machine on which no daemon is configured.
+    package static var orphanCleanup: [Step] { NodeKernel.isAbandoned ? [Self.deviceRemoval(forgetting: nil)] : [] }
+
+    private static func deviceRemoval(forgetting file: NodeAssignmentFile?) -> Step {
+        .task("remove \(NodeNetworkSettings.interface) and its rules") {
             do {
-                if file.exists { try NodeKernel.remove(file) }
+                // A daemon that was restarted without the node network has removed them itself.
+                if file?.exists != false || NodeKernel.isAbandoned { try NodeKernel.remove(file) }
                 return .done
             } catch {
                 return .skipped("\(error); see \"Removal\" in docs/node-network.md")
             }
         }
-        return ExtraSteps(
-            before: try self.kubelet?.undo() ?? [],
-            after: (file.exists ? [cleanup] : []) + (try Self.privileges.revoke(from: self.existing.role, on: self.machine)))
     }
 
     /// Nil unless the daemon has a node address.

@@ -59,7 +59,12 @@ package struct ClientFiles: Sendable {
             }
             let number = request.port ?? old?.remotePort
             let port = number.map { [(key: "remote_port", value: ConfigValue.text("\($0)", quoted: false))] } ?? []
-            let entry = ConfigValue.mapping([("name", .string(name)), ("target", .string(request.target))] + port)
+            var keys: [(key: String, value: ConfigValue)] = [("name", .string(name)), ("target", .string(request.target))] + port
+            // Dropping one that was added by hand, such as allow_from, could open the port to everyone.
+            if case .mapping(let earlier)? = index.map({ managed.exposures[$0] }) {
+                keys += earlier.filter { !["name", "target", "remote_port"].contains($0.key) }
+            }
+            let entry = ConfigValue.mapping(keys)
             if let index { managed.exposures[index] = entry } else { managed.exposures.append(entry) }
         }
         return try self.steps(for: managed)

@@ -5,8 +5,9 @@ package enum HostFirewalls {
     package static func all(for role: Role) -> [any HostFirewall] { [Ufw(owner: role.daemon), Firewalld(role)] }
 
     /// Empty without an active firewall. With no needs, the steps remove what earlier ones added.
-    package static func steps(for needs: FirewallNeeds, of role: Role, on machine: Machine) async -> [Step] {
-        guard machine.root.isEmpty else { return [] }
+    package static func steps(for needs: FirewallNeeds, of existing: Installation) async -> [Step] {
+        let role: Role = existing.role
+        guard existing.machine.root.isEmpty, existing.nodeOwner == nil else { return [] }
         var steps: [Step] = []
         let isRemoval = needs == FirewallNeeds()
         for firewall in Self.all(for: role) {

@@ -40,7 +40,7 @@ package struct Joining {
         if let (record, secret) = request.completed { return try await self.repeat(record, secret: secret) }
         // Checks and questions come before the invitation is used up, so they have to assume an answer.
         var assumed = record(request, addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes)
-        assumed.mode = try await host.mode(invitation: invitation)
+        assumed.mode = try await host.mode(invitation: existing.nodeOwner == nil ? invitation : nil)
         var extra = try await host.kubernetesSteps(assumed, kubeconfig: "")
         var executor = Executor(machine: existing.machine, isDryRun: isDryRun, console: host.console)
         try await executor.run(extra.first)
@@ -56,6 +56,9 @@ package struct Joining {
         if assumed.kubernetes { extra.first = [] }
         var joined = Joined(request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, extra: extra)
         (joined.etcd, joined.advice) = (answer.controller?.etcd, answer.advice)
+        if answer.isKubernetes, let owner = existing.nodeOwner {
+            joined.advice = "This machine is a Node through \(owner), so in this cluster it is a plain worker."
+        }
         // The service does not inherit this environment, so a proxy from it is written down if it was the way to the servers.
         joined.inheritedProxy = existing.proxy == .environment ? proxy : nil
         return joined
@@ -65,7 +68,8 @@ package struct Joining {
 
     private func record(_ request: JoinRequest, addresses: [String], kubernetes: Bool) -> SetupRecord {
         let valid = addresses.compactMap { HostPort.server($0)?.description }
-        var record = SetupRecord(name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes)
+        var record = SetupRecord(
+            name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes && existing.nodeOwner == nil)
         record.hostName = existing.role == .client ? existing.machine.hostName : nil
         return record
     }

@@ -39,7 +39,7 @@ enum ConfigurationText {
                 advertise: \(quoted(addresses.peer.description))
                 # The controllers to dial first. Those that join later are found automatically.
                 peers: \(list(peers))
-                secret_file: \(credential(Role.server.secretName))\(record.etcd.map(etcd) ?? "")
+                secret_file: \(credential(machine.secretName(of: .server)))\(record.etcd.map(etcd) ?? "")
             \(record.kubernetes ? kubernetes : "")
               # A service is an address on this side that workers can forward connections to.
               \(apiserver ?? "# services:")
@@ -75,9 +75,9 @@ enum ConfigurationText {
     }
 
     static func client(_ record: SetupRecord, hasProxyPassword: Bool = false, on machine: Machine) -> String {
-        let password = hasProxyPassword ? "\n  proxy_password_file: \(credential(Machine.proxyPasswordName))" : ""
+        let password = hasProxyPassword ? "\n  proxy_password_file: \(credential(machine.proxyPasswordName))" : ""
         let proxy = record.proxy.map { "\n  proxy: \(quoted($0))\(password)" } ?? ""
-        let ca = record.hasWebSocketCA == true ? "\n  websocket_ca_file: \(credential(Machine.websocketCAName))" : ""
+        let ca = record.hasWebSocketCA == true ? "\n  websocket_ca_file: \(credential(machine.websocketCAName))" : ""
         let networks = [record.podNetwork.map { _ in "pod_network: true" }, record.nodeNetwork.map { _ in "node_network: true" }]
         let kubernetes = """
 
@@ -90,7 +90,7 @@ enum ConfigurationText {
             client:
               # The token is valid for this name only.
               name: \(quoted(record.name))
-              token_file: \(credential(Role.client.secretName))
+              token_file: \(credential(machine.secretName(of: .client)))
               # The controllers to dial first. Those that join later are found automatically.
               server_addrs: \(list(record.addresses))\(proxy)\(ca)
             \(directories(.client, machine))
@@ -118,7 +118,7 @@ enum ConfigurationText {
 
     private static func header(_ role: Role, _ machine: Machine) -> String {
         """
-        \(signature). Add your own keys here, or in \(role.rawValue).d/*.yaml beside this file.
+        \(signature). Add your own keys here, or in \(machine.baseName(of: role)).d/*.yaml beside this file.
         # All keys: /usr/share/doc/gotunnel/docs/configuration.md
         # Apply changes with: gotunnelctl reload --socket \(machine.adminSocket(of: role))
         # $CREDENTIALS_DIRECTORY/secret_NAME is the file secrets/NAME in this directory.

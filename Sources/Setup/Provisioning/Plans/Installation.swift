@@ -21,6 +21,8 @@ package struct Installation: Sendable {
     package var pendingJoin: String?
     package var hasClusterState = false
     package var isRunning = false
+    /// The unit of another client that makes this machine a Kubernetes Node. The kubelet and the kernel's rules are then its own.
+    package var nodeOwner: String?
 
     /// A machine that has nothing.
     package init(_ role: Role, on machine: Machine) {
@@ -29,6 +31,18 @@ package struct Installation: Sendable {
     }
 
     package static func inspect(_ role: Role, on machine: Machine) throws -> Installation {
+        var found: Installation = try Self.read(role, on: machine)
+        guard role == .client, !found.isNode else { return found }
+        found.nodeOwner = machine.clients.first { (try? Self.read(.client, on: $0))?.isNode == true }?.unit(of: .client)
+        return found
+    }
+
+    private var isNode: Bool {
+        guard let configuration else { return false }
+        return ([configuration] + dropIns.values).contains { ConfigValue(parsing: $0)?.value(at: "client.kubernetes") != nil }
+    }
+
+    private static func read(_ role: Role, on machine: Machine) throws -> Installation {
         var found = Installation(role, on: machine)
         if let file = try FileChanges.read(machine.record(of: role)) {
             guard let record = try? JSONDecoder().decode(SetupRecord.self, from: Data(file.bytes)) else {
@@ -52,7 +66,7 @@ package struct Installation: Sendable {
     }
 
     package var configurationPath: String { machine.configuration(of: role) }
-    var secretPath: String { machine.secret(role.secretName) }
+    var secretPath: String { machine.secret(machine.secretName(of: role)) }
 
     /// Whether the configuration exists and differs from what a setup command wrote.
     var isEdited: Bool { configuration.map { SetupRecord.checksum(of: $0) != record?.checksum } ?? false }

@@ -22,7 +22,7 @@ package struct LeavePlan: Sendable {
         throw SetupError(
             .configuration,
             "\(existing.configurationPath) was not written by gotunnelctl, so leave does not remove it; "
-                + "to stop the daemon, run systemctl disable --now \(existing.role.daemon)")
+                + "to stop the daemon, run systemctl disable --now \(existing.machine.unit(of: existing.role))")
     }
 
     /// - Parameters:
@@ -46,7 +46,9 @@ package struct LeavePlan: Sendable {
             confirmation = doubt.map { [.confirm(question: "Revoke \(record.name) anyway?", details: "\($0) \(remedy)")] } ?? []
         }
         // The servers may have accepted a join whose answer was lost.
-        if let pending = PendingJoin(existing.pendingJoin), let name = pending.name ?? (try? existing.name(requested: nil)) {
+        if let pending = PendingJoin(existing.pendingJoin), pending.token != tokens.first?.token,
+            let name = pending.name ?? (try? existing.name(requested: nil))
+        {
             tokens.append((name, pending.token))
         }
         afterStop = tokens.map { name, token in .task("revoke the token of \(name)") { try await revoke(name, token) } }
@@ -88,7 +90,7 @@ package struct LeavePlan: Sendable {
         }
         var steps = confirmation + extra.first + extra.before + beforeStop
         if machine.usesSystemd {
-            steps.append(.disable([role.daemon]))
+            steps.append(.disable([machine.unit(of: role)]))
         } else if existing.isRunning {
             steps.append(stop)
         }

@@ -1,5 +1,6 @@
 import Addresses
 import AdminClient
+import AdminModel
 import Identity
 import Settings
 import Support
@@ -7,6 +8,7 @@ import Support
 /// Writes a daemon's files, starts it and waits until it works: the common part of `init` and `join`.
 package struct SetupPlan: Sendable {
     private static let startTimeout = Duration.seconds(60)
+    private static let resumeTimeout: Duration = .seconds(5)
 
     package let record: SetupRecord
     private let existing: Installation
@@ -109,8 +111,14 @@ package struct SetupPlan: Sendable {
     /// The worker's former name, if it joins under a new one.
     package var formerName: String? { existing.record.flatMap { $0.name == record.name ? nil : $0.name } }
 
+    /// Whether a worker has a new token, and its old one may still be valid.
+    private var replacesToken: Bool {
+        existing.role == .client && existing.record?.name == record.name && PendingJoin(existing.pendingJoin)?.token == secret
+    }
+
     /// Whether the daemon runs with these files afterwards. If not, the operator has to start or restart it.
     package var leavesDaemonRunning: Bool {
+        if replacesToken && existing.isRunning { return true }
         let isCurrent = existing.secret == secret && existing.configuration == configuration.text
         return existing.machine.usesSystemd || existing.isRunning && isCurrent && existing.proxyPassword == proxyPassword
     }
@@ -126,12 +134,15 @@ package struct SetupPlan: Sendable {
             listen: listen, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
     }
 
+    /// Asks the servers to end the token that this one replaces.
+    package var revokeOldToken: @Sendable (_ newToken: String) async throws -> Outcome = { _ in .unchanged }
+
     package func steps(with extra: ExtraSteps = ExtraSteps()) throws -> [Step] {
         let (machine, role) = (existing.machine, existing.role)
         var steps = extra.first
         if formerName != nil {
             // A stop, because a restart would hand the former name's sessions over. The id may be a cloned disk's.
-            steps += [.disable([role.daemon]), .remove("\(existing.stateDirectory)/\(InstallationID.fileName)")]
+            steps += [.disable([machine.unit(of: role)]), .remove("\(existing.stateDirectory)/\(InstallationID.fileName)")]
         }
         steps += [
             .directory(machine.secretsDirectory, mode: 0o700),
@@ -151,7 +162,7 @@ package struct SetupPlan: Sendable {
         if let proxyPassword {
             steps.append(
                 .file(machine.proxyPassword, contents: proxyPassword.reveal() + "\n", mode: 0o600, ifDifferent: .replace))
-        } else if existing.proxyPassword != nil, !configuration.text.contains(Machine.proxyPasswordName) {
+        } else if existing.proxyPassword != nil, !configuration.text.contains(machine.proxyPasswordName) {
             steps.append(.remove(machine.proxyPassword))
         }
         if machine.usesSystemd, let listen, listen.port < 1_024 {
@@ -163,13 +174,48 @@ package struct SetupPlan: Sendable {
         // The record comes after all other files: once it exists, a second run does not ask the servers again.
         steps += extra.before
         steps.append(.file(machine.record(of: role), contents: try record.text, mode: 0o644, ifDifferent: .replace))
-        if existing.pendingJoin != nil { steps.append(.remove(machine.pendingJoin(of: role))) }
-        if machine.usesSystemd { steps += [.enable([role.daemon]), .start(role.daemon)] }
-        return leavesDaemonRunning ? steps + [wait] + extra.after : steps
+        if existing.pendingJoin != nil, !replacesToken { steps.append(.remove(machine.pendingJoin(of: role))) }
+        return steps + startSteps + (leavesDaemonRunning ? extra.after : [])
+    }
+
+    /// An old token ends only once the daemon works with the new one. Until then the pending join stays, so that a repeated
+    /// command continues here.
+    private var startSteps: [Step] {
+        let unit: String = existing.machine.unit(of: existing.role)
+        var steps: [Step] = []
+        if existing.machine.usesSystemd {
+            steps = [.enable([unit]), .start(unit, isOutdated: replacesToken)]
+        } else if replacesToken, existing.isRunning {
+            steps = [.task("restart \(unit) in place", restartInPlace)]
+        }
+        if leavesDaemonRunning { steps.append(wait) }
+        guard replacesToken else { return steps }
+        let revocation = Step.task("revoke the old token") {
+            await awaitResumedSessions()
+            return try await revokeOldToken(secret)
+        }
+        return steps + [revocation, .remove(existing.machine.pendingJoin(of: .client))]
+    }
+
+    private var admin: AdminClient { AdminClient(socket: existing.machine.adminSocket(of: existing.role), timeout: .seconds(5)) }
+
+    private func restartInPlace() async throws -> Outcome {
+        let admin = AdminClient(socket: admin.socket)
+        let before: ProcessStatus = try await admin.status().process
+        _ = try await admin.upgrade()
+        _ = try await admin.successor(of: before)
+        return .done
+    }
+
+    /// A session that has not resumed with the new token would end with the old one. Its server may be down, though.
+    private func awaitResumedSessions() async {
+        let deadline: ContinuousClock.Instant = .now + Self.resumeTimeout
+        while .now < deadline, case .client(let status)? = try? await admin.status(), status.sessions.waiting > 0 {
+            try? await Task.sleep(for: .milliseconds(100))
+        }
     }
 
     private var wait: Step {
-        let admin = AdminClient(socket: existing.machine.adminSocket(of: existing.role), timeout: .seconds(5))
         let goal = existing.role == .client ? "is connected" : record.etcd == nil ? "is a voter and has a leader" : "has a leader"
         return .wait("\(record.name) \(goal)", timeout: Self.startTimeout) {
             do {

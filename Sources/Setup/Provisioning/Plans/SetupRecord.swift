@@ -100,18 +100,21 @@ package struct SetupRecord: Codable, Sendable, Equatable {
 extension Machine {
     func secret(_ file: EtcdProfile.File) -> String { secret(file.secretName) }
 
-    package func record(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).setup" }
+    package func record(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).setup" }
 
-    static let proxyPasswordName = "proxy-password"
-    var proxyPassword: String { secret(Self.proxyPasswordName) }
+    var proxyPasswordName: String { ofClient("proxy-password") }
+    var proxyPassword: String { secret(proxyPasswordName) }
 
-    static let websocketCAName = "websocket-ca"
-    var websocketCA: String { secret(Self.websocketCAName) }
+    var websocketCAName: String { ofClient("websocket-ca") }
+    var websocketCA: String { secret(websocketCAName) }
+
+    /// The daemon's credential, in the secrets directory.
+    func secretName(of role: Role) -> String { role == .server ? "cluster-secret" : ofClient("worker-token") }
 
     var lowPortDropIn: String { path("/etc/systemd/system/gotunnel-server.service.d/gotunnelctl-low-port.conf") }
 
     /// Holds a join's token from before the request until the machine is set up.
-    func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(role.rawValue).joining" }
+    func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).joining" }
 }
 
 extension EtcdProfile.File {
@@ -121,7 +124,4 @@ extension EtcdProfile.File {
 extension Role {
     /// The term for a machine with this daemon.
     package var machine: String { self == .server ? "controller" : "worker" }
-
-    /// The daemon's credential, in the secrets directory.
-    package var secretName: String { self == .server ? "cluster-secret" : "worker-token" }
 }

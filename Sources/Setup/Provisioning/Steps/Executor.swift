@@ -55,8 +55,8 @@ package struct Executor {
         case .markedLine(let line, let path): return try files.setMarkedLine(line, in: path)
         case .remove(let path): return try files.remove(path).unlessUnchanged
         case .save(let path): return try files.save(path)
-        case .enable(let units): return try await systemctl(["enable"] + units)
-        case .start(let unit): return try await start(unit)
+        case .enable(let units): return try await enable(units)
+        case .start(let unit, let isOutdated): return try await start(unit, isOutdated: isOutdated)
         case .disable(let units): return try await systemctl(["disable", "--now"] + units)
         case .confirm(let question, let details):
             guard let console else { throw SetupError(.usage, "cannot ask: \(question)") }
@@ -84,9 +84,15 @@ package struct Executor {
         return .done
     }
 
-    private func start(_ unit: String) async throws -> Outcome? {
+    private func enable(_ units: [String]) async throws -> Outcome? {
         guard machine.usesSystemd else { return nil }
-        if files.hasChanges {
+        let states: String = try await Subprocess.run(["systemctl", "is-enabled"] + units).output
+        return states == String(repeating: "enabled\n", count: units.count) ? .unchanged : try await systemctl(["enable"] + units)
+    }
+
+    private func start(_ unit: String, isOutdated: Bool) async throws -> Outcome? {
+        guard machine.usesSystemd else { return nil }
+        if files.hasChanges || isOutdated {
             // A drop-in may be among the files.
             _ = try await systemctl(["daemon-reload"])
         } else if try await Subprocess.run(["systemctl", "is-active", unit]).succeeded {
@@ -112,7 +118,7 @@ package struct Executor {
             }
             try await Task.sleep(for: .milliseconds(200))
         }
-        return .done
+        return .verified
     }
 }
 

@@ -24,8 +24,8 @@ package enum Step: Sendable {
     case save(String)
     /// Enables systemd units without starting them.
     case enable([String])
-    /// Starts a service, or restarts it if an earlier step changed a file.
-    case start(String)
+    /// Starts a service, or restarts it if an earlier step changed a file, or if it `isOutdated`.
+    case start(String, isOutdated: Bool = false)
     /// Stops and disables systemd units.
     case disable([String])
     /// Shows `details` and asks `question`; the command ends unless the operator agrees. A dry run only shows the details.
@@ -47,7 +47,7 @@ package enum Step: Sendable {
         case .remove(let path): "remove \(path)"
         case .save(let path), .backUp(let path): "save \(path)"
         case .enable(let units): "enable \(units.joined(separator: " and "))"
-        case .start(let unit): "start \(unit)"
+        case .start(let unit, _): "start \(unit)"
         case .disable(let units): "stop and disable \(units.joined(separator: " and "))"
         case .confirm(let question, _): question
         case .offer(let step, _, _, _): step.summary
@@ -60,6 +60,8 @@ package enum Step: Sendable {
 /// What became of a step.
 package enum Outcome: Sendable, Equatable {
     case done
+    /// It has waited for something, and changed nothing.
+    case verified
     /// There was nothing to do.
     case unchanged
     /// It was left undone for the given reason, and the command continues.

@@ -11,6 +11,7 @@ package struct Subprocess: Sendable {
     private static let maximumOutput = 16 << 20
 
     /// Runs a program from `PATH` without standard input. Throws if it cannot be started, or outlasts `timeout`.
+    /// A timeout or a cancellation kills it.
     package static func run(_ command: [String], timeout: Duration = .seconds(120)) async throws -> Subprocess {
         // Files instead of pipes: a daemon that the program leaves behind may keep them open.
         guard let output = tmpfile(), let errors = tmpfile() else {
@@ -33,12 +34,13 @@ package struct Subprocess: Sendable {
                 let reason = String(cString: strerror(errno))
                 throw SetupError(.unavailable, "cannot get the exit status of \(command.joined(separator: " ")): \(reason)")
             }
-            guard ContinuousClock.now < deadline else {
+            guard ContinuousClock.now < deadline, !Task.isCancelled else {
                 kill(-process, SIGKILL)
                 waitpid(process, &status, 0)
+                try Task.checkCancellation()
                 throw SetupError(.temporary, "\(command.joined(separator: " ")) did not finish within \(timeout)")
             }
-            try await Task.sleep(for: .milliseconds(20))
+            try? await Task.sleep(for: .milliseconds(20))
         }
         return Subprocess(succeeded: status == 0, output: text(of: fileno(output)), errors: text(of: fileno(errors)))
     }

@@ -1,0 +1,24 @@
+import AdminModel
+
+/// The result of `expose`, `forward` or `service`.
+struct ChangeReport: Encodable {
+    let changed: Bool
+    /// What is printed without `--json`.
+    let text: String
+    var warnings: [String] = []
+    var exposure: ExposureStatus?
+    var forward: ForwardStatus?
+    /// Those of the cluster, which name the servers that have not confirmed a change.
+    var messages: [String]?
+
+    private enum CodingKeys: String, CodingKey {
+        case changed, warnings, exposure, forward, messages
+    }
+
+    func print(_ output: Output) throws {
+        guard !output.json else { return try Console.write(json: self) }
+        report(ActionResult(messages: self.messages ?? []))
+        for warning in self.warnings { Console.warn(warning) }
+        Console.write(self.text + "\n")
+    }
+}

@@ -1,0 +1,45 @@
+import AdminClient
+import AdminModel
+import ArgumentParser
+import Glibc
+import Provisioning
+import Support
+
+/// A command that changes this machine. It finishes even if its terminal is lost, as when the tunnel carries the login.
+protocol MachineCommand: AsyncParsableCommand {}
+
+/// `--yes`, and the questions that only a person at a terminal is asked.
+struct Consent: ParsableArguments {
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes: Bool = false
+
+    var canAsk: Bool { !yes && isatty(STDIN_FILENO) == 1 && isatty(STDERR_FILENO) == 1 }
+
+    /// Throws if the operator would rather keep a way into this worker.
+    /// - Parameter exposure: nil if the whole client stops.
+    func confirmLockout(_ admin: AdminClient, exposure: String? = nil) async throws {
+        guard canAsk, case .client(let status)? = try? await admin.status() else { return }
+        let way = WayIn(
+            exposures: status.exposures, streams: (try? await admin.streams()) ?? [], routes: (try? await admin.routes()) ?? [])
+        guard let warning = way.warning(cutting: exposure) else { return }
+        Console.warn(warning)
+        try Console.confirm("Continue?")
+    }
+}
+
+extension Console {
+    /// Throws unless the answer is yes. Reads the terminal, because standard input may have carried an invitation.
+    static func confirm(_ question: String) throws {
+        guard isatty(STDERR_FILENO) == 1,
+            let terminal = isatty(STDIN_FILENO) == 1 ? fdopen(dup(STDIN_FILENO), "r") : fopen("/dev/tty", "r")
+        else {
+            throw SetupError(.usage, "this needs confirmation, and there is no terminal to ask on; pass --yes")
+        }
+        defer { fclose(terminal) }
+        let prompt = Array("\(question) [y/N] ".utf8)
+        Glibc.write(STDERR_FILENO, prompt, prompt.count)
+        var buffer = [CChar](repeating: 0, count: 64)
+        let answer = buffer.withUnsafeMutableBufferPointer { fgets($0.baseAddress, 64, terminal).map { String(cString: $0) } }
+        guard ["y", "yes"].contains(answer?.lowercased().filter { !$0.isWhitespace }) else { throw SetupError.cancelled }
+    }
+}

@@ -1,0 +1,42 @@
+import AdminClient
+import AdminModel
+import ArgumentParser
+import FoundationEssentials
+import Settings
+import Support
+
+/// `gotunnelctl version`.
+struct VersionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "version", abstract: "Show the installed and the running version.")
+
+    private struct Versions: Encodable {
+        let version: String = Version.current
+        /// Between releases it also names the commit.
+        var package: String?
+        var server: String?
+        var client: String?
+    }
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var output: Output
+
+    func run() async throws {
+        let prefix: URL = URL(filePath: GotunnelCtl.path).deletingLastPathComponent().deletingLastPathComponent()
+        let text: String? = try? String(contentsOf: prefix.appending(path: "lib/gotunnel/version"), encoding: .utf8)
+        var versions = Versions(package: text?.filter { !$0.isWhitespace })
+        for socket in Set(Role.allCases.map { connection.client(preferring: $0).socket }) {
+            switch try? await AdminClient(socket: socket, timeout: .seconds(3)).status() {
+            case .server(let status)?: versions.server = status.version
+            case .client(let status)?: versions.client = status.version
+            case nil: break
+            }
+        }
+        guard !output.json else { return try Console.write(json: versions) }
+        let lines: KeyValuePairs<String, String?> = [
+            "gotunnelctl": versions.version, "package": versions.package, "running server": versions.server,
+            "running client": versions.client,
+        ]
+        for case (let label, let version?) in lines { Console.write("\(label) \(PrintableText.clean(version))\n") }
+    }
+}

@@ -1,0 +1,28 @@
+import AdminModel
+import Support
+
+/// The ways by which an operator may be logged in to a worker through its client. Pure.
+///
+/// The login itself cannot be recognised: sudo drops SSH_CONNECTION, and tmux outlives it.
+package struct WayIn: Sendable {
+    /// The exposures that lead to SSH or have a connection now.
+    private let exposures: [String]
+    private let nodeAddress: String?
+
+    package init(exposures: [ExposureStatus], streams: [StreamRow], routes: [RouteRow]) {
+        let inUse = Set(streams.filter { $0.kind == .exposure }.map(\.target))
+        self.exposures = exposures.filter { $0.name == "ssh" || $0.target.hasSuffix(":22") || inUse.contains($0.name) }.map(
+            \.name)
+        self.nodeAddress = routes.first { $0.kind == .nodeNetwork && $0.via == "local" }?.destination
+    }
+
+    /// Nil if no way in is affected.
+    /// - Parameter exposure: nil if the whole client stops.
+    package func warning(cutting exposure: String? = nil) -> String? {
+        var ways: [String] = self.exposures.filter { exposure == nil || $0 == exposure }.map { "the exposure \($0)" }
+        if exposure == nil, let nodeAddress { ways.append("the node address \(nodeAddress)") }
+        guard !ways.isEmpty else { return nil }
+        return "This ends access to this machine through \(PrintableText.list(ways, limit: 5)). "
+            + "If you are logged in that way, you need another way to get back in."
+    }
+}
