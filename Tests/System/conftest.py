@@ -80,6 +80,8 @@ def neutral_environment():
     # `join` would dial through this machine's proxy, and write it into the configuration.
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         del os.environ[name]
+    # `gotunnelctl ssh` would become the user who has started the tests.
+    os.environ.pop("SUDO_UID", None)
 
 
 @pytest.fixture(scope="session")

@@ -90,6 +90,7 @@ FAST = [
         Job(swift(TEST_KIT, width=4), root=Root.OPTIONAL, name="test kit"),
     ]),
     Suite("node", "egress and interception under the units", DEBUG, 600, [as_root(system("node"), Load.WAITING)]),
+    Suite("remote", "a sudo user through the tunnel, and Ansible", DEBUG, 900, [as_root(system("remote"), Load.WAITING)]),
     Suite("stored", "machines that a release set up", DEBUG, 600, [as_root(system("stored"), Load.WAITING)]),
     Suite("pods", "the pod network in namespaces, without Kubernetes", DEBUG, 600, [as_root(system("pods"), Load.WAITING)]),
     Suite("everyday", "workers, expose, forward, connect and ping", DEBUG, 600, [Job(system("everyday"), Load.WAITING)]),

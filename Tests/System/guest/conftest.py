@@ -48,7 +48,7 @@ def guests(debs):
 def terminal(guests):
     """The README's quick start has been typed at it."""
     terminal = Terminal(lambda host, line: guests[host].run(f"cd {FILES}; {line}"))
-    guests["c1"].run("echo StrictHostKeyChecking accept-new > ~/.ssh/config")
+    guests["c1"].run("echo StrictHostKeyChecking accept-new >> /etc/ssh/ssh_config")
     for host, line in readme_commands():
         terminal.enter(host, line)
     return terminal

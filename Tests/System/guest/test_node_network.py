@@ -92,3 +92,10 @@ def test_wg_quick_takes_the_default_route(nodes):
         w1.run("nft list ruleset > /tmp/saved.nft; unshare --net nft -f /tmp/saved.nft")
     finally:
         w1.run("wg-quick down wg0")
+
+
+def test_a_purge_without_leave_gives_the_worker_its_network_back(nodes):
+    nodes["w1"].run("dpkg --purge gotunnel-client gotunnel-common")
+    state = nodes["w1"].run("ip -brief link; ip rule; nft list tables; ls /etc/modules-load.d /etc/systemd/system")
+    assert "gotunnel" not in state
+    assert "lookup 1700" not in state

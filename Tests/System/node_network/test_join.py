@@ -1,6 +1,7 @@
 """`gotunnelctl join` and `leave` on a worker."""
 
 import json
+import shutil
 import subprocess
 
 import pytest
@@ -58,3 +59,33 @@ def test_join_names_a_full_range_gives_the_kubelet_its_address_and_leave_undoes_
     assert ctl("leave").returncode == 0
     assert kubelet.read_text() == KUBELET_ARGUMENTS
     assert kernel_state("w1") == before
+
+
+@pytest.mark.parametrize(("deleted", "command"), [(False, ["clean-up", "--worker"]), (True, ["leave"])])
+def test_removing_a_worker_leaves_nothing_in_the_kernel(pair, deleted, command):
+    before = kernel_state("w1")
+    pair.init()
+    pair.join()
+    pair.w1.stop()
+    assert "gotunnel0" in kernel_state("w1")
+    if deleted:
+        shutil.rmtree(pair.w1.state)
+    assert pair.type(pair.w1, *command).returncode == 0
+    assert kernel_state("w1") == before
+
+
+def test_repeated_commands_and_a_second_instance_leave_the_node_alone(pair):
+    pair.init()
+    address = pair.join()
+    first, second = (pair.c1.setup_command(*pair.init_arguments) for _ in range(2))
+    assert not first["changed"]
+    assert first["invitation"] == second["invitation"]
+    assert not pair.w1.setup_command("join", "")["changed"]
+    assert pair.c1.ctl("workers")[0]["node_address"] == address
+
+    join = ["join", pair.c1.invite("other"), "--name", "other", "--instance", "b"]
+    assert "gotunnel-client already makes this machine a Node" in pair.type(pair.w1, *join, "--node-network").stderr
+    assert "plain worker" in pair.w1.setup_command(*join)["advice"]
+    assert "kubernetes" not in pair.w1.configuration.with_name("client-b.yaml").read_text()
+    steps = pair.w1.setup_command("leave", "--instance", "b")["steps"]
+    assert [step["step"] for step in steps if "-b" not in step["step"]] == ["revoke the token of other"]

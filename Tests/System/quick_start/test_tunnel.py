@@ -53,7 +53,7 @@ def test_examples_carry_traffic_both_ways(sandbox):
 
 
 def test_readme_ends_with_a_login(sandbox):
-    assert readme_commands()[-1][1].startswith("ssh ")
+    assert readme_commands()[-1][1].startswith("gotunnelctl ssh ")
     assert "Accepted publickey for root" in sandbox.journal("--unit=test-sshd")
 
 

@@ -1,0 +1,39 @@
+"""The examples of docs/automation.md."""
+
+import re
+
+import pytest
+import yaml
+from labkit.manual import code_block
+
+from .fleet import ADDRESSES, AS_USER, HOME, ctl
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("ssh", "sshd", "sudo", "ansible-playbook")]
+
+
+def test_the_playbook_changes_nothing_the_second_time(fleet):
+    fleet.c1.path(f"{HOME}/gotunnel.yaml").write_text(code_block("docs/automation.md", "playbook"))
+
+    def changes(worker):
+        hosts = f"[controllers]\nc1 ansible_host={ADDRESSES['c1']}\n[workers]\nw1 {worker}\n"
+        fleet.c1.path(f"{HOME}/hosts").write_text(hosts)
+        output = fleet.c1.run(*AS_USER, "ansible-playbook", "-i", "hosts", "gotunnel.yaml", timeout=300)
+        return dict(re.findall(r"(\w+) +: ok=\d+ +changed=(\d+)", output))
+
+    assert changes(f"ansible_host={ADDRESSES['w1']}") == {"c1": "1", "w1": "2"}
+    before = ctl(fleet.c1, "enrolment", "list")
+    through_the_tunnel = """ansible_ssh_common_args='-o "ProxyCommand=sudo gotunnelctl connect %h ssh"'"""
+    assert changes(through_the_tunnel) == {"c1": "0", "w1": "0"}
+    assert ctl(fleet.c1, "enrolment", "list") == before
+
+
+def test_the_files_and_commands_for_cloud_init(fleet):
+    ctl(fleet.c1, "init", "--advertise", ADDRESSES["c1"])
+    ctl(fleet.w1, "leave")
+    invitation = ctl(fleet.c1, "invite", "w*", "--uses", 10, "--ephemeral", "30m")["invitation"]
+    snippet = yaml.safe_load(code_block("docs/automation.md", "cloud-init").replace("gtj1_...", invitation))
+    for file in snippet["write_files"]:
+        fleet.w1.path(file["path"]).write_text(file["content"])
+    fleet.w1.run("sh", "-ec", "\n".join(snippet["runcmd"]))
+    fleet.wait_for_login()
+    assert fleet.enrolled()[0]["ephemeral_seconds"] == 1800
