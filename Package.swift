@@ -132,6 +132,9 @@ let package = Package(
                 "Addresses", "Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore",
                 "NIOSSL", "NIOTLS",
             ]),
+        library(
+            "TunnelPackets", in: .tunnel,
+            ["Support", "TunnelSession", "TunnelTransport", "TunnelWire", "CoreMetrics", "NIOCore", "NIOPosix"]),
         library("TunnelSession", in: .tunnel, ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
             "TunnelTransport", in: .tunnel,
@@ -184,33 +187,46 @@ let package = Package(
         library(
             "Intercept", in: .kubernetes,
             [
-                "Addresses", "AdminModel", "CNetlink", "Identity", "Observability", "Settings", "TunnelTransport", "TunnelWire",
+                "Addresses", "AdminModel", "CNetlink", "Identity", "Netlink", "Observability", "Settings", "TunnelTransport",
+                "TunnelWire",
                 "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
             "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
+        library("Netlink", in: .kubernetes, ["Addresses", "CNetlink", "Settings"]),
+        library(
+            "NodeNetwork", in: .kubernetes,
+            [
+                "Addresses", "AdminModel", "CNetlink", "Identity", "Netlink", "Observability", "Settings", "TunnelPackets",
+                "TunnelWire", "Logging", "NIOCore", "NIOPosix",
+            ]),
 
         // Daemons
         library(
             "Daemon", in: .daemons,
             [
-                "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Observability", "Settings",
+                "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Netlink", "Observability",
+                "Settings",
                 "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics",
                 "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
             "TunnelClient", in: .daemons,
             [
-                "Addresses", "AdminModel", "Daemon", "Identity", "Intercept", "Observability", "Settings", "Support", "Systemd",
-                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
+                "Addresses", "AdminModel", "Daemon", "Identity", "Intercept", "Netlink", "NodeNetwork", "Observability",
+                "Settings", "Support", "Systemd",
+                "TLSProviders", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "NIOPosix",
                 "ServiceLifecycle",
             ]),
         library(
             "TunnelServer", in: .daemons,
             [
                 "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRuntime", "Daemon",
-                "Enrolment", "Identity", "Intercept", "Kubernetes", "Observability", "Settings", "Support", "Systemd",
-                "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "Enrolment", "Identity", "Intercept", "Netlink", "NodeNetwork", "Kubernetes", "Observability", "Settings",
+                "Support", "Systemd",
+                "TLSProviders", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "NIOHTTP1", "NIOPosix",
                 "NIOSSL", "ServiceLifecycle",
             ]),
 
@@ -218,14 +234,16 @@ let package = Package(
         library(
             "Doctor", in: .setup,
             [
-                "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Identity", "Intercept", "Kubernetes",
+                "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Identity", "Intercept", "Netlink", "NodeNetwork",
+                "Kubernetes",
                 "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport",
                 "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
             ]),
         library(
             "KubernetesSetup", in: .setup,
             [
-                "Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Kubernetes", "Provisioning", "Settings",
+                "Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Netlink", "NodeNetwork", "Kubernetes",
+                "Provisioning", "Settings",
                 "Support", "Yams",
             ]),
         library(
@@ -242,7 +260,8 @@ let package = Package(
             "gotunnelctl", in: .programs,
             [
                 "Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
-                "Identity", "Intercept", "KubernetesSetup", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient",
+                "Identity", "Netlink", "KubernetesSetup", "Provisioning", "Settings", "Support",
+                "TLSProviders", "TunnelClient",
                 "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
             ]),
 
@@ -275,7 +294,8 @@ let package = Package(
         program(
             "Microbenchmarks", in: .bench,
             [
-                "AdminModel", "ClusterAPI", "ClusterCore", "Daemon", "Support", "TunnelSession", "TunnelTransport", "TunnelWire",
+                "AdminModel", "ClusterAPI", "ClusterCore", "Daemon", "Support", "TunnelPackets", "TunnelSession",
+                "TunnelTransport", "TunnelWire",
                 "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections",
             ]),
 
@@ -294,7 +314,9 @@ let package = Package(
                 "AdminClient", "AdminModel", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit", "TunnelTransport",
                 "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
-        tests("InterceptTests", ["Addresses", "Intercept", "Settings", "TestKit", "TunnelWire", "Logging"]),
+        tests(
+            "InterceptTests",
+            ["Addresses", "Intercept", "Netlink", "NodeNetwork", "Settings", "TestKit", "TunnelWire", "Logging"]),
         tests(
             "KubernetesSetupTests",
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Support", "Yams"]),
@@ -319,7 +341,8 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Addresses", "Daemon", "Intercept", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport",
+                "Addresses", "Daemon", "NodeNetwork", "Settings", "Support", "TunnelClient",
+                "TunnelSession", "TunnelTransport",
                 "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
@@ -329,6 +352,9 @@ let package = Package(
                 "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport",
                 "TunnelWire", "Logging", "NIOCore",
             ]),
+        tests(
+            "TunnelPacketsTests",
+            ["Support", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix"]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(
             "TunnelTransportTests",

@@ -3,6 +3,7 @@ import Settings
 import Testing
 
 @testable import Intercept
+@testable import Netlink
 
 @Suite struct InterceptRulesTests {
     private let targets = ["10.0.0.11:6443", "[fd00::11]:6443", "api:6443"].compactMap { HostPort($0) }

@@ -3,7 +3,8 @@ import Foundation
 import Settings
 import Testing
 
-@testable import Intercept
+@testable import Netlink
+@testable import NodeNetwork
 
 @Suite struct NodePlanTests {
     private var assignment: NodeAssignment

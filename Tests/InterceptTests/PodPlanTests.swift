@@ -1,5 +1,6 @@
 import Addresses
 import Intercept
+import Netlink
 import Settings
 import Testing
 import TunnelWire

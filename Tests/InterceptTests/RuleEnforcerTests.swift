@@ -5,18 +5,19 @@ import TestKit
 import Testing
 
 @testable import Intercept
+@testable import Netlink
 
 @Suite struct RuleEnforcerTests {
     private final class Kernel: RuleInstaller {
         let tables = Mutex<[String: Ruleset]>([:])
-        let failure = Mutex<InterceptError?>(nil)
+        let failure = Mutex<KernelError?>(nil)
 
-        func enforce(_ ruleset: Ruleset) throws(InterceptError) -> Bool {
+        func enforce(_ ruleset: Ruleset) throws(KernelError) -> Bool {
             if let error = failure.withLock({ $0 }) { throw error }
             return tables.withLock { $0.updateValue(ruleset, forKey: ruleset.table) == nil }
         }
 
-        func remove() throws(InterceptError) {
+        func remove() throws(KernelError) {
             if let error = failure.withLock({ $0 }) { throw error }
             tables.withLock { $0 = [:] }
         }
@@ -73,7 +74,7 @@ import Testing
 
     @Test func aFailureIsShownUntilARetrySucceeds() async throws {
         try await running { enforcer in
-            kernel.failure.withLock { $0 = InterceptError("no module") }
+            kernel.failure.withLock { $0 = KernelError("no module") }
             enforcer.set(first)
             try await poll(until: "the failure shows") { enforcer.problem(with: "a") == "no module" }
             kernel.failure.withLock { $0 = nil }
@@ -83,6 +84,6 @@ import Testing
     }
 
     @Test func theMarkerStaysIfTheRulesCannotBeRemoved() async throws {
-        #expect(try await running { _ in kernel.failure.withLock { $0 = InterceptError("busy") } })
+        #expect(try await running { _ in kernel.failure.withLock { $0 = KernelError("busy") } })
     }
 }

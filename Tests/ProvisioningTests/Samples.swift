@@ -1,6 +1,7 @@
-import Provisioning
 import Settings
 import Testing
+
+@testable import Provisioning
 
 let managed = Machine(hostName: "c1", usesSystemd: true)
 let origin = SetupRecord.Origin(cluster: "aa", invitationText: "first")

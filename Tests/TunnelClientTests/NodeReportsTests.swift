@@ -1,5 +1,5 @@
 import Addresses
-import Intercept
+import NodeNetwork
 import Testing
 import TunnelWire
 

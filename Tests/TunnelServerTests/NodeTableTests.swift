@@ -1,4 +1,5 @@
 import Addresses
+import ClusterAPI
 import Kubernetes
 import NIOCore
 import Support
@@ -40,6 +41,25 @@ import TunnelWire
 
     private func fromWorker(to destination: String) throws -> NodeTable.Decision {
         try self.route("198.19.0.1", destination, from: .worker(0xC613_0001))
+    }
+
+    @Test func aJoinOrRevocationRebuildsNoTable() throws {
+        var changes = NodeTableChanges()
+        var records = Records()
+
+        func workers(after holder: String, _ text: String, released: Timestamp? = nil) throws -> [String: NodeAddress?]? {
+            let record = NodeAddressRecord(address: try Self.address(text), released: released)
+            records.apply([AddressHolder(holder).key: record.bytes])
+            guard case .workers(let workers) = changes.next(self.input, records) else { return nil }
+            return workers
+        }
+        #expect(try workers(after: "w1", "198.19.0.1") == nil)
+        #expect(try workers(after: "w2", "198.19.0.2") == ["w2": 0xC613_0002])
+        #expect(try workers(after: "w1", "198.19.0.1", released: Timestamp(milliseconds: 1)) == ["w1": nil])
+        // A server, another range, and an ordinary Node that becomes a worker.
+        #expect(try workers(after: "@c1", "198.19.9.1") == nil)
+        #expect(try workers(after: "old", "10.9.0.1") == nil)
+        #expect(try workers(after: "n1", "198.19.0.3") == nil)
     }
 
     @Test mutating func anApiserversEndpointLeadsToItsMachine() throws {

@@ -38,6 +38,25 @@ extension Packet {
         #expect(session.takePacketDrops() == [.queueFull: 1_001 - sent.count])
     }
 
+    @Test func aBatchArrivesInOrderAndOvertakesNothing() throws {
+        var couple = try Couple()
+        let pool = BufferPool()
+        let taken = [100, 200].map { couple.dialer.batchPacket(.udp(length: $0), now: .start, pool: pool) }
+        #expect(taken == [true, true])
+        couple.dialer.sendPacket(.udp(length: 300), now: .start)
+        let hasOvertaken = couple.dialer.batchPacket(.udp(length: 400), now: .start, pool: pool)
+        #expect(!hasOvertaken)
+        try couple.exchange()
+        #expect(couple.acceptorEvents == ["packet 110", "packet 210", "packet 310"])
+    }
+
+    @Test func aBatchDelaysOthersNoLongerThanOneFrame() throws {
+        var session = try Session.attached(.dialer)
+        session.longestFrame = 4_000
+        let taken = (0..<3).map { _ in session.batchPacket(.udp(length: 1_400), now: .start, pool: BufferPool()) }
+        #expect(taken == [true, true, false])
+    }
+
     @Test func lowMemoryShortensTheQueue() throws {
         var session = try Session.attached(.dialer)
         for _ in 0..<1_000 { session.sendPacket(.udp(length: 1_400), isMemoryLow: true, now: .start) }

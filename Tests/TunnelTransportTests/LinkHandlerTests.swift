@@ -44,7 +44,7 @@ import Testing
             link.write(ByteBuffer(repeating: 0, count: backlog))
             for round in 0..<4 {
                 let now = Instant(nanoseconds: 0) + .milliseconds(100 * round)
-                link.flush(bytes: 12_500, isPathFull: true, isPathNarrow: isNarrow, now: now)
+                link.flush(bytes: 12_500, load: isNarrow ? .fullAndNarrow : .full, now: now)
             }
             return link.isFast
         }.get()

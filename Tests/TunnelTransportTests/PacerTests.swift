@@ -7,7 +7,7 @@ import Testing
     private func settled() -> Bottleneck {
         var link = Bottleneck(megabits: 100, roundTrip: 20)
         link.run(seconds: 10)
-        #expect(link.pacer.limit != nil)
+        #expect(link.limits.pacingRate != nil)
         return link
     }
 
@@ -71,20 +71,20 @@ import Testing
 
     @Test func theLimitEndsWithTheTransfer() {
         var link = self.settled()
-        link.pacer.wrote(isFull: false, now: link.now + .seconds(1)) { nil }
-        #expect(link.pacer.limit == nil)
+        link.limits.wrote(isFull: false, now: link.now + .seconds(1)) { nil }
+        #expect(link.limits.pacingRate == nil)
     }
 
     @Test func waitingARoundTripForCreditIsNotTheEndOfTheTransfer() {
         var link = Bottleneck(megabits: 100, roundTrip: 400)
         link.run(seconds: 10)
-        link.pacer.wrote(isFull: false, now: link.now + .milliseconds(400)) { nil }
-        #expect(link.pacer.limit != nil)
+        link.limits.wrote(isFull: false, now: link.now + .milliseconds(400)) { nil }
+        #expect(link.limits.pacingRate != nil)
     }
 
     @Test func aLinkThatIsNotFullAsksTheKernelNothing() {
-        var pacer = Pacer()
-        pacer.wrote(isFull: false, now: Instant(nanoseconds: 0)) {
+        var limits = LinkLimits()
+        limits.wrote(isFull: false, now: Instant(nanoseconds: 0)) {
             Issue.record("asked")
             return nil
         }

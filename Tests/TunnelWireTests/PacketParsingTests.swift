@@ -11,7 +11,7 @@ import TunnelWire
         ports: String = "0001 0002"
     ) -> Packet? {
         let header = hex("\(offloads) \(start) 0000 \(fragment) 40 \(transport) 0000 c6130001 c0000201 \(ports)")
-        return Packet(ByteBuffer(bytes: header + [UInt8](repeating: 0, count: 56)))
+        return Packet(ByteBuffer(bytes: header + [UInt8](repeating: 0, count: 90 - header.count)))
     }
 
     @Test func itsFrameIsOneThatOlderPeersSkipWithoutCounting() throws {
@@ -37,6 +37,16 @@ import TunnelWire
     ])
     func offloads(header: String, transport: String, isAccepted: Bool) {
         #expect((Self.packet(header, transport: transport) != nil) == isAccepted)
+    }
+
+    @Test func theInnerHeaderTellsIPIPsFlowsApart() throws {
+        func flow(id: String = "0000", pod: String = "02", port: String = "0050") throws -> UInt32 {
+            let inner = "4500 003c \(id) 0000 4006 0000 0af40001 0af400\(pod) 8000 \(port)"
+            return try #require(Self.packet(transport: "04", ports: inner)).flow
+        }
+        #expect(try flow() == flow(id: "0001"))
+        #expect(try flow() != flow(pod: "03"))
+        #expect(try flow() != flow(port: "0051"))
     }
 
     @Test func portsTellFlowsApartExceptInFragments() {

@@ -22,6 +22,21 @@ package enum PacketCheck {
         }
         var frame = packet.frame()
         frame.moveReaderIndex(forwardBy: Limits.frameHeader)
-        return Packet(frame) == packet && packet.detached() == packet ? nil : "it changes on its way"
+        guard Packet(frame) == packet else { return "it changes on its way" }
+        return packet.hasOverlaySegments ? Self.checkSegments(of: packet, bytes) : nil
+    }
+
+    private static func checkSegments(of packet: Packet, _ bytes: [UInt8]) -> String? {
+        let tcp: Int = Packet.offloadHeaderLength + Int(bytes[6]) + Int(bytes[7]) << 8
+        let headers: Int = tcp + 4 * Int(bytes[tcp + 12] >> 4)
+        var data: [UInt8] = []
+        var problem: String?
+        packet.forEachSegment { segment in
+            let own = [UInt8](segment.payload.readableBytesView)
+            data += own[headers...]
+            if segment.hasOverlaySegments || own[22..<34] != bytes[22..<34] { problem = "a segment has other addresses or ports" }
+            problem = problem ?? Self.check(own)
+        }
+        return problem ?? (data[...] == bytes[headers...] ? nil : "the segments have other data")
     }
 }

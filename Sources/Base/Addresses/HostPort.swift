@@ -140,3 +140,8 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
             ?? .failure(ParseError(message: "its port is out of range", suggestion: nil))
     }
 }
+
+extension HostPort {
+    /// Nil if the host is a name.
+    package var address: IPAddress? { if case .address(let address) = self.host { address } else { nil } }
+}

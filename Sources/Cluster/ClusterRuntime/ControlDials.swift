@@ -14,6 +14,8 @@ struct ControlDials: Sendable {
         /// The link that was dialled there is up.
         var isLinked = false
         var failures = 0
+        /// Links in a row that ended within a second, as when the peer refuses this server after the handshake.
+        var shortLinks: Int = 0
         /// Why the last dial failed.
         var problem = ""
     }
@@ -65,9 +67,11 @@ struct ControlDials: Sendable {
         return due
     }
 
-    /// Dials this peer now, skipping the backoff.
+    /// Dials this peer now, skipping the backoff, unless it keeps closing new links.
     mutating func dialNow(_ name: ServerName, now: Instant) {
-        for (address, target) in self.targets where self.leads(address, target, to: name) { self.targets[address]?.due = now }
+        for (address, target) in self.targets where self.leads(address, target, to: name) && target.shortLinks < 3 {
+            self.targets[address]?.due = now
+        }
     }
 
     private func leads(_ address: PeerAddress, _ target: Target, to name: ServerName) -> Bool {
@@ -115,7 +119,7 @@ struct ControlDials: Sendable {
         if !problem.isEmpty { self.targets[address]?.problem = problem }
         self.targets[address]?.isDialling = false
         self.targets[address]?.failures += 1
-        let ceiling = min(Self.first * (1 << min(target.failures, 5)), Self.longest)
+        let ceiling = min(Self.first * (1 << min(max(target.failures, target.shortLinks - 1), 5)), Self.longest)
         self.targets[address]?.due = now + ceiling * Double.random(in: 0.5...1, using: &rng)
         self.review(now)
     }
@@ -125,9 +129,11 @@ struct ControlDials: Sendable {
         guard self.targets[address] != nil else { return }
         self.targets[address]?.isLinked = false
         if lasted < .seconds(1) {
+            self.targets[address]?.shortLinks += 1
             self.failed(address, now: now, rng: &rng)
         } else {
             self.targets[address]?.due = now
+            self.targets[address]?.shortLinks = 0
         }
         self.review(now)
     }

@@ -30,7 +30,7 @@ package struct NodeAddressRecord: Equatable, Sendable {
 
     init(address: IPAddress, released: Timestamp? = nil) { (self.address, self.released) = (address, released) }
 
-    init?(_ bytes: [UInt8]?) {
+    package init?(_ bytes: [UInt8]?) {
         var buffer = ByteBuffer(bytes: bytes ?? [])
         guard let (address, released) = buffer.readMultipleIntegers(as: (UInt32, Int64).self) else { return nil }
         self.init(address: IPAddress(ipv4: address), released: released == 0 ? nil : Timestamp(milliseconds: released))
@@ -44,6 +44,11 @@ package struct NodeAddressRecord: Equatable, Sendable {
 }
 
 extension Records {
+    /// Nil if it has none, or that was released.
+    package func nodeAddress(of holder: AddressHolder) -> IPAddress? {
+        NodeAddressRecord(self[holder.key]).flatMap { $0.released == nil ? $0.address : nil }
+    }
+
     /// Including released ones.
     package var nodeAddresses: [AddressHolder: NodeAddressRecord] {
         self.keys(in: RecordKind.node.rawValue).reduce(into: [:]) { addresses, key in

@@ -15,11 +15,14 @@ extension ProcessStatus {
     package static func current(
         since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?, tls: TLSProviderName
     ) -> ProcessStatus {
-        ProcessStatus(
+        var status = ProcessStatus(
             pid: getpid(), startedAt: startedAt, uptimeSeconds: Timestamp.now().seconds(since: startedAt),
             memoryBytes: budget.held, memoryBudgetBytes: budget.limit, residentBytes: ProcessUsage.residentBytes(),
             openFds: ProcessUsage.openFds(), handoff: handoff?.outcome.status, congestionControl: CongestionControl.inUse,
             tls: TLSStatus(provider: tls.rawValue, version: tls.library.version))
+        let sysctls: [String] = SocketBuffer.limitingSysctls
+        status.limitingSysctls = sysctls.isEmpty ? nil : sysctls
+        return status
     }
 }
 

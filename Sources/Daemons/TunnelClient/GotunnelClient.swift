@@ -4,6 +4,7 @@ import Intercept
 import Logging
 import NIOCore
 import NIOPosix
+import NodeNetwork
 import Observability
 import ServiceLifecycle
 import Settings
@@ -159,7 +160,10 @@ package final class GotunnelClient: Service {
         }
     }
 
-    package func end() async { try? await self.group.shutdownGracefully() }
+    package func end() async {
+        await self.nodeDevice?.release()
+        try? await self.group.shutdownGracefully()
+    }
 
     private func prefetchTargets() {
         let hosts = self.settings.withLock { $0.exposures.compactMap { $0.target.hostPort?.host.description } }

@@ -2,6 +2,7 @@ import ClusterAPI
 import Daemon
 import Logging
 import NIOCore
+import TunnelPackets
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -90,10 +91,10 @@ final class ServerLoop {
         self.index = index
         self.shared = shared
         if let nodes = shared.routing.nodes, let device = shared.nodeDevice {
-            self.packets = PacketSwitch(
-                loop: index, nodes: nodes, device: device, routing: shared.routing, sessions: self.sessions, peers: peers)
+            let routes = LoopPacketRoutes(nodes: nodes, routing: shared.routing, sessions: self.sessions, peers: peers)
+            self.packets = PacketSwitch(loop: index, routes: routes, device: device.packets)
             packets = self.packets
-            self.relay.onPacket = { packets?.forward($0, from: .peer) }
+            self.relay.onPackets = { packets?.forward($0, from: .peer) }
         }
         LoopLag.watch(environment)
     }

@@ -4,6 +4,7 @@ import Daemon
 import Identity
 import Intercept
 import Logging
+import NodeNetwork
 import Settings
 import Synchronization
 import TunnelTransport

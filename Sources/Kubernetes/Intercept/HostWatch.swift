@@ -1,3 +1,5 @@
+import Netlink
+
 /// Keeps a copy of the host's networks.
 struct HostWatch {
     private(set) var host = HostNetworks()

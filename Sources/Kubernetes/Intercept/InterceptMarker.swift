@@ -1,6 +1,7 @@
 import Glibc
 import Identity
 import Logging
+import Netlink
 import Settings
 
 /// The file `intercepting` in the state directory says that this daemon may have rules in the kernel: with which mark and routing
@@ -35,7 +36,7 @@ package struct InterceptMarker: Sendable {
     package var exists: Bool { access(self.path, F_OK) == 0 }
 
     /// Removes the rules of a daemon that has ended without doing so. Returns whether there were any.
-    package func removeRules() throws(InterceptError) -> Bool {
+    package func removeRules() throws(KernelError) -> Bool {
         guard let old = (try? StateFile.read(self.path, as: .open)).flatMap({ Self.parse($0.text) }) else { return false }
         try Self.remove(old, keeping: nil)
         return true
@@ -51,7 +52,7 @@ package struct InterceptMarker: Sendable {
         return settings
     }
 
-    private static func remove(_ old: InterceptSettings, keeping new: InterceptSettings?) throws(InterceptError) {
+    private static func remove(_ old: InterceptSettings, keeping new: InterceptSettings?) throws(KernelError) {
         guard let new, (new.mark, new.routeTable) == (old.mark, old.routeTable) else {
             return try KernelRules(old, hasIPv6: TransparentSocket.hasIPv6).remove()
         }

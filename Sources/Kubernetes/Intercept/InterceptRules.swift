@@ -1,4 +1,5 @@
 import Addresses
+import Netlink
 import Settings
 
 /// The nftables rulesets that divert traffic to the transparent listeners.

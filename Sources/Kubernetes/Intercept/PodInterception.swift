@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import Logging
+import Netlink
 import Observability
 import Synchronization
 import TunnelTransport
@@ -40,7 +41,7 @@ package final class PodInterception: Sendable {
         self.enforcer.withLock { $0 = enforcer }
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.follow(enforcer) }
-            repeat { self.checksDue.continuation.yield() } while (try? await Task.sleep(for: RuleEnforcer.checkInterval)) != nil
+            repeat { self.checksDue.continuation.yield() } while (try? await Task.sleep(for: RoutingChanges.checkInterval)) != nil
         }
     }
 

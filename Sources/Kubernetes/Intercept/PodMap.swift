@@ -38,11 +38,6 @@ package struct PodMap: Sendable {
     package func route(to target: HostPort) -> PodRoute? { self.kubelets[target] ?? target.address.flatMap(self.range)?.route }
 }
 
-extension HostPort {
-    /// Nil if the host is a name.
-    package var address: IPAddress? { if case .address(let address) = self.host { address } else { nil } }
-}
-
 extension Open {
     /// Nil unless the destination is a valid address or host name.
     package var target: HostPort? {

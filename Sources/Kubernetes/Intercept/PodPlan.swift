@@ -1,4 +1,5 @@
 import Addresses
+import Netlink
 import TunnelWire
 
 /// Decides which destinations of the pod network one Node intercepts, and which source address its connections get.

@@ -1,5 +1,6 @@
 import Logging
 import NIOPosix
+import Netlink
 import Observability
 import Settings
 import Synchronization
@@ -17,10 +18,8 @@ package final class RuleEnforcer: Sendable {
     private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let log = OncePer(interval: .seconds(60))
 
-    package static let checkInterval = Duration.milliseconds(1_500)
-
     /// Throws if this machine lacks a prerequisite. Changes nothing.
-    package convenience init(_ settings: InterceptSettings, marker: InterceptMarker, logger: Logger) throws(InterceptError) {
+    package convenience init(_ settings: InterceptSettings, marker: InterceptMarker, logger: Logger) throws(KernelError) {
         self.init(settings, rules: try KernelRules(settings, hasIPv6: TransparentSocket.hasIPv6), marker: marker, logger: logger)
     }
 
@@ -53,7 +52,7 @@ package final class RuleEnforcer: Sendable {
                     for ruleset in self.wanted.withLock({ $0 }).values { await self.enforce(ruleset, by: &rules) }
                 }
             }
-            await RoutingChanges.watch(alsoEvery: Self.checkInterval) { self.checksDue.continuation.yield() }
+            await RoutingChanges.watch(alsoEvery: RoutingChanges.checkInterval) { self.checksDue.continuation.yield() }
         }
         do {
             try self.rules.remove()

@@ -1,6 +1,6 @@
 import Addresses
 import AdminModel
-import Intercept
+import Netlink
 import Provisioning
 import Settings
 

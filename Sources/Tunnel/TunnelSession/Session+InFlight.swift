@@ -1,5 +1,14 @@
 import Support
 
+/// What the session's limit on data in flight means for its link.
+package enum PathLoad: Sendable {
+    case open
+    /// The session holds data back, although the socket may have room.
+    case full
+    /// Likewise, at a limit so low that the socket never becomes unwritable.
+    case fullAndNarrow
+}
+
 /// Applies one `InFlightLimit` to all that fills a queue: sequenced frames, datagrams and packets.
 extension Session {
     var sentBytes: UInt64 { self.replay.sent + self.unsequenced.sent }
@@ -7,6 +16,8 @@ extension Session {
 
     /// Whether DATA, datagrams and packets have to wait. Called for every write, and mutating for the same reason as `upkeep`.
     package mutating func isPathFull() -> Bool { !self.inFlight.allowsData(unacknowledged: self.sentBytes - self.deliveredBytes) }
+
+    package mutating func pathLoad() -> PathLoad { !self.isPathFull() ? .open : self.inFlight.isNarrow ? .fullAndNarrow : .full }
 
     /// Call after an ACK or PONG, with `deliveredBytes` as it was.
     mutating func noteDelivery(since before: UInt64, now: Instant) {

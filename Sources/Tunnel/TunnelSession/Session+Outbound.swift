@@ -23,7 +23,7 @@ extension Session {
 
     /// Datagrams go first, but get at most one turn ahead of DATA, so a flood takes half of the link while streams have data.
     private mutating func nextPayload(now: Instant, pool: BufferPool?) -> ByteBuffer? {
-        if self.datagramLead < self.turn, let frame = self.nextUnreliable(now: now) {
+        if self.datagramLead < self.turn, let frame = self.nextUnreliable(now: now, pool: pool) {
             self.datagramLead += frame.readableBytes
             return frame
         }
@@ -32,7 +32,7 @@ extension Session {
             self.datagramLead = max(0, self.datagramLead - frame.readableBytes)
             return frame
         }
-        if let frame = self.nextUnreliable(now: now) { return frame }
+        if let frame = self.nextUnreliable(now: now, pool: pool) { return frame }
         // Unless the rate limit is what stopped them, both have sent everything and start level.
         if !self.hasUnreliableFrames, self.scheduledStreams == 0 { self.datagramLead = 0 }
         return nil

@@ -147,7 +147,7 @@ package struct Session: Sendable {
     /// Memory held for this session, in bytes: unacknowledged frames, queued frames and data, and unconsumed data.
     package var heldBytes: Int {
         self.replay.footprint + self.controlQueued + self.queuedFootprint + self.outstanding + self.decoder.heldBytes
-            + self.datagrams.footprint + self.packets.queue.footprint
+            + self.datagrams.footprint + self.packets.footprint
     }
 
     /// Memory pinned by frames that the peer has not acknowledged, in bytes.

@@ -113,6 +113,8 @@ package struct FrameDecoder: Sendable {
                 if self.gathered.readableBytes == 0, self.missing == 0 {
                     self.gathered = bytes
                 } else {
+                    // Growing by doubling would copy a large packet several times.
+                    if header.type == .packet { self.gathered.reserveCapacity(header.length) }
                     self.gathered.writeBuffer(&bytes)
                 }
             }

@@ -96,6 +96,8 @@ package enum HelloCapability {
     package static let forwarded: UInt64 = 128
     /// The sender exchanges server reports, applies cluster settings and can rotate the cluster secret.
     package static let reports: UInt64 = 256
+    /// The sender takes packets with ``OverlaySegments``, and splits them itself if it has to.
+    package static let overlaySegments: UInt64 = 512
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

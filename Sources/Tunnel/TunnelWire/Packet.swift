@@ -8,54 +8,68 @@ package typealias NodeAddress = UInt32
 /// That is what a TUN device with offloads reads and writes. A TCP packet can hold many segments and lack its checksum, and the
 /// receiving kernel does that work only if the packet leaves its machine.
 package struct Packet: Sendable, Equatable {
-    package private(set) var payload: ByteBuffer
+    package let payload: ByteBuffer
     package let source: NodeAddress
     package let destination: NodeAddress
     /// The same for all packets of a connection in one direction. An overlay's source port tells its inner connections apart.
     package let flow: UInt32
+    /// Whether it holds several TCP segments inside a UDP overlay, which not every receiver takes. See `OverlaySegments`.
+    package let hasOverlaySegments: Bool
 
     package static let offloadHeaderLength = 10
 
-    private static let (ipip, tcp, udp): (UInt8, UInt8, UInt8) = (4, 6, 17)
-    private static let ipHeaderLength = 20
+    private static let ipip: UInt8 = 4
+    static let tcp: UInt8 = 6
+    static let udp: UInt8 = 17
+    static let ipHeaderLength = 20
     /// Smaller segments would let one frame become thousands of packets.
-    private static let smallestSegment = 64
+    static let smallestSegment = 64
 
     /// Nil for anything but IPv4 without options, and for offloads that could change what a filter has seen.
     package init?(_ payload: ByteBuffer) {
         guard payload.readableBytes <= Limits.framePayload, let fields = payload.withUnsafeReadableBytes(Self.parse) else {
             return nil
         }
-        (self.source, self.destination, self.flow) = fields
+        (self.source, self.destination, self.flow, self.hasOverlaySegments) = fields
         self.payload = payload
     }
 
+    package var frameLength: Int { Limits.frameHeader + self.payload.readableBytes }
+
+    package func writeFrame(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(FrameHeader(stream: 0, type: .packet, length: self.payload.readableBytes).packed)
+        _ = self.payload.withUnsafeReadableBytes { buffer.writeBytes($0) }
+    }
+
     /// A copy, so that a queue does not pin the larger buffer that the packet was read into.
-    package func frame() -> ByteBuffer {
-        var frame = ByteBufferAllocator().buffer(capacity: Limits.frameHeader + self.payload.readableBytes)
-        frame.writeInteger(FrameHeader(stream: 0, type: .packet, length: self.payload.readableBytes).packed)
-        frame.writeImmutableBuffer(self.payload)
-        return frame
+    package func frame(in buffer: consuming ByteBuffer = ByteBuffer()) -> ByteBuffer {
+        buffer.reserveCapacity(self.frameLength)
+        self.writeFrame(into: &buffer)
+        return buffer
     }
 
-    /// With storage of its own.
-    package func detached() -> Packet {
-        var packet = self
-        packet.payload = self.payload.copied()
-        return packet
-    }
-
-    private static func parse(_ bytes: UnsafeRawBufferPointer) -> (NodeAddress, NodeAddress, UInt32)? {
+    private static func parse(_ bytes: UnsafeRawBufferPointer) -> (NodeAddress, NodeAddress, UInt32, Bool)? {
         guard bytes.count >= Self.offloadHeaderLength + Self.ipHeaderLength else { return nil }
         let ip = UnsafeRawBufferPointer(rebasing: bytes[Self.offloadHeaderLength...])
         let word = { (offset: Int) in ip.loadUnaligned(fromByteOffset: offset, as: UInt32.self).bigEndian }
         guard ip[0] == 0x45, Int(word(0) & 0xffff) == ip.count else { return nil }
         let (transport, isFragment) = (ip[9], word(4) & 0x3fff != 0)
         guard Self.hasSafeOffloads(bytes, transport: isFragment ? nil : transport, length: ip.count) else { return nil }
-        let hasPorts = !isFragment && (transport == Self.tcp || transport == Self.udp) && ip.count >= Self.ipHeaderLength + 4
-        let (source, destination, ports) = (word(12), word(16), hasPorts ? word(Self.ipHeaderLength) : 0)
-        let key = (UInt64(source) << 32 | UInt64(destination)) &* 0x9E37_79B9_7F4A_7C15 ^ (UInt64(ports) << 8 | UInt64(transport))
-        return (source, destination, UInt32(truncatingIfNeeded: (key &* 0xBF58_476D_1CE4_E5B9) >> 32))
+        // IPIP has no ports, and the same outer addresses for all pods of two Nodes.
+        let isIPIP: Bool = transport == Self.ipip && !isFragment && ip.count >= 2 * Self.ipHeaderLength
+        let flow: UInt32 = Self.flow(of: isIPIP ? UnsafeRawBufferPointer(rebasing: ip[Self.ipHeaderLength...]) : ip)
+        return (word(12), word(16), flow, bytes[1] == OverlaySegments.type)
+    }
+
+    private static func flow(of ip: UnsafeRawBufferPointer) -> UInt32 {
+        let word = { (offset: Int) in UInt64(ip.loadUnaligned(fromByteOffset: offset, as: UInt32.self).bigEndian) }
+        let hasPorts: Bool =
+            ip[0] == 0x45 && word(4) & 0x3fff == 0 && (ip[9] == Self.tcp || ip[9] == Self.udp)
+            && ip.count >= Self.ipHeaderLength + 4
+        let addresses: UInt64 = word(12) << 32 | word(16)
+        let ports: UInt64 = hasPorts ? word(Self.ipHeaderLength) : 0
+        let key: UInt64 = addresses &* 0x9E37_79B9_7F4A_7C15 ^ (ports << 8 | UInt64(ip[9]))
+        return UInt32(truncatingIfNeeded: (key &* 0xBF58_476D_1CE4_E5B9) >> 32)
     }
 
     /// The kernel writes a pending checksum where the header says, and only after the source and the ports have been checked.
@@ -69,6 +83,7 @@ package struct Packet: Sendable, Equatable {
         case Self.tcp:
             let isSegmentable = segmentation == 1 && field(4) >= Self.smallestSegment
             return start == Self.ipHeaderLength && offset == 16 && (segmentation == 0 || isSegmentable)
+        case Self.udp where segmentation == OverlaySegments.type: return OverlaySegments(header) != nil
         // Further in, it is the checksum of an overlay's inner packet.
         case Self.udp:
             return segmentation == 0 && (start == Self.ipHeaderLength && offset == 6 || start >= Self.ipHeaderLength + 8)

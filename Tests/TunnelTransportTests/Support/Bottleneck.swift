@@ -14,7 +14,7 @@ struct Bottleneck {
     var foreignBytes = 0.0
     /// Delay unrelated to queueing, in milliseconds, for each step.
     var jitter: (Int) -> Double = { _ in 0 }
-    var pacer = Pacer()
+    var limits = LinkLimits()
 
     private let roundTrip: Int
     private var step = 0
@@ -43,7 +43,7 @@ struct Bottleneck {
 
     private mutating func advance() {
         let heard = self.passed[self.step]
-        let rate = self.pacer.limit.map(Double.init) ?? 2 * self.capacity
+        let rate = self.limits.pacingRate.map(Double.init) ?? 2 * self.capacity
         let fresh = max(0, min(rate / 1_000, self.window - (self.sent - heard.bytes)))
         self.sent += fresh
         self.queued += fresh
@@ -54,6 +54,6 @@ struct Bottleneck {
             roundTrip: .milliseconds(Double(self.roundTrip) + heard.delay + self.jitter(self.step)),
             shortestRoundTrip: .milliseconds(self.roundTrip), delivered: Int(heard.bytes) / 1_448 * 1_448, segment: 1_448,
             congestionWindow: .max)
-        self.pacer.wrote(isFull: true, now: self.now) { sample }
+        self.limits.wrote(isFull: true, now: self.now) { sample }
     }
 }

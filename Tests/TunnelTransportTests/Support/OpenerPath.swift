@@ -180,7 +180,7 @@ final class OpenerPath: SessionDelegate, @unchecked Sendable {
             let state = driver.snapshot()
             self.isEmpty =
                 driver.streamCount == 0 && driver.session.streamCount == 0 && state.replayBytes == 0 && state.heldBytes == 0
-                && driver.countedStreams == 0 && driver.countedReplay == 0 && driver.chargedBytes == 0
+                && driver.countedStreams == 0 && driver.usage.replayBytes == 0 && driver.usage.heldBytes == 0
                 && driver.openings.isEmpty
             self.sent = state.bytesSent
             self.received = state.bytesReceived

@@ -16,7 +16,7 @@ struct Workload: Sendable {
         let run: () -> Void
     }
 
-    static let all = Self.codec + Self.sessions + Self.registry
+    static let all = Self.codec + Self.sessions + Self.packets + Self.registry
 }
 
 /// Workloads perform only valid operations: an error means that the workload is wrong and its numbers are meaningless.

@@ -31,6 +31,9 @@ struct FleetCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Their tls.provider.", valueName: "name"))
     var tlsProvider = TLSProviderName.default
 
+    @Flag(help: "Ask for node addresses. The token must be bound to the names fleet-*.")
+    var nodeNetwork: Bool = false
+
     func validate() throws {
         guard (1...5_000).contains(clients) else { throw ValidationError("--clients \(clients): give 1 to 5000") }
         guard (1...50_000).contains(first) else { throw ValidationError("--first \(first): give 1 to 50000") }
@@ -41,7 +44,7 @@ struct FleetCommand: AsyncParsableCommand {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let fleet = try await ChaosFleet(
             clients: clients, links: links, servers: server, tokenFile: tokenFile, state: state
-        ).start(first: first, tlsProvider: tlsProvider)
+        ).start(first: first, tlsProvider: tlsProvider, wantsNodeAddresses: nodeNetwork)
         TrafficOutput.line("running")
         for await _ in signals { break }
         try await fleet.stop()

@@ -1,5 +1,6 @@
 import Intercept
 import NIOCore
+import Netlink
 import TunnelTransport
 
 /// The transparent listeners to which the kernel diverts TCP connections. Bound to its event loop.

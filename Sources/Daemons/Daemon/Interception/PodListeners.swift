@@ -1,6 +1,7 @@
 import Addresses
 import Intercept
 import NIOCore
+import Netlink
 import Settings
 import Support
 import TunnelTransport
@@ -38,7 +39,7 @@ package final class PodListeners {
             }
         } catch {
             let failure = (error as? IOError).map {
-                InterceptError("listen transparently on UDP port \(port)", errno: $0.errnoCode)
+                KernelError("listen transparently on UDP port \(port)", errno: $0.errnoCode)
             }
             return self.environment.eventLoop.makeFailedFuture(failure ?? error)
         }

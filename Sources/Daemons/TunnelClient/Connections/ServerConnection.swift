@@ -37,6 +37,15 @@ protocol ServerConnectionOwner: AnyObject {
 /// A session with one server: dials for it once, and again each time its link breaks, until the session is over. Bound
 /// to its event loop.
 final class ServerConnection {
+    private enum Phase {
+        case running
+        /// A new session is established, and the old one is being ended.
+        case replacing
+        /// The session was handed to the next process.
+        case frozen
+        case ended
+    }
+
     /// How a link that another server forwards got there.
     enum Forwarding: Equatable, CustomStringConvertible {
         /// Through the session's own address, which is shared.
@@ -85,7 +94,6 @@ final class ServerConnection {
     private(set) var isServerRestarting = false
     /// Why there is no link; nil while there is one.
     private(set) var downReason: String? = "dialling"
-    private var isFrozen = false
     /// The server's current address: `endpoint`, unless the session has followed a DNS change.
     private(set) var currentEndpoint: Endpoint
     /// The server's certificate, if a CA signed it.
@@ -101,9 +109,8 @@ final class ServerConnection {
     private var directPath = DirectPathPlan()
     /// The next attempt to replace a link that is forwarded or off its route.
     private var directAttempt: Scheduled<Void>?
-    /// A new session is established, and the old one is being ended.
-    private var isReplacing = false
-    private var isOver = false
+    private var phase: Phase = .running
+    private var isOver: Bool { self.phase == .frozen || self.phase == .ended }
     private var retry: Scheduled<Void>?
     private var retryAt: Instant?
 
@@ -142,8 +149,7 @@ final class ServerConnection {
 
     /// Freezes the session; nil if there is none. Does not notify the owner.
     func freeze(closeFrame: Close) -> (about: FrozenLink, driver: FrozenDriver)? {
-        self.isOver = true
-        self.isFrozen = true
+        self.phase = .frozen
         self.retry?.cancel()
         self.owner = nil
         guard let peer, let ticket, let driver = self.driver?.freeze(closeFrame: closeFrame) else { return nil }
@@ -170,7 +176,7 @@ final class ServerConnection {
 
     /// Closes the session and stops dialling.
     func stop(_ code: CloseCode, _ reason: String) {
-        self.isOver = true
+        if !self.isOver { self.phase = .ended }
         self.retry?.cancel()
         self.owner = nil
         self.driver?.end(.closedHere(code, reason))
@@ -228,7 +234,7 @@ final class ServerConnection {
         self.downReason = error.detail
         // The session that this dial would have replaced is still waiting to be resumed.
         if self.session != nil { return self.resumeFailed(error, .other, at: .init(kind: .own, endpoint: self.currentEndpoint)) }
-        self.isOver = true
+        self.phase = .ended
         self.owner?.connection(self, failed: error)
     }
 
@@ -239,10 +245,10 @@ final class ServerConnection {
             return self.freshFailed(.malformed(WireError(.malformed, "a WELCOME without a secret")))
         }
         // A new instance has authenticated in place of the old one, whose state is gone.
-        self.isReplacing = true
+        self.phase = .replacing
         self.replacedServer = self.peer?.name
         self.driver?.end(.peerGone)
-        self.isReplacing = false
+        if self.phase == .replacing { self.phase = .running }
         let driver = SessionDriver(side: .dialer, configuration: self.configuration, environment: self.environment)
         driver.delegate = self
         self.driver = driver
@@ -432,7 +438,7 @@ final class ServerConnection {
 extension ServerConnection: SessionDelegate {
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         // Left unanswered, the open is handed over and the next process answers it.
-        if self.isFrozen { return }
+        if self.phase == .frozen { return }
         guard let owner = self.owner else { return session.refuse(id, Refusal(.draining, "the client is stopping")) }
         owner.connection(self, asks: id, for: open, on: session)
     }
@@ -464,8 +470,8 @@ extension ServerConnection: SessionDelegate {
     func session(_ session: SessionDriver, ended end: SessionEnd) {
         guard session === self.driver, !self.isOver else { return }
         self.downReason = end.description
-        let isReplaced = self.isReplacing
-        self.isOver = !isReplaced
+        let isReplaced = self.phase == .replacing
+        if !isReplaced { self.phase = .ended }
         self.retry?.cancel()
         self.logger.warning(
             "session ended; its streams were reset", metadata: ["server": "\(self.peer?.name ?? "")", "reason": "\(end)"])

@@ -1,6 +1,7 @@
 import AdminModel
-import Intercept
 import NIOCore
+import NodeNetwork
+import TunnelWire
 
 extension GotunnelClient {
     /// Returns once the device has its stored address. The task keeps it up to date until it is cancelled.
@@ -13,15 +14,17 @@ extension GotunnelClient {
         // The links' exemption must know their ports before the routes exist.
         let learned = Self.learnedAddresses(stateDirectory: settings.stateDirectory)
         let bound = try await self.onLoop { worker in
-            let packets = ClientPackets(device, environment: worker.environment)
+            let packets = ClientPackets(device)
             worker.links.packets = packets
             worker.links.exemptLinks(also: learned)
             packets.update(worker.links.connections)
             return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)
         }
-        return await device.start(on: self.eventLoop) {
-            bound.value.packets.send($0)
-        } onChange: {
+        let handler: @Sendable ([Packet]) -> Int? = { packets in
+            bound.value.packets.workerSwitch.send(packets)
+            return nil
+        }
+        return await device.start(consumers: [(self.eventLoop, handler)]) {
             bound.eventLoop.execute { bound.value.links.reportDevice() }
         }
     }

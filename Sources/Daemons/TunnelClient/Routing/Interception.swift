@@ -4,6 +4,7 @@ import Daemon
 import Intercept
 import Logging
 import NIOCore
+import Netlink
 import Observability
 import Settings
 import Synchronization
@@ -39,7 +40,7 @@ final class Interception: Sendable {
     func run(on eventLoop: any EventLoop) async {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.resolveNames(on: eventLoop) }
-            while (try? await Task.sleep(for: RuleEnforcer.checkInterval)) != nil { self.lookupsDue.continuation.yield() }
+            while (try? await Task.sleep(for: RoutingChanges.checkInterval)) != nil { self.lookupsDue.continuation.yield() }
         }
     }
 

@@ -1,5 +1,4 @@
 import Addresses
-import Intercept
 import Settings
 import TunnelWire
 

@@ -112,8 +112,13 @@ actor FleetMonitor {
             }
         }
         if records != self.enrolled.records {
-            self.ephemeral.apply(records.changes(since: self.enrolled.records))
-            self.enrolled = (records, Set(records.names(of: .worker)))
+            let changes: RecordChanges = records.changes(since: self.enrolled.records)
+            self.ephemeral.apply(changes)
+            self.enrolled.records = records
+            for (key, value) in changes {
+                guard let name = RecordKind.worker.name(in: key) else { continue }
+                if value == nil { self.enrolled.names.remove(name) } else { self.enrolled.names.insert(name) }
+            }
         }
         self.ledger.update(
             inbox.ended + samples.joined(), elsewhere: self.shared.directory.registrations.mapValues { Array($0.keys) },

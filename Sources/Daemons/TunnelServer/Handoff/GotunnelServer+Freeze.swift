@@ -33,6 +33,7 @@ extension GotunnelServer {
         }
         try? await Task.sleep(for: Self.settleTime)
         var frozen = FrozenLoops(loops: await self.loops.map { $0.freeze() })
+        await self.shared.nodeDevice?.release()
         let lost = ConnectionLimit.apply(store.room(besides: listeners.count { !$0.isActivated } + 1), to: &frozen)
         let connections = frozen.connections
         for descriptor in connections { ResetOnClose.set(true, descriptor) }

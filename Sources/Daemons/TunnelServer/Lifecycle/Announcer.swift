@@ -74,6 +74,16 @@ final class Announcer: Sendable {
         }
     }
 
+    /// For a change that concerns only these clients. The others are visited only if what all are told has changed too.
+    func announceClusterInfo(to clients: [String]) {
+        guard !self.servers.takeChangeOfClusterInfo() else { return self.announceClusterInfo() }
+        guard !clients.isEmpty else { return }
+        self.loops.post { [servers] loop in
+            let clusterInfo: ClusterInfo = servers.clusterInfo
+            for session in clients.flatMap(loop.sessions.all(named:)) { session.routing.announce(clusterInfo) }
+        }
+    }
+
     /// The dead servers and the apiserver's addresses.
     func announceClusterInfo() {
         self.loops.post { [servers] loop in

@@ -178,9 +178,12 @@ package final class GotunnelServer: Service {
             stateDirectory: self.shared.settings.current.stateDirectory,
             logger: self.shared.logger)
         await sync.run(group: self.group) {
-            if let routes = self.shared.routing.updatePodRoutes() { self.shared.podInterception?.update(tables: [routes]) }
+            if let routes = self.shared.routing.updatePodRoutes() {
+                self.shared.podInterception?.update(tables: [routes])
+                self.announcer.announceClusterInfo()
+            }
             self.shared.routing.nodes?.changes.continuation.yield()
-            self.announcer.announceClusterInfo()
+            self.announcer.announceClusterInfo(to: self.shared.routing.takeNodesWithNewPodCIDRs())
         }
     }
 
@@ -196,6 +199,7 @@ package final class GotunnelServer: Service {
     }
 
     package func end() async {
+        await self.shared.nodeDevice?.release()
         try? await self.group.shutdownGracefully()
         await self.cluster.engine.shutDown()
     }

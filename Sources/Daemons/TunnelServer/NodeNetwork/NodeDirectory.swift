@@ -3,6 +3,14 @@ import TunnelWire
 
 /// A server's `NodeTable`, and the workers that wait for an address. Shared by all event loops.
 final class NodeDirectory: Sendable {
+    /// Whether this server carries packets.
+    enum Readiness: Equatable {
+        /// It is only a matter of time.
+        case starting
+        case ready
+        case failed(String)
+    }
+
     private struct State {
         /// Each with the address that it had before, if any.
         var wanted: [String: NodeAddress?] = [:]
@@ -10,8 +18,7 @@ final class NodeDirectory: Sendable {
         var workerProblems: [String: String] = [:]
         /// Why a worker got no address.
         var refusals: [String: String] = [:]
-        /// Why this server carries no packets; empty while that is only a matter of time, and nil if it does.
-        var problem: String? = ""
+        var readiness: Readiness = .starting
     }
 
     /// Yields when the table may have to change.
@@ -28,16 +35,17 @@ final class NodeDirectory: Sendable {
     /// What a worker is told. If it has no address, one is requested.
     func info(for worker: String, earlier: NodeAddress?) -> NodeNetworkInfo {
         var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
-        let (problem, isNew) = self.state.withLock { state in
-            (
-                state.problem ?? (address == nil ? state.refusals[worker] ?? "" : nil),
-                address == nil && state.wanted.updateValue(earlier, forKey: worker) == nil
-            )
+        let (readiness, refusal, isNew): (Readiness, String?, Bool) = self.state.withLock { state in
+            (state.readiness, state.refusals[worker], address == nil && state.wanted.updateValue(earlier, forKey: worker) == nil)
         }
         if isNew { self.changes.continuation.yield() }
-        if let problem { return NodeNetworkInfo(problem: problem) }
-        info.address = address
-        return info
+        switch readiness {
+        case .starting: return NodeNetworkInfo()
+        case .failed(let reason): return NodeNetworkInfo(problem: reason)
+        case .ready:
+            info.address = address
+            return address == nil ? NodeNetworkInfo(problem: refusal ?? "") : info
+        }
     }
 
     /// The workers that have asked since the last call. Those that still have no address ask again at each announcement.
@@ -50,9 +58,19 @@ final class NodeDirectory: Sendable {
         self.state.withLock { $0.workerProblems[worker] = text.isEmpty ? nil : text }
     }
 
-    func replace(with table: NodeTable, problem: String?, refusals: [String: String]) {
-        var other = table
-        self.table.withLock { swap(&$0, &other) }
-        self.state.withLock { ($0.problem, $0.refusals) = (problem, refusals) }
+    func apply(_ change: NodeTableChanges.Change) {
+        switch change {
+        case .workers(let workers): self.table.withLock { $0.update(workers: workers) }
+        // The old one is released outside the lock.
+        case .table(var other): self.table.withLock { swap(&$0, &other) }
+        }
+    }
+
+    /// Returns whether the readiness has changed.
+    func set(_ readiness: Readiness, refusals: [String: String]) -> Bool {
+        self.state.withLock { state in
+            state.refusals = refusals
+            return exchange(&state.readiness, with: readiness) != readiness
+        }
     }
 }

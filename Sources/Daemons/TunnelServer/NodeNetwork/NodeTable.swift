@@ -1,9 +1,9 @@
 import Addresses
 import Enrolment
-import Intercept
 import Kubernetes
+import NodeNetwork
 import Settings
-import TunnelSession
+import TunnelPackets
 import TunnelWire
 
 /// Which machine has which address in the node network, as one server sees it, and where a packet goes. Pure.
@@ -17,22 +17,11 @@ struct NodeTable: Sendable {
         case host
     }
 
-    enum Origin: Equatable {
-        case device
-        /// With its address.
-        case worker(NodeAddress)
-        case peer
-    }
-
-    enum Decision: Equatable {
-        case device
-        case worker(String, mayRelay: Bool)
-        case server(ServerName, orDevice: Bool)
-        case drop(PacketDrop)
-    }
+    typealias Origin = PacketSwitch.Origin
+    typealias Decision = PacketSwitch.Decision
 
     /// What a table is made of.
-    struct Input {
+    struct Input: Equatable {
         var name: ServerName
         var range: CIDR
         var addresses: [AddressHolder: NodeAddressRecord]
@@ -49,6 +38,13 @@ struct NodeTable: Sendable {
         var clusterPorts: [PortRange] = []
         var ownPorts: [PortRange] = []
         var clusterCIDRs: [CIDR] = []
+        /// For the Nodes that `nodes` leaves out.
+        var isDualStack: Bool = false
+
+        /// Whether the Node is reached without a client.
+        func isHost(_ node: Node) -> Bool {
+            node.isControlPlane || !self.tunnelled.contains(node.name) && self.addresses[.worker(node.name)] == nil
+        }
     }
 
     private(set) var owners: [NodeAddress: Owner] = [:]
@@ -89,6 +85,15 @@ struct NodeTable: Sendable {
         self.assignment?.fallbacks = peers.compactMap(\.value)
     }
 
+    /// For addresses within the range, which change nothing else. Nil takes a worker's address away.
+    mutating func update(workers changes: [String: NodeAddress?]) {
+        for name in changes.keys { if let old = self.workers.removeValue(forKey: name) { self.owners[old] = nil } }
+        for case (let name, let address?) in changes {
+            self.workers[name] = address
+            self.owners[address] = .worker(name)
+        }
+    }
+
     private static func onWire(_ ranges: [CIDR]) -> [NodeNetworkInfo.Range] {
         ranges.compactMap { range in range.network.ipv4.map { .init(network: $0, length: UInt8(range.length)) } }
     }
@@ -100,7 +105,7 @@ struct NodeTable: Sendable {
         return .init(
             clusterPorts: input.clusterPorts.map(\.numbers), ownPorts: input.ownPorts.map(\.numbers),
             podRanges: Self.onWire(input.clusterCIDRs.isEmpty ? known : input.clusterCIDRs),
-            isDualStack: nodes.contains { $0.podCIDRs.contains(where: \.network.isIPv6) })
+            isDualStack: input.isDualStack || nodes.contains { $0.podCIDRs.contains(where: \.network.isIPv6) })
     }
 
     /// A worker's kubelet can report any address, so only the InternalIPs of untunnelled Nodes count, and only outside the range.
@@ -111,9 +116,7 @@ struct NodeTable: Sendable {
         }
         add(input.internalIP, .own)
         for (name, address) in input.peers { add(address, .server(name, isOnLAN: true)) }
-        let untunnelled = (input.nodes ?? []).filter { node in
-            node.isControlPlane || !input.tunnelled.contains(node.name) && input.addresses[.worker(node.name)] == nil
-        }
+        let untunnelled = (input.nodes ?? []).filter(input.isHost)
         for node in untunnelled { add(node.internalIPv4, .host) }
         // The agents of k3s and RKE2 dial the apiservers' endpoints, which need not be InternalIPs.
         for address in input.apiservers {

@@ -1,11 +1,13 @@
 import Addresses
 import AdminModel
 import Enrolment
-import Intercept
 import Kubernetes
 import NIOCore
+import Netlink
+import NodeNetwork
 import Settings
-import TunnelTransport
+import TunnelPackets
+import TunnelWire
 
 /// Assigns node addresses, and keeps this server's `NodeTable` and device in line with the cluster.
 struct ServerNodeNetwork: Sendable {
@@ -27,25 +29,26 @@ struct ServerNodeNetwork: Sendable {
             return nil
         }
         let inboxes = self.loops.all.map { loop in
-            PacketInbox<PacketSwitch.Delivery>(on: loop.eventLoop) { loop.value.packets?.deliver($0, $1) }
+            PacketInbox(on: loop.eventLoop) { loop.value.packets?.deliver($0, $1, isLast: $2) }
         }
         await self.loops.map { $0.packets?.inboxes = inboxes }
-        let first = self.loops.all[0]
-        // The table comes first, or the device would drop what its fallback route could have delivered.
-        self.refresh(nodes, device, range: range, refusals: [:])
-        let keeper = await device.start(on: first.eventLoop) {
-            first.value.packets?.forward($0, from: .device)
-        } onChange: {
-            nodes.changes.continuation.yield()
+        let consumers: [PacketDevice.Consumer] = self.loops.all.map { loop in
+            (loop.eventLoop, { @Sendable packets in loop.value.packets?.forward(packets, from: .device) })
         }
+        // The table comes first, or the device would drop what its fallback route could have delivered.
+        var changes = NodeTableChanges()
+        self.refresh(nodes, device, &changes, range: range, refusals: [:])
+        let keeper = await device.start(consumers: consumers) { nodes.changes.continuation.yield() }
         nodes.changes.continuation.yield()
-        return Task {
+        return Task { [changes] in
+            var changes: NodeTableChanges = changes
             defer { keeper.cancel() }
             for await _ in nodes.changes.stream {
                 let refusals = await self.assignAddresses(nodes, device, range: range)
-                let count = self.refresh(nodes, device, range: range, refusals: refusals ?? [:])
+                self.refresh(nodes, device, &changes, range: range, refusals: refusals ?? [:])
                 if refusals == nil { nodes.changes.continuation.yield() }
-                // The work grows with the cluster, so a large one handles its changes in batches.
+                // Each refresh looks through the Nodes, so a large cluster handles its changes in batches.
+                let count: Int = nodes.current.owners.count
                 try? await Task.sleep(for: refusals?.isEmpty == true ? .microseconds(10_000 + 100 * count) : Self.retryInterval)
             }
         }
@@ -73,12 +76,14 @@ struct ServerNodeNetwork: Sendable {
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
         // Those that had an address come first, or a new worker might get it.
         for (worker, earlier) in waiting.sorted(by: { ($0.value ?? .max, $0.key) < ($1.value ?? .max, $1.key) }) {
+            // The worker has asked its other servers too.
+            if self.shared.enrolment.records.nodeAddress(of: .worker(worker)) != nil { continue }
             guard let error = await self.assign(.worker(worker), in: range, preferring: earlier.map(IPAddress.init(ipv4:))) else {
                 continue
             }
             refusals[worker] = error.kind == .refused ? "\(error)" : ""
             // Without a leader the others would each wait as long.
-            if error.kind != .refused { break }
+            if error.kind != .refused { return waiting.mapValues { _ in "" }.merging(refusals) { $1 } }
         }
         return refusals
     }
@@ -113,12 +118,12 @@ struct ServerNodeNetwork: Sendable {
         return (used ?? []).first(where: range.overlaps).map { "\(range) overlaps the cluster's \($0); choose another node_cidr" }
     }
 
-    /// Returns the size of the table.
-    @discardableResult
-    private func refresh(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR, refusals: [String: String]) -> Int {
+    private func refresh(
+        _ nodes: NodeDirectory, _ device: NodeDevice, _ changes: inout NodeTableChanges, range: CIDR, refusals: [String: String]
+    ) {
         let input = self.tableInput(range: range, earlier: device.assignment)
-        let table = NodeTable(input)
-        if var assignment = table.assignment, range.contains(assignment.address) {
+        let change: NodeTableChanges.Change = changes.next(input, self.shared.enrolment.records)
+        if case .table(let table) = change, var assignment = table.assignment, range.contains(assignment.address) {
             // A new process knows neither the Nodes nor its peers at first, and may not live to learn them.
             if let earlier = device.assignment {
                 if input.nodes == nil {
@@ -129,16 +134,17 @@ struct ServerNodeNetwork: Sendable {
             device.set(assignment)
         }
         let failure = device.rows.first.flatMap { $0.state == .refused ? "on \(input.name): \($0.reason ?? "")" : nil }
-        nodes.replace(with: table, problem: device.isUp ? nil : failure ?? "", refusals: refusals)
+        nodes.apply(change)
+        let isNews: Bool = nodes.set(device.isUp ? .ready : failure.map { .failed($0) } ?? .starting, refusals: refusals)
         self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.ipv4 ?? 0 : nil)
-        self.announcer.announceClusterInfo()
-        return table.owners.count
+        guard case .workers(let workers) = change, !isNews else { return self.announcer.announceClusterInfo() }
+        self.announcer.announceClusterInfo(to: Array(workers.keys) + refusals.keys)
     }
 
     private func tableInput(range: CIDR, earlier: NodeAssignment?) -> NodeTable.Input {
         let routing = self.shared.routing
         let settings = self.shared.settings.current.kubernetes
-        var input = NodeTable.Input(name: self.shared.name, range: range, addresses: self.shared.enrolment.records.nodeAddresses)
+        var input = NodeTable.Input(name: self.shared.name, range: range, addresses: [:])
         for (member, record) in self.shared.directory.otherServers where member.state != .dead {
             if let host = record?.nodeHost {
                 input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name)

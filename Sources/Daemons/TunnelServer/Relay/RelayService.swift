@@ -22,7 +22,7 @@ final class RelayService: PeerHost {
     private let environment: TransportEnvironment
     private var isFrozen = false
     /// Takes the packets that other servers relay.
-    var onPacket: ((Packet) -> Void)?
+    var onPackets: (([Packet]) -> Void)?
 
     /// - Parameters:
     ///   - loop: the index of the event loop.
@@ -105,7 +105,7 @@ final class RelayService: PeerHost {
     func add(_ session: PeerInbound) {
         let (id, server, driver) = (session.id, session.server, session.driver)
         session.onOpen = { [dispatcher] in dispatcher.serve($0, of: driver, $1, forPeer: server) }
-        driver.onPacket = { [weak self] in self?.onPacket?($0) }
+        driver.onPackets = { [weak self] in self?.onPackets?($0) }
         session.onMessage = { [onMessage] in onMessage($0, server) }
         session.onLateHeartbeat = { [directory] in if directory.deadServers.contains(server) { driver.end(.peerGone) } }
         session.onEnd = { [weak self] in self?.inbound[id] = nil }

@@ -13,6 +13,7 @@ final class RoutingTable: Sendable {
         var claims = ClaimTable()
         var tunnelled: Set<String>
         var turn = 0
+        var announcedPodCIDRs: [String: [CIDR]] = [:]
         var onTunnelled: @Sendable (String) -> Void = { _ in }
     }
 
@@ -105,6 +106,13 @@ final class RoutingTable: Sendable {
     }
 
     func podCIDRs(of node: String) -> [CIDR] { self.watcher?.withView { $0.node(named: node)?.podCIDRs ?? [] } ?? [] }
+
+    /// Since the last call.
+    func takeNodesWithNewPodCIDRs() -> [String] {
+        let new: [String: [CIDR]] = self.watcher?.withView { $0.nodes.objects.mapValues(\.podCIDRs) } ?? [:]
+        let old: [String: [CIDR]] = self.state.withLock { exchange(&$0.announcedPodCIDRs, with: new) }
+        return new.filter { old[$0.key] != $0.value }.map(\.key) + old.keys.filter { new[$0] == nil }
+    }
 
     var claimedDestinations: [String] { self.state.withLock { $0.claims.destinations } }
 

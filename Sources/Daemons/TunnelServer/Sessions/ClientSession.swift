@@ -21,8 +21,8 @@ final class ClientSession: SessionDelegate {
         let logger: Logger
         /// Answers a client's OPEN.
         let serve: (StreamID, SessionDriver, Open, _ client: String) -> Void
-        /// Takes a packet from the client with this node address.
-        var forward: (Packet, NodeAddress) -> Void = { _, _ in }
+        /// Takes packets from the client with this node address.
+        var forward: ([Packet], NodeAddress) -> Void = { _, _ in }
 
         var rules: Live<ServerRules> { self.access.rules }
     }
@@ -88,8 +88,8 @@ final class ClientSession: SessionDelegate {
             client: client.name, isBoundToName: isBoundToName, driver: driver, rules: dependencies.rules,
             table: dependencies.routing, directory: dependencies.directory)
         driver.delegate = self
-        driver.onPacket = { [weak routing = self.routing, forward = dependencies.forward] packet in
-            if let address = routing?.nodeAddress { forward(packet, address) }
+        driver.onPackets = { [weak routing = self.routing, forward = dependencies.forward] packets in
+            if let address = routing?.nodeAddress { forward(packets, address) }
         }
     }
 

@@ -8,7 +8,7 @@ import Synchronization
 import TunnelWire
 
 /// What every client with the routing capability is told when it changes.
-struct ClusterInfo: Sendable {
+struct ClusterInfo: Sendable, Equatable {
     var dead: DeadServers
     /// Nil while unknown, which must not make a node drop its interception rules.
     var apiserver: [PeerAddress]?
@@ -17,6 +17,8 @@ struct ClusterInfo: Sendable {
 /// What clients are told about the servers. Shared by all event loops.
 final class ServerList: Sendable {
     private let announced: Mutex<Peers>
+    /// The last that was handed out, and whether some client may have been told another.
+    private let latestInfo = Mutex<(info: ClusterInfo?, hasChanged: Bool)>((nil, false))
     private let directory: ClusterDirectory
     private let watcher: KubernetesWatcher?
 
@@ -45,7 +47,15 @@ final class ServerList: Sendable {
             let hosts = self.peers.servers.flatMap(\.addresses).compactMap { Host($0.host) }
             return watcher.withView { $0.isSynced ? $0.apiserverAddresses(publicHosts: hosts) : nil }
         }
-        return ClusterInfo(dead: DeadServers(self.directory.deadServers), apiserver: apiserver?.map(\.peerAddress))
+        let info = ClusterInfo(dead: DeadServers(self.directory.deadServers), apiserver: apiserver?.map(\.peerAddress))
+        self.latestInfo.withLock { if $0.info != info { $0 = (info, true) } }
+        return info
+    }
+
+    /// Whether `clusterInfo` has changed since the last call.
+    func takeChangeOfClusterInfo() -> Bool {
+        _ = self.clusterInfo
+        return self.latestInfo.withLock { exchange(&$0.hasChanged, with: false) }
     }
 }
 

@@ -1,9 +1,9 @@
 import Addresses
 import AdminModel
 import Glibc
-import Intercept
 import KubernetesSetup
 import NIOCore
+import Netlink
 import Provisioning
 import Settings
 

@@ -102,3 +102,11 @@ enum HostDiagnosis {
 
     private static func day(_ date: Timestamp) -> Substring { date.description.prefix { $0 != "T" } }
 }
+
+extension HostDiagnosis {
+    static func socketBuffer(limitedBy sysctl: String) -> Finding {
+        Finding(
+            .limits, .warning, "\(sysctl) has limited a link's throughput in the last hour",
+            remedy: "run sysctl -w \(sysctl)='4096 131072 67108864', add that to /etc/sysctl.d, and run gotunnelctl upgrade")
+    }
+}

@@ -1,5 +1,6 @@
 import Foundation
 import Intercept
+import Netlink
 import Provisioning
 import Settings
 

@@ -2,8 +2,9 @@ import Addresses
 import AdminClient
 import AdminModel
 import Glibc
-import Intercept
 import Kubernetes
+import Netlink
+import NodeNetwork
 import Provisioning
 import Settings
 

@@ -1,9 +1,9 @@
 import Addresses
 import CNetlink
 import Foundation
-import Intercept
 import NIOCore
 import NIOPosix
+import Netlink
 
 /// The network namespace of a running pod. Sockets made in it take the path of the pod's own connections.
 struct PodNamespace: Sendable {

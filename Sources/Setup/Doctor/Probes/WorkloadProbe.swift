@@ -1,7 +1,7 @@
 import Addresses
 import Glibc
-import Intercept
 import NIOPosix
+import Netlink
 
 /// Does what a pod does, from a pod's network namespace: it reaches the apiserver, DNS, and a pod across the tunnel.
 struct WorkloadProbe {

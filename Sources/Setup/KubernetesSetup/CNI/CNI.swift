@@ -1,5 +1,5 @@
 import Addresses
-import Intercept
+import NodeNetwork
 
 /// What a cluster's CNI needs to run over the node network: an overlay that sends from each Node's InternalIP. Pure.
 struct CNI: Equatable {

@@ -1,5 +1,5 @@
 import Addresses
-import Intercept
+import Netlink
 import Provisioning
 import Support
 

@@ -1,6 +1,6 @@
 import Addresses
 import FoundationEssentials
-import Intercept
+import Netlink
 import Provisioning
 import Settings
 import Support

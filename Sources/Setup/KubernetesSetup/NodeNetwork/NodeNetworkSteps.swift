@@ -1,7 +1,8 @@
 import Addresses
 import AdminClient
 import AdminModel
-import Intercept
+import Netlink
+import NodeNetwork
 import Provisioning
 import Settings
 import Support

@@ -1,4 +1,6 @@
+import NIOCore
 import Support
+import TunnelWire
 
 /// Why a packet of the node network was dropped. Each raw value is a metric label value.
 package enum PacketDrop: String, Sendable, CaseIterable {
@@ -19,6 +21,19 @@ package enum PacketDrop: String, Sendable, CaseIterable {
 
 /// A session's part in the node network.
 struct PacketState: Sendable {
+    /// Frames that the link is about to take, in one buffer. They precede those in `queue`.
+    struct Batch: Sendable {
+        var frames: ByteBuffer
+        var count: Int = 0
+        let since: Instant
+
+        mutating func append(_ packet: Packet) {
+            packet.writeFrame(into: &self.frames)
+            self.count += 1
+        }
+    }
+
+    var batch: Batch?
     var queue = DatagramQueue()
     /// Since the driver last took them.
     var drops: [PacketDrop: Int] = [:]
@@ -26,4 +41,7 @@ struct PacketState: Sendable {
     var probedAt: Instant?
     /// Whether the last of the datagrams and packets that were sent was a packet.
     var wentLast = false
+
+    var isEmpty: Bool { self.batch == nil && self.queue.isEmpty }
+    var footprint: Int { self.queue.footprint + (self.batch?.frames.storageCapacity ?? 0) }
 }

@@ -8,11 +8,31 @@ extension Session {
     private static let leastPacketQueue = 160 << 10
 
     /// Queues a copy of a packet, or drops and counts it.
-    package mutating func sendPacket(_ packet: Packet, isMemoryLow: Bool = false, now: Instant) {
+    package mutating func sendPacket(_ packet: Packet, isMemoryLow: Bool = false, now: Instant, pool: BufferPool? = nil) {
         let limit = isMemoryLow ? Self.leastPacketQueue : self.configuration.packetQueue
-        let dropped = self.packets.queue.append(packet.frame(), flow: packet.flow, limit: limit, now: now)
+        let frame: ByteBuffer = packet.frame(in: pool.buffer(capacity: packet.frameLength))
+        let dropped = self.packets.queue.append(frame, flow: packet.flow, limit: limit, now: now)
         if dropped > 0 { self.packets.drops[.queueFull, default: 0] += dropped }
-        // Packets are not acknowledged, so only a PING shows whether the path still works.
+        self.probeIfQuiet(now: now)
+    }
+
+    /// For a link that is writable: frames the packet behind the previous ones, and so spares it the fair queue. False if packets
+    /// are waiting or would have to, or if the batch is full.
+    package mutating func batchPacket(_ packet: Packet, now: Instant, pool: BufferPool) -> Bool {
+        guard self.packets.queue.isEmpty,
+            packet.frameLength + (self.packets.batch?.frames.readableBytes ?? 0) <= self.longestFrame
+        else { return false }
+        if self.packets.batch == nil {
+            guard self.sendRate == nil, !self.isPathFull() else { return false }
+            self.packets.batch = PacketState.Batch(frames: pool.buffer(capacity: self.longestFrame), since: now)
+            self.probeIfQuiet(now: now)
+        }
+        self.packets.batch?.append(packet)
+        return true
+    }
+
+    /// Packets are not acknowledged, so only a PING shows whether the path still works.
+    private mutating func probeIfQuiet(now: Instant) {
         guard self.isAttached, !self.isProbing, now - self.heartbeat.lastHeard >= self.answerTimeout else { return }
         self.packets.probedAt = now
         self.heartbeat.probe()
@@ -35,21 +55,29 @@ extension Session {
     /// As long as an OPEN waits before it is hedged.
     private var answerTimeout: Duration { HedgeDelay.after(self.roundTrip, unknown: .milliseconds(250)) }
 
-    var hasUnreliableFrames: Bool { !self.datagrams.isEmpty || !self.packets.queue.isEmpty }
+    var hasUnreliableFrames: Bool { !self.datagrams.isEmpty || !self.packets.isEmpty }
 
     /// The next DATAGRAM or PACKET, in turns.
-    mutating func nextUnreliable(now: Instant) -> ByteBuffer? {
-        self.packets.wentLast = !self.packets.wentLast && !self.packets.queue.isEmpty
+    mutating func nextUnreliable(now: Instant, pool: BufferPool?) -> ByteBuffer? {
+        self.packets.wentLast = !self.packets.wentLast && !self.packets.isEmpty
         let frame =
             self.packets.wentLast
-            ? self.nextPacket(now: now) ?? self.nextDatagram(now: now) : self.nextDatagram(now: now) ?? self.nextPacket(now: now)
+            ? self.nextPackets(now: now, pool: pool) ?? self.nextDatagram(now: now)
+            : self.nextDatagram(now: now) ?? self.nextPackets(now: now, pool: pool)
         if let frame { self.noteSentUnsequenced(bytes: frame.readableBytes) }
         return frame
     }
 
-    private mutating func nextPacket(now: Instant) -> ByteBuffer? {
+    /// The pool gets the buffer back at once, and reuses it only after the link has released it.
+    private mutating func nextPackets(now: Instant, pool: BufferPool?) -> ByteBuffer? {
+        if let batch = self.packets.batch.take() {
+            pool?.give(batch.frames)
+            if now - batch.since <= self.configuration.datagramLifetime { return batch.frames }
+            self.packets.drops[.stale, default: 0] += batch.count
+        }
         guard !self.packets.queue.isEmpty, self.sendRate?.isOpen(now: now) ?? true else { return nil }
         while let next = self.packets.queue.popFirst() {
+            pool?.give(next.frame)
             guard now - next.since > self.configuration.datagramLifetime else {
                 self.sendRate?.spend(next.frame.readableBytes)
                 return next.frame

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// NIO runs submitted tasks until none is left, so a thread that submits one for every datagram of a flood would keep the loop
 /// from its links and listeners. Here the loop is woken through a socket pair, like for any other channel.
-final class LoopMailbox: Sendable {
+package final class LoopMailbox: Sendable {
     private struct State {
         var tasks: [@Sendable () -> Void] = []
         /// The end of the socket pair that wakes the loop; nil until the first task has run.
@@ -19,7 +19,7 @@ final class LoopMailbox: Sendable {
     private let eventLoop: any EventLoop
     private let state = Mutex(State())
 
-    static func of(_ eventLoop: any EventLoop) -> LoopMailbox {
+    package static func of(_ eventLoop: any EventLoop) -> LoopMailbox {
         self.all.withLock { all in
             let mailbox = all[ObjectIdentifier(eventLoop)] ?? LoopMailbox(eventLoop)
             all[ObjectIdentifier(eventLoop)] = mailbox
@@ -29,7 +29,7 @@ final class LoopMailbox: Sendable {
 
     private init(_ eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
-    func post(_ task: @escaping @Sendable () -> Void) {
+    package func post(_ task: @escaping @Sendable () -> Void) {
         guard !self.eventLoop.inEventLoop else { return self.eventLoop.execute(task) }
         self.state.withLock { state in
             state.tasks.append(task)

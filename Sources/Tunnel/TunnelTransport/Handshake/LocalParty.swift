@@ -32,7 +32,7 @@ package struct LocalParty: Sendable {
             cluster: self.cluster, nonce: nonce, tokenID: tokenID, software: self.software, resume: resume)
         hello.capabilities =
             capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
-            | HelloCapability.forwarding | HelloCapability.reports
+            | HelloCapability.forwarding | HelloCapability.reports | HelloCapability.overlaySegments
         return hello
     }
 }

@@ -44,10 +44,10 @@ final class LinkHandler: ChannelInboundHandler {
     private var joined: ByteBuffer
     private var isJoinedWritten = false
     private var lossCause: LinkLoss?
-    private var unsent = UnsentBound()
-    private var pacer = Pacer()
-    /// Whether the sending rate may be limited to keep router queues short.
-    var isPaced = true
+    var limits = LinkLimits()
+    private var sendBuffer = SocketBuffer(.send)
+    private var receiveBuffer = SocketBuffer(.receive)
+    private var unsent: UnsentBound { self.limits.unsent }
     /// The kernel's send queue is above the bound although the socket is still writable.
     private var isHeldBack = false
     /// An upper bound on the kernel's unsent bytes: the last measurement plus everything written since.
@@ -77,7 +77,7 @@ final class LinkHandler: ChannelInboundHandler {
     var isFast: Bool { self.unsent.isFast }
 
     /// Call when the link becomes writable, even if there is nothing to write.
-    func drained(now: Instant) { self.unsent.drained(now: now) }
+    func drained(now: Instant) { self.limits.drained(now: now) }
 
     /// Bytes to write before checking writability again.
     var batch: Int { self.unsent.queue.upperBound }
@@ -112,35 +112,32 @@ final class LinkHandler: ChannelInboundHandler {
     }
 
     /// Flushes pending writes. `bytes` is the size of the frames written, used to measure the link's rate.
-    /// - Parameters:
-    ///   - isPathFull: the session holds data back, so the pacer has work to do even if the socket has room.
-    ///   - isPathNarrow: the session's limit is below the initial unsent bound, so the socket never becomes unwritable.
-    func flush(bytes: Int = 0, isPathFull: Bool = false, isPathNarrow: Bool = false, now: Instant? = nil) {
+    func flush(bytes: Int = 0, load: PathLoad = .open, now: Instant? = nil) {
         self.writeJoined()
         self.context?.flush()
         guard let now else { return }
         // TLS adds up to 29 bytes to each record of 16 KiB or less.
         self.heldAtMost += bytes + bytes / 256 + 64
         self.holdBack()
-        let isFull = !self.isWritable
-        // Behind a proxy the socket has no backlog. A lower bound would then only shorten the frames, and keep the path fuller.
-        let isBacklogged = isFull || isPathFull && isPathNarrow && self.heldByKernel ?? 0 > UnsentBound.range.lowerBound
-        self.apply(self.unsent.wrote(bytes, isFull: isBacklogged, now: now))
-        if self.isPaced { self.pace(isFull: isFull || isPathFull, now: now) }
+        let isWritable: Bool = self.isWritable
+        self.changeLimits {
+            $0.wrote(
+                bytes, isWritable: isWritable, load: load, now: now, unsentBytes: { self.heldByKernel ?? 0 },
+                sample: { self.path })
+        }
+        if self.sendBuffer.isDue(after: bytes), let channel = self.context?.channel { self.sendBuffer.check(channel) }
     }
 
-    private func pace(isFull: Bool, now: Instant) {
-        let before = self.pacer.limit
-        self.pacer.wrote(isFull: isFull, now: now) { self.path }
-        guard self.pacer.limit != before else { return }
-        self.setOption(LinkOptions.pacingRateOption, self.pacer.limit ?? LinkOptions.unlimitedRate)
-    }
-
-    /// Applies a changed unsent bound to the channel.
-    private func apply(_ bound: Int?) {
-        guard let bound else { return }
+    /// Applies the limits that have changed to the channel.
+    private func changeLimits(_ change: (inout LinkLimits) -> Void) {
+        let before: (bound: UnsentBound, rate: Int?) = (self.unsent, self.limits.pacingRate)
+        change(&self.limits)
+        if self.limits.pacingRate != before.rate {
+            self.setOption(LinkOptions.pacingRateOption, self.limits.pacingRate ?? LinkOptions.unlimitedRate)
+        }
+        guard self.unsent != before.bound else { return }
         let options = self.context?.channel.syncOptions
-        try? options?.setOption(LinkOptions.notSentLowWaterOption, value: bound)
+        try? options?.setOption(LinkOptions.notSentLowWaterOption, value: self.unsent.bytes)
         let queue = self.unsent.queue
         try? options?.setOption(.writeBufferWaterMark, value: .init(low: queue.lowerBound, high: queue.upperBound))
     }
@@ -160,7 +157,7 @@ final class LinkHandler: ChannelInboundHandler {
     /// `last` is the queue length at the previous poll, and `since` is when it last shrank.
     private func pollSendQueue(last: Int, since: NIODeadline) {
         // There may be a thousand such links, so do not poll before the queue can have drained.
-        let needed = TimeAmount.nanoseconds(self.unsent.time(for: last - self.unsent.bytes / 2).wholeNanoseconds)
+        let needed = TimeAmount.nanoseconds(self.limits.time(for: last - self.unsent.bytes / 2).wholeNanoseconds)
         let wait = max(needed, TimeAmount.nanoseconds((NIODeadline.now() - since).nanoseconds / 4))
         let bounded = min(max(wait, Self.pollInterval.lowerBound), Self.pollInterval.upperBound)
         self.context?.eventLoop.assumeIsolated().scheduleTask(in: bounded) {
@@ -169,7 +166,7 @@ final class LinkHandler: ChannelInboundHandler {
                 return self.pollSendQueue(last: held, since: held < last ? .now() : since)
             }
             if let held { self.heldAtMost = held }
-            if held == 0 { self.apply(self.unsent.ranDry(on: self.path, pacedAt: self.pacer.limit)) }
+            if held == 0 { self.changeLimits { $0.ranDry(on: self.path) } }
             self.isHeldBack = false
             if self.isWritable { self.owner?.linkBecameWritable(self) }
         }
@@ -218,7 +215,9 @@ final class LinkHandler: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        self.owner?.link(self, received: self.unwrapInboundIn(data))
+        let bytes: ByteBuffer = self.unwrapInboundIn(data)
+        if self.receiveBuffer.isDue(after: bytes.readableBytes) { self.receiveBuffer.check(context.channel) }
+        self.owner?.link(self, received: bytes)
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { self.owner?.linkReadCompleted(self) }

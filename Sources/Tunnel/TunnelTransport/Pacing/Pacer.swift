@@ -20,43 +20,17 @@ struct Pacer {
 
     private var state = State.free(until: .distantPast)
     private var pause = Self.pauses.lowerBound
-    /// The current measurement: its start, the bytes delivered by then, and its minimum length.
-    private var round: (began: Instant, delivered: Int, length: Duration)?
-    private var lastFull: Instant?
 
     private static let pauses = Duration.milliseconds(250)...Duration.seconds(64)
     /// A limit that lasts this many rounds has worked, so the backoff is reset.
     private static let provenRounds = 256
-    /// A round is one round trip, but at least this long and this many segments, so that the rate is meaningful.
-    private static let shortestRound = Duration.milliseconds(20)
-    private static let fewestSegments = 24
-    /// A link that has not been full for this long, and for a whole round, is idle or stalled.
-    private static let idleTime = Duration.milliseconds(250)
 
     /// In bytes per second, below 2^31; nil means no limit.
     var limit: Int? {
         if case .pacing(let control) = self.state { Int(control.limit) } else { nil }
     }
 
-    /// Call after each write; `isFull` means the link is no longer writable. `sample` is called only for a full link at the end
-    /// of a round.
-    mutating func wrote(isFull: Bool, now: Instant, sample: () -> PathSample?) {
-        if let lastFull = self.lastFull, now - lastFull > max(Self.idleTime, self.round?.length ?? .zero) {
-            self.forget(now: now)
-        }
-        guard isFull else { return }
-        self.lastFull = now
-        if let round = self.round, now - round.began < round.length { return }
-        guard let path = sample() else { return self.forget(now: now) }
-        if let round = self.round {
-            let delivered = path.delivered - round.delivered
-            guard delivered >= Self.fewestSegments * path.segment else { return }
-            self.endRound(path, rate: Double(delivered) / (now - round.began).inSeconds, now: now)
-        }
-        self.round = (now, path.delivered, max(Self.shortestRound, path.roundTrip))
-    }
-
-    private mutating func endRound(_ path: PathSample, rate: Double, now: Instant) {
+    mutating func endRound(_ path: PathSample, rate: Double, now: Instant) {
         switch self.state {
         case .free(let until):
             // Wait one more round: the rate of the round in which the queue formed is not yet the bottleneck's.
@@ -75,9 +49,8 @@ struct Pacer {
         }
     }
 
-    /// Discards the measurements, which do not apply to the next transfer. A backoff continues.
-    private mutating func forget(now: Instant) {
-        (self.round, self.lastFull) = (nil, nil)
+    /// The limit does not apply to the next transfer. A backoff continues.
+    mutating func endTransfer(now: Instant) {
         switch self.state {
         case .free: break
         case .suspecting, .pacing: self.state = .free(until: now)

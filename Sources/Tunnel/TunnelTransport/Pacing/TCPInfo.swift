@@ -18,10 +18,13 @@ struct TCPInfo {
     /// Packets received after a gap; 0 before Linux 5.4.
     let receivedOutOfOrder: Int
 
+    /// The most bytes that were read in one round trip.
+    let receivedPerRoundTrip: Int
+
     /// Byte offsets of the `tcpi_` fields with these names.
     private enum Offset {
         static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148
-        static let retransmits = 2, rcvOoopack = 224, end = 228
+        static let retransmits = 2, rcvSpace = 96, rcvOoopack = 224, end = 228
     }
 
     /// Nil if the channel is closed or not TCP. Call on the channel's event loop.
@@ -38,6 +41,7 @@ struct TCPInfo {
         func field(_ offset: Int) -> Int { Int(bytes.load(fromByteOffset: offset, as: UInt32.self)) }
         guard bytes.count >= Offset.lastDataRecv + 4 else { return nil }
         self.quietTime = .milliseconds(field(Offset.lastDataRecv))
+        self.receivedPerRoundTrip = bytes.count >= Offset.rcvSpace + 4 ? field(Offset.rcvSpace) : 0
         self.retransmits = Int(bytes[Offset.retransmits])
         self.receivedOutOfOrder = bytes.count >= Offset.end ? field(Offset.rcvOoopack) : 0
         guard bytes.count >= Offset.minRTT + 4 else {

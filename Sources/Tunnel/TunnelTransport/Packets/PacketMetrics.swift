@@ -5,8 +5,8 @@ import TunnelSession
 package final class PacketMetrics: Sendable {
     package static let shared = PacketMetrics()
 
-    let read = Counter(label: "gotunnel_packets_total", dimensions: [("direction", "out")])
-    let written = Counter(label: "gotunnel_packets_total", dimensions: [("direction", "in")])
+    package let read = Counter(label: "gotunnel_packets_total", dimensions: [("direction", "out")])
+    package let written = Counter(label: "gotunnel_packets_total", dimensions: [("direction", "in")])
     private let drops = Dictionary(
         uniqueKeysWithValues: PacketDrop.allCases.map {
             ($0, Counter(label: "gotunnel_packets_dropped_total", dimensions: [("reason", $0.rawValue)]))

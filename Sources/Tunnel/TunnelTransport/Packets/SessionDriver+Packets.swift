@@ -4,13 +4,32 @@ import TunnelWire
 
 /// The packets of the node network.
 extension SessionDriver {
-    package func send(_ packet: Packet) {
-        guard !self.isEnded else { return PacketMetrics.shared.dropped(.noRoute) }
-        self.session.sendPacket(packet, isMemoryLow: self.environment.budget.isLowForDatagrams, now: self.environment.now)
-        // Small packets are written together.
-        self.unpumpedDatagramBytes += packet.payload.readableBytes
-        if self.unpumpedDatagramBytes >= Limits.framePayload, !self.isReadingLink { self.pump() }
-        self.planPump()
+    /// - Parameter isLast: the caller has no more packets for now, so there is nothing to write them together with.
+    package func send(_ packets: ArraySlice<Packet>, isLast: Bool) {
+        guard !self.isEnded else { return PacketMetrics.shared.dropped(.noRoute, packets.count) }
+        let now: Instant = self.environment.now
+        // Without a link, the next one may lead to an older version.
+        let takesSegments: Bool = self.link != nil && self.peerCapabilities & HelloCapability.overlaySegments != 0
+        var isWritable: Bool = self.link?.isWritable == true
+        for packet in packets {
+            if takesSegments {
+                self.add(packet, now: now, isWritable: &isWritable)
+            } else {
+                packet.forEachSegment { self.add($0, now: now, isWritable: &isWritable) }
+            }
+        }
+        if isLast, !self.isReadingLink, !self.isPumping { self.pump() } else { self.planPump() }
+    }
+
+    private func add(_ packet: Packet, now: Instant, isWritable: inout Bool) {
+        let pool: BufferPool = self.environment.pool
+        if isWritable {
+            if self.session.batchPacket(packet, now: now, pool: pool) { return }
+            if !self.isReadingLink { self.pump() }
+            isWritable = self.link?.isWritable == true && self.session.batchPacket(packet, now: now, pool: pool)
+            if isWritable { return }
+        }
+        self.session.sendPacket(packet, isMemoryLow: self.environment.budget.isLowForDatagrams, now: now, pool: pool)
     }
 
     /// - Parameter isDirect: the other end is the packet's destination.

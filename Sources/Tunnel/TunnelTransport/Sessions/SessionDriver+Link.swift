@@ -18,7 +18,13 @@ extension SessionDriver: LinkOwner {
         defer { self.isReadingLink = wasReadingLink }
         do {
             let pool = self.environment.pool
-            while !self.isEnded, let event = try self.session.nextEvent(now: now, pool: pool) { try self.handle(event) }
+            var packets: [Packet] = exchange(&self.environment.sparePackets, with: [])
+            while !self.isEnded, let event = try self.session.nextEvent(now: now, pool: pool) { try self.handle(event, &packets) }
+            if !packets.isEmpty {
+                self.onPackets?(packets)
+                packets.removeAll(keepingCapacity: true)
+            }
+            self.environment.sparePackets = packets
             self.closeEndedFlows()
         } catch {
             self.environment.metrics.violation(error.kind)
@@ -55,11 +61,11 @@ extension SessionDriver: LinkOwner {
         self.delegate?.session(self, lostLink: cause)
     }
 
-    private func handle(_ event: SessionEvent) throws(WireError) {
+    private func handle(_ event: SessionEvent, _ packets: inout [Packet]) throws(WireError) {
         switch event {
         case .data(let id, let bytes): self.deliver(bytes, to: id)
         case .datagram(let id, let bytes): self.deliver(datagram: bytes, to: id)
-        case .packet(let packet): self.onPacket?(packet)
+        case .packet(let packet): packets.append(packet)
         case .open(let id, let open): self.streamRequested(id, open)
         case .accepted(let id): self.locals[id]?.report?(.accepted)
         case .opened(let id): self.streamOpened(id)

@@ -70,7 +70,7 @@ extension SessionDriver {
         }
         guard written > 0 else { return false }
         self.environment.metrics.bytesOut.increment(by: Int64(written))
-        link.flush(bytes: written, isPathFull: self.session.isPathFull(), isPathNarrow: self.session.isPathNarrow(), now: now)
+        link.flush(bytes: written, load: self.session.pathLoad(), now: now)
         return written >= batch
     }
 
@@ -78,29 +78,16 @@ extension SessionDriver {
     private func settle() {
         guard !self.isEnded else { return }
         let upkeep = self.session.upkeep()
-        self.environment.budget.adjust(by: upkeep.heldBytes - self.chargedBytes)
-        self.chargedBytes = upkeep.heldBytes
-        self.count(streams: max(0, self.locals.count - upkeep.flows), flows: upkeep.flows, replay: upkeep.replayBytes)
+        let usage = SessionUsage(
+            heldBytes: upkeep.heldBytes, replayBytes: upkeep.replayBytes, streams: max(0, self.locals.count - upkeep.flows),
+            flows: upkeep.flows)
+        self.usage.replace(with: usage, in: self.environment)
         if let counts = self.session.takeDatagramCounts() { self.environment.metrics.datagrams.add(counts) }
         if let drops = self.session.takePacketDrops() {
             for (reason, count) in drops { PacketMetrics.shared.dropped(reason, count) }
         }
         self.dropAnsweredOpenings()
         self.planTimer(upkeep.nextTimer)
-    }
-
-    func count(streams: Int, flows: Int, replay: Int) {
-        if flows != self.countedFlows {
-            self.environment.metrics.datagrams.flows.increment(by: Double(flows - self.countedFlows))
-        }
-        if streams != self.countedStreams {
-            self.environment.countedStreams += streams - self.countedStreams
-            self.environment.metrics.streams.increment(by: Double(streams - self.countedStreams))
-        }
-        if replay != self.countedReplay {
-            self.environment.metrics.replayBytes.increment(by: Double(replay - self.countedReplay))
-        }
-        (self.countedStreams, self.countedFlows, self.countedReplay) = (streams, flows, replay)
     }
 
     /// Removes answered openings from the front of the queue.

@@ -43,18 +43,16 @@ package struct HeartbeatReport: Equatable, Sendable {
 package final class SessionDriver {
     package let environment: TransportEnvironment
     package weak var delegate: (any SessionDelegate)?
-    /// Gets the peer's packets; without it they are ignored.
-    package var onPacket: ((Packet) -> Void)?
+    /// Gets the peer's packets, those of one read at a time; without it they are ignored.
+    package var onPackets: (([Packet]) -> Void)?
     var session: Session
     var link: LinkHandler?
     var locals: [StreamID: LocalStream] = [:]
     var dirty: [StreamSocket] = []
     /// Sockets that received FIN in this loop iteration and have not passed it on yet.
     var finishing: Deque<StreamSocket> = []
-    var chargedBytes = 0
-    package internal(set) var countedStreams = 0
-    var countedFlows = 0
-    var countedReplay = 0
+    var usage = SessionUsage()
+    package var countedStreams: Int { self.usage.streams }
     /// Payload of the datagrams queued since the last pump.
     var unpumpedDatagramBytes = 0
     /// From the peer's HELLO on the last link. Until a thawed session has a link, the peer is assumed to have all.
@@ -111,9 +109,7 @@ package final class SessionDriver {
         self.requested = []
         self.openings = []
         self.locals = [:]
-        self.environment.budget.adjust(by: -self.chargedBytes)
-        self.chargedBytes = 0
-        self.count(streams: 0, flows: 0, replay: 0)
+        self.usage.replace(with: SessionUsage(), in: self.environment)
     }
 
     // MARK: Links
@@ -169,7 +165,7 @@ package final class SessionDriver {
         }
         self.link = link
         self.environment.metrics.links.increment()
-        link.isPaced = self.session.configuration.isLowLatency
+        link.limits.isPaced = self.session.configuration.isLowLatency
         link.setOwner(self)
         if unread.readableBytes > 0 { self.link(link, received: unread) }
         self.linkReadCompleted(link)
@@ -190,9 +186,7 @@ package final class SessionDriver {
         if let link, let closeFrame = reason.closeFrame { self.close(link, saying: closeFrame) } else { link?.abandon() }
         self.finishSockets()
         self.resetStreams(sparing: reason.sparesStreams ? self.session.completeStreams() : [])
-        self.environment.budget.adjust(by: -self.chargedBytes)
-        self.chargedBytes = 0
-        self.count(streams: 0, flows: 0, replay: 0)
+        self.usage.replace(with: SessionUsage(), in: self.environment)
         self.delegate?.session(self, ended: reason)
     }
 

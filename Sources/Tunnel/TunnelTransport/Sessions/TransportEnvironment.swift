@@ -16,6 +16,8 @@ package final class TransportEnvironment {
     let isHedging: Bool
     let sizing = ReadSizing()
     let dialer: TargetDialer
+    /// Empty. Its storage is used for the packets of each read.
+    var sparePackets: [Packet] = []
     private var poller: DatagramPoller?
 
     package init(eventLoop: any EventLoop, budget: MemoryBudget, metrics: TransportMetrics, isHedging: Bool = true) {

@@ -21,6 +21,14 @@ package final class StreamSocket: ChannelInboundHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
+    /// The direction towards the local program.
+    private enum Output {
+        case open
+        /// FIN follows once all delivered bytes are written.
+        case finishing
+        case closed
+    }
+
     private var owner: (any StreamSocketOwner)?
     private var id: StreamID = 0
     private var context: ChannelHandlerContext?
@@ -33,8 +41,7 @@ package final class StreamSocket: ChannelInboundHandler {
     private(set) var unsent = UnsentBytes()
     /// True while the kernel does not accept everything at once; each write then carries a promise.
     private var isBacklogged = false
-    private var finishWhenDrained = false
-    private var isOutputClosed = false
+    private var output: Output = .open
     private var sawEnd = false
     /// For direct writes. Nil once the channel is closed, because the number may be reused.
     private var descriptor: NIOBSDSocket.Handle?
@@ -85,8 +92,7 @@ package final class StreamSocket: ChannelInboundHandler {
         self.inherited = frozen.unsent.readableBytes > 0 ? frozen.unsent : nil
         self.arrived = frozen.unread.readableBytes > 0 ? frozen.unread : nil
         self.sawEnd = frozen.sawEnd
-        self.isOutputClosed = frozen.isOutputClosed
-        self.finishWhenDrained = frozen.finishWhenDrained
+        self.output = frozen.isOutputClosed ? .closed : frozen.finishWhenDrained ? .finishing : .open
         self.bytesRead = frozen.bytesRead
         self.bytesWritten = frozen.bytesWritten
     }
@@ -108,8 +114,8 @@ package final class StreamSocket: ChannelInboundHandler {
         let frozen = FrozenSocket(
             descriptor: descriptor, cookie: SocketCookie.of(descriptor) ?? 0, unsent: unsent,
             unread: self.arrived ?? ByteBuffer(),
-            consumed: consumed, sawEnd: self.sawEnd, isOutputClosed: self.isOutputClosed,
-            finishWhenDrained: self.finishWhenDrained,
+            consumed: consumed, sawEnd: self.sawEnd, isOutputClosed: self.output == .closed,
+            finishWhenDrained: self.output == .finishing,
             bytesRead: self.bytesRead, bytesWritten: self.bytesWritten,
             pair: self.mark.map { UInt64(UInt(bitPattern: ObjectIdentifier($0))) } ?? 0,
             isPairReset: self.mark?.isRaised ?? false, mark: self.mark)
@@ -142,7 +148,7 @@ package final class StreamSocket: ChannelInboundHandler {
             self.isBacklogged = true
             self.unsent.append(bytes)
             context.writeAndFlush(self.wrapOutboundOut(bytes), promise: self.reportingPromise(bytes.readableBytes, context))
-        } else if self.isOutputClosed {
+        } else if self.output == .closed {
             context.close(mode: .output, promise: nil)
         } else {
             self.finishIfDrained()
@@ -168,7 +174,7 @@ package final class StreamSocket: ChannelInboundHandler {
     func deliver(_ bytes: ByteBuffer) {
         // As with TCP, writing to a closed connection resets it.
         if self.hasHungUp { self.hasFailed = true }
-        guard let context = self.context, !self.isOutputClosed else { return }
+        guard let context = self.context, self.output != .closed else { return }
         let count = bytes.readableBytes
         self.bytesWritten += UInt64(count)
         self.owesAnswer = true
@@ -201,7 +207,7 @@ package final class StreamSocket: ChannelInboundHandler {
     /// Writes the delivered bytes and reports how many the kernel accepted.
     func flush() {
         self.isDirty = false
-        if self.hasHungUp, self.hasFailed || self.finishWhenDrained {
+        if self.hasHungUp, self.hasFailed || self.output == .finishing {
             self.owner.take()?.socketClosed(self.id, isClean: !self.hasFailed)
         }
         guard let context = self.context else { return }
@@ -241,11 +247,8 @@ package final class StreamSocket: ChannelInboundHandler {
 
     /// Sends FIN to the local program once all delivered bytes are written.
     func finishOutput() {
-        guard self.unreported == 0 else {
-            self.finishWhenDrained = true
-            return
-        }
-        self.isOutputClosed = true
+        guard self.unreported == 0 else { return self.finishOutputAfterFlush() }
+        self.output = .closed
         // If the input has ended, this closes the whole channel and drops pending writes, hence the guard above.
         self.context?.close(mode: .output, promise: nil)
         // A channel created from an inherited descriptor does not know that its input had already ended.
@@ -266,20 +269,20 @@ package final class StreamSocket: ChannelInboundHandler {
     /// Writes what the kernel accepts at once, which may be an error message, then sends RST without a FIN.
     func flushAndAbort() {
         self.owner = nil
-        self.finishWhenDrained = false
+        if self.output == .finishing { self.output = .open }
         self.flush()
         self.abort()
     }
 
     /// Makes the next flush send FIN after all delivered bytes.
-    func finishOutputAfterFlush() { self.finishWhenDrained = true }
+    func finishOutputAfterFlush() { if self.output == .open { self.output = .finishing } }
 
     /// Keeps writing the remaining bytes of a complete stream after its session has ended. They count against the budget until
     /// then.
     ///
     /// Returns false, and does nothing, if the stream is not complete.
     func outlive(budget: MemoryBudget) -> Bool {
-        guard self.context != nil, self.sawEnd, self.finishWhenDrained, !self.hasFailed else { return false }
+        guard self.context != nil, self.sawEnd, self.output == .finishing, !self.hasFailed else { return false }
         self.owner = nil
         let bytes = self.unreported
         budget.adjust(by: bytes)
@@ -326,8 +329,7 @@ package final class StreamSocket: ChannelInboundHandler {
     }
 
     private func finishIfDrained() {
-        guard self.unreported == 0, self.finishWhenDrained else { return }
-        self.finishWhenDrained = false
+        guard self.unreported == 0, self.output == .finishing else { return }
         if self.onOutlived != nil {
             self.context?.channel.setResetsOnClose(false)
             self.mark?.lower()
@@ -388,7 +390,7 @@ package final class StreamSocket: ChannelInboundHandler {
         self.passOn()
         self.sawEnd = true
         self.owner?.socketFinished(self.id)
-        if self.isThawed, self.isOutputClosed { self.context?.close(promise: nil) }
+        if self.isThawed, self.output == .closed { self.context?.close(promise: nil) }
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -401,15 +403,15 @@ package final class StreamSocket: ChannelInboundHandler {
     package func channelInactive(context: ChannelHandlerContext) {
         self.detach()
         self.waiting = nil
-        if self.isOutputClosed, !self.hasFailed { self.inputEnded() }
+        if self.output == .closed, !self.hasFailed { self.inputEnded() }
         // TCP reports such a close as EOF only. Resetting the stream now would lose the end of the target's response.
         self.hasHungUp =
-            self.owner != nil && self.sawEnd && !self.isOutputClosed && !self.hasFailed && self.unreported == 0
+            self.owner != nil && self.sawEnd && self.output != .closed && !self.hasFailed && self.unreported == 0
             && context.channel.remoteAddress?.pathname?.isEmpty == false
         if self.hasHungUp { return }
         let owner = self.owner
         self.owner = nil
-        owner?.socketClosed(self.id, isClean: self.sawEnd && self.isOutputClosed)
+        owner?.socketClosed(self.id, isClean: self.sawEnd && self.output == .closed)
         self.onEarlyEnd.take()?()
         self.onOutlived.take()?()
     }

@@ -14,7 +14,10 @@ final class End {
     /// The number of deliveries since the last call of `consume`.
     var arrivals: Int { self.delivered.count }
 
-    private let pool = BufferPool()
+    /// Those received, until their user removes them.
+    var packets: [Packet] = []
+
+    let pool = BufferPool()
     private let sizing = ReadSizing()
     /// The maximum size of a read from a source, in bytes.
     private let readBytes: Int
@@ -85,6 +88,7 @@ final class End {
             case .data(let id, let bytes): self.delivered.append((id, bytes.readableBytes))
             case .open(let id, _): self.session.opened(id)
             case .finished(let id): self.session.finish(id)
+            case .packet(let packet): self.packets.append(packet)
             default: break
             }
         }

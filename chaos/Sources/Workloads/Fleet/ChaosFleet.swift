@@ -21,13 +21,17 @@ package struct ChaosFleet: Sendable {
     }
 
     package func start(
-        first: Int = 1, dialsAtATime: Int? = 32, tlsProvider: TLSProviderName = .default
+        first: Int = 1, dialsAtATime: Int? = 32, tlsProvider: TLSProviderName = .default, wantsNodeAddresses: Bool = false
     ) async throws -> LightClients {
         var settings = ClientSettings(
             name: "fleet", token: .file(self.tokenFile), servers: self.servers.compactMap { HostPort($0) },
             stateDirectory: self.state, admin: AdminSettings(socket: "\(self.state)/fleet.sock"))
         settings.links = self.links
         settings.tlsProvider = tlsProvider
+        if wantsNodeAddresses {
+            settings.kubernetes = ClientKubernetesSettings()
+            settings.kubernetes?.nodeNetwork.isEnabled = true
+        }
         settings.memoryBudget = 2 << 30
         var quiet = Logger(label: "fleet")
         quiet.logLevel = .critical

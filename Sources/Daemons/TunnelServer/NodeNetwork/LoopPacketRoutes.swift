@@ -1,0 +1,22 @@
+import TunnelPackets
+import TunnelWire
+
+/// Connects one event loop's `PacketSwitch` with the server's tables and sessions.
+struct LoopPacketRoutes: PacketRoutes {
+    let nodes: NodeDirectory
+    let routing: RoutingTable
+    let sessions: SessionTable
+    let peers: PeerPool
+
+    func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision {
+        self.nodes.route(packet, from: origin)
+    }
+
+    func link(toWorker name: String) -> (any PacketLink)? {
+        self.sessions.session(named: name).flatMap { $0.routing.nodeAddress == nil ? nil : $0.driver }
+    }
+
+    func link(toServer name: ServerName) -> (any PacketLink)? { self.peers.driver(name) }
+
+    func carriers(of worker: String) -> [ServerName] { self.routing.packetCarriers(of: worker) }
+}

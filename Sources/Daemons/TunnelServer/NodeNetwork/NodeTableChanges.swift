@@ -1,0 +1,38 @@
+import ClusterAPI
+import Enrolment
+import TunnelWire
+
+/// Tells a change that concerns only some workers, such as a join, from one that needs a new `NodeTable`. Pure.
+struct NodeTableChanges {
+    enum Change {
+        case workers([String: NodeAddress?])
+        case table(NodeTable)
+    }
+
+    private var records = Records()
+    private var addresses: [AddressHolder: NodeAddressRecord] = [:]
+    /// The last input, without what grows with the number of workers.
+    private var basis: NodeTable.Input?
+
+    /// - Parameter input: its addresses are taken from `records`.
+    mutating func next(_ input: NodeTable.Input, _ records: Records) -> Change {
+        var workers: [String: NodeAddress?] = [:]
+        for (key, value) in records.changes(since: exchange(&self.records, with: records)) {
+            guard let holder = RecordKind.node.name(in: key).map(AddressHolder.init) else { continue }
+            let new = NodeAddressRecord(value)
+            let old: NodeAddressRecord? = exchange(&self.addresses[holder], with: new)
+            if case .worker(let name) = holder, [old, new].compactMap({ $0?.address }).allSatisfy(input.range.contains) {
+                workers.updateValue(new?.released == nil ? new?.address.ipv4 : nil, forKey: name)
+            } else {
+                self.basis = nil
+            }
+        }
+        var full: NodeTable.Input = input
+        full.addresses = self.addresses
+        var basis: NodeTable.Input = input
+        basis.tunnelled = []
+        basis.nodes = full.nodes?.filter(full.isHost).sorted { $0.name < $1.name }
+        basis.isDualStack = full.nodes?.contains { $0.podCIDRs.contains(where: \.network.isIPv6) } == true
+        return exchange(&self.basis, with: basis) == basis ? .workers(workers) : .table(NodeTable(full))
+    }
+}

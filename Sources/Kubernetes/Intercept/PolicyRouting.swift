@@ -1,0 +1,137 @@
+import Addresses
+import CNetlink
+import Glibc
+import Netlink
+import Settings
+
+/// The routing rule and the routes that deliver intercepted packets to this machine:
+///
+///     ip rule add priority 90 fwmark MARK lookup TABLE
+///     ip route add local DESTINATION dev lo table TABLE metric OWNER
+///
+/// The rule matches the whole mark, and the table has only the intercepted destinations. So the marks of other programs divert
+/// nothing, and with `src_valid_mark` the check of a packet's source finds no local route.
+package struct PolicyRouting: Sendable {
+    /// The routes' metric says which ruleset they belong to.
+    enum Owner: UInt32 {
+        case apiserver = 1
+        case pods = 2
+    }
+
+    private let mark: UInt32
+    private let table: UInt32
+    private let families: [AddressFamily]
+
+    private static let loopback: UInt32 = 1
+    /// How many former addresses of the apiserver keep their route, for the connections that were made to them.
+    private static let formerAddressLimit = 256
+
+    package init(_ settings: InterceptSettings, hasIPv6: Bool) {
+        (self.mark, self.table, self.families) = (settings.mark, UInt32(settings.routeTable), AddressFamily.all(hasIPv6: hasIPv6))
+    }
+
+    /// The kernel checks the capability before it parses a request, so one that is too short to do anything shows whether it is there.
+    static func checkPermission() throws(KernelError) {
+        let request = NetlinkMessage(type: UInt16(RTM_NEWROUTE), header: [AddressFamily.ipv4.code, 0, 0, 0])
+        if try NetlinkSocket(NETLINK_ROUTE).request(request) == EPERM {
+            throw KernelError("change routing and firewall rules", errno: EPERM)
+        }
+    }
+
+    /// Gives the owner the routes for these sets. Returns whether a route or the rule was missing.
+    func install(_ sets: [Ruleset.NamedSet], of owner: Owner) throws(KernelError) -> Bool {
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        let (found, wanted) = (try self.destinations(of: owner), Set(sets.flatMap(\.destinations)))
+        var missing = wanted.subtracting(found).map { self.route(to: $0, of: owner).message(RTM_NEWROUTE) }
+        var moved: [RoutingRule] = []
+        for family in self.families {
+            let rules = try RoutingRule.all(family)
+            let rule = self.rule(family, RulePriorities(among: rules, table: self.table))
+            if !rules.contains(rule) { missing.append(rule.message(RTM_NEWRULE)) }
+            moved += rules.filter { self.isOwn($0) && $0 != rule }
+        }
+        for var message in missing {
+            message.flags = NLM_F_CREATE | NLM_F_EXCL
+            try socket.change(message, to: "set up policy routing", unless: EEXIST)
+        }
+        let stale = found.subtracting(wanted).dropFirst(owner == .apiserver ? Self.formerAddressLimit : 0)
+        try Self.delete(stale.map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
+        try Self.delete(moved.map { $0.message(RTM_DELRULE) })
+        if owner == .apiserver { try SourceRules.set(for: sets.flatMap(\.endpoints), table: self.table) }
+        return missing.count > moved.count
+    }
+
+    /// Throws unless the kernel delivers intercepted packets for the address to this machine.
+    func verify(_ address: IPAddress) throws(KernelError) {
+        guard try Route.lookUp(address, .init(mark: self.mark))?.isLocal != true else { return }
+        throw KernelError(
+            "another program's routing rule takes the packets first; see ip rule, and give it a priority above 93")
+    }
+
+    func destinations(of owner: Owner) throws(KernelError) -> Set<CIDR> {
+        var found = Set<CIDR>()
+        for family in self.families {
+            found.formUnion(try Route.all(in: self.table, family) { $0.metric == owner.rawValue }.map(\.destination))
+        }
+        return found
+    }
+
+    /// Version 0.2 had a local default route, for any packet with the mark's bits. It rewrote the destination of pods'
+    /// connections to the listener's address, which therefore needs a route while those last.
+    func removeLegacyRouting() throws(KernelError) {
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        for family in self.families {
+            guard try !Route.all(in: self.table, family, where: { $0.isLocal && $0.destination.length == 0 }).isEmpty else {
+                continue
+            }
+            let listener = self.route(to: CIDR(family.listenerAddress), of: .apiserver)
+            try socket.change(listener.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_EXCL), to: "add a route", unless: EEXIST)
+            var rule = self.rule(family)
+            rule.mask = self.mark
+            rule.isProtected = false
+            let route = Route(destination: family.everything, table: self.table, isLocal: true, interface: Self.loopback)
+            try Self.delete([rule.message(RTM_DELRULE), route.message(RTM_DELROUTE)])
+        }
+    }
+
+    func remove() throws(KernelError) {
+        try self.removeLegacyRouting()
+        for family in self.families {
+            try Self.delete(try RoutingRule.all(family).filter(self.isOwn).map { $0.message(RTM_DELRULE) })
+        }
+        for owner in [Owner.apiserver, .pods] { try self.removeRoutes(of: owner) }
+    }
+
+    func removeRoutes(of owner: Owner) throws(KernelError) {
+        if owner == .apiserver { try SourceRules.set(for: [], table: self.table) }
+        try Self.delete(try self.destinations(of: owner).map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
+    }
+
+    private static func delete(_ messages: [NetlinkMessage]) throws(KernelError) {
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        for message in messages { try socket.change(message, to: "remove policy routing", unless: ENOENT, ESRCH) }
+    }
+
+    /// Other programs' rules that take intercepted packets first, or that use the same table; as `ip rule` shows them.
+    package func conflicts() throws(KernelError) -> [String] {
+        let rules = try RoutingRule.all(.ipv4)
+        let priority = RulePriorities(among: rules, table: self.table).interception
+        return rules.filter { rule in
+            let takesOurs = rule.mask != 0 && self.mark & rule.mask == rule.mark && rule.priority < priority
+            return takesOurs || rule.action == .lookUp(table: self.table) && rule.priority != priority
+        }.map { "\($0.priority): fwmark 0x\(String($0.mark, radix: 16))/0x\(String($0.mask, radix: 16))" }
+    }
+
+    private func isOwn(_ rule: RoutingRule) -> Bool {
+        rule.isProtected && rule.table == self.table && rule.mark == self.mark && rule.mask == .max
+    }
+
+    private func rule(_ family: AddressFamily, _ priorities: RulePriorities = RulePriorities()) -> RoutingRule {
+        RoutingRule(
+            family: family, priority: priorities.interception, action: .lookUp(table: self.table), mark: self.mark, mask: .max)
+    }
+
+    private func route(to destination: CIDR, of owner: Owner) -> Route {
+        Route(destination: destination, table: self.table, metric: owner.rawValue, isLocal: true, interface: Self.loopback)
+    }
+}

@@ -1,0 +1,93 @@
+import Addresses
+import CNetlink
+import Glibc
+
+/// A network interface, as in ip-link(8).
+package struct Interface: Sendable {
+    /// An index into the IPv4 settings of an interface, from <linux/ip.h>.
+    package enum Sysctl: Int, Sendable {
+        case reversePathFilter = 8
+        case ignoreRoutesWithLinkDown = 29
+    }
+
+    package let name: String
+    package let index: UInt32
+    /// The address that a VXLAN device sends from, if it has a fixed one.
+    package let vxlanSource: IPAddress?
+    /// The ID of the network namespace that has its peer or parent, if that is another.
+    private let linkedNamespace: Int32?
+    private let isUp: Bool
+    package let hasCarrier: Bool
+    private let sysctls: [UInt8]
+
+    private static let headerLength = MemoryLayout<ifinfomsg>.size
+
+    package static func named(_ name: String) throws(KernelError) -> Interface? {
+        let request = Self.message(RTM_GETLINK, index: 0, [.init(IFLA_IFNAME, .text(name))])
+        return try NetlinkSocket(NETLINK_ROUTE).exchange([request]).first { $0.code == nil }.map { Interface($0.body) }
+    }
+
+    package static func all() throws(KernelError) -> [Interface] {
+        var all: [Interface] = []
+        try NetlinkSocket(NETLINK_ROUTE).dump(Self.message(RTM_GETLINK, index: 0, [])) { all.append(Interface($0)) }
+        return all
+    }
+
+    /// Whether an interface of this thread's network namespace has its peer or parent in another, as a pod's has in its Node's.
+    package static func isAnyLinked(toNamespace descriptor: CInt) throws(KernelError) -> Bool {
+        // First, because listing them is what gives the other namespace an ID.
+        let linked = try Self.all().compactMap(\.linkedNamespace)
+        let request = NetlinkMessage(
+            type: UInt16(RTM_GETNSID), header: [0, 0, 0, 0], attributes: [.init(NETNSA_FD, .host(descriptor))])
+        let answer = try NetlinkSocket(NETLINK_ROUTE).exchange([request]).first { $0.code == nil }
+        return NetlinkAttributes(answer?.body.dropFirst(4))[NETNSA_NSID].map { linked.contains($0.integer(Int32.self)) } ?? false
+    }
+
+    private init(_ body: ArraySlice<UInt8>) {
+        let attributes = NetlinkAttributes(body.dropFirst(Self.headerLength))
+        let kind = NetlinkAttributes(attributes[IFLA_LINKINFO])
+        self.name = attributes[IFLA_IFNAME]?.text ?? ""
+        self.index = body.dropFirst(4).integer(UInt32.self)
+        self.linkedNamespace = attributes[IFLA_LINK_NETNSID]?.integer(Int32.self)
+        self.isUp = body.dropFirst(8).integer(UInt32.self) & 1 != 0
+        self.hasCarrier = attributes[IFLA_CARRIER]?.first == 1
+        self.sysctls = Array(NetlinkAttributes(NetlinkAttributes(attributes[IFLA_AF_SPEC])[Int(AF_INET)])[IFLA_INET_CONF] ?? [])
+        let source = NetlinkAttributes(kind[IFLA_INFO_DATA])[IFLA_VXLAN_LOCAL].flatMap { IPAddress(packed: $0) }
+        self.vxlanSource = kind[IFLA_INFO_KIND]?.text == "vxlan" ? source : nil
+    }
+
+    /// Sets the sysctls, by netlink because the units make /proc/sys read-only. Changes nothing that is right already.
+    package func bringUp(with sysctls: [Sysctl: UInt32]) throws(KernelError) {
+        let wrong = sysctls.filter { self.sysctls.dropFirst(4 * ($0.key.rawValue - 1)).integer(UInt32.self) != $0.value }
+        guard !self.isUp || !wrong.isEmpty else { return }
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        func set(_ family: CInt, _ attribute: NetlinkAttribute) -> NetlinkMessage {
+            Self.message(
+                RTM_SETLINK, index: self.index, [.init(IFLA_AF_SPEC, nesting: [.init(Int(family), nesting: [attribute])])])
+        }
+        // Without a link-local address it sends no IPv6. This fails if the kernel has none.
+        _ = try socket.request(set(AF_INET6, .init(IFLA_INET6_ADDR_GEN_MODE, [UInt8(IN6_ADDR_GEN_MODE_NONE.rawValue)])))
+        let values = NetlinkAttribute(IFLA_INET_CONF, nesting: sysctls.map { .init($0.key.rawValue, .host($0.value)) })
+        var message = set(AF_INET, values)
+        message.header.replaceSubrange(8..., with: [UInt8].host(UInt32(1)) + .host(UInt32(1)))
+        try socket.change(message, to: "bring \(self.name) up")
+    }
+
+    /// Adds or deletes a single address.
+    package func change(_ type: Int, _ address: IPAddress) throws(KernelError) {
+        let message = NetlinkMessage(
+            type: UInt16(type), flags: type == RTM_NEWADDR ? NLM_F_CREATE : 0,
+            header: [AddressFamily(address).code, UInt8(8 * address.bytes.count), 0, 0] + .host(self.index),
+            attributes: [.init(IFA_LOCAL, address.bytes), .init(IFA_ADDRESS, address.bytes)])
+        try NetlinkSocket(NETLINK_ROUTE).change(message, to: "set the address of \(self.name)", unless: EEXIST, EADDRNOTAVAIL)
+    }
+
+    package func delete() throws(KernelError) {
+        try NetlinkSocket(NETLINK_ROUTE).change(
+            Self.message(RTM_DELLINK, index: self.index, []), to: "delete \(self.name)", unless: ENODEV)
+    }
+
+    private static func message(_ type: Int, index: UInt32, _ attributes: [NetlinkAttribute]) -> NetlinkMessage {
+        NetlinkMessage(type: UInt16(type), header: [0, 0, 0, 0] + .host(index) + .host(UInt64(0)), attributes: attributes)
+    }
+}

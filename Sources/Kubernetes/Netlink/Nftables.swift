@@ -1,0 +1,87 @@
+import CNetlink
+import Glibc
+
+/// nf_tables, by netlink.
+///
+/// nft(8) and libnftables read the tables of all other programs before they change one, and crash on sets that a newer version
+/// has written.
+package enum Nftables {
+    /// What the kernel has of a table.
+    package struct Listing: Equatable, Sendable {
+        /// With their counters.
+        package var rules: [[UInt8]] = []
+        package var elementCount = 0
+    }
+
+    /// Reading larger sets at every check would be too expensive.
+    private static let largestListedSet = 64
+
+    /// - Parameter isDryRun: the kernel checks the table, and changes nothing.
+    package static func install(_ ruleset: Ruleset, isDryRun: Bool = false) throws(KernelError) {
+        try Self.transact(ruleset.replacement, commits: !isDryRun)
+    }
+
+    package static func remove(table: String) throws(KernelError) { try Self.transact(Ruleset.removal(of: table), commits: true) }
+
+    package static func listing(of ruleset: Ruleset) throws(KernelError) -> Listing {
+        let socket = try NetlinkSocket(NETLINK_NETFILTER)
+        var listing = Listing()
+        // The header has a number that changes with any program's rules.
+        try socket.dump(.nftables(NFT_MSG_GETRULE, of: ruleset.table)) { listing.rules.append(Array($0.dropFirst(4))) }
+        for set in ruleset.sets where set.count ?? .max <= Self.largestListedSet {
+            listing.elementCount += try Self.elements(of: set, in: ruleset.table, socket).count
+        }
+        return listing
+    }
+
+    /// The packets of each port in a set of counted ports.
+    package static func counts(of set: Ruleset.NamedSet, in table: String) throws(KernelError) -> [Int: Int] {
+        var counts: [Int: Int] = [:]
+        for element in try Self.elements(of: set, in: table, NetlinkSocket(NETLINK_NETFILTER)) {
+            guard let port = NetlinkAttributes(element[NFTA_SET_ELEM_KEY])[NFTA_DATA_VALUE]?.integer(UInt16.self) else {
+                continue
+            }
+            let counter = NetlinkAttributes(NetlinkAttributes(element[NFTA_SET_ELEM_EXPR])[NFTA_EXPR_DATA])
+            counts[Int(port.bigEndian)] = counter[NFTA_COUNTER_PACKETS].map { Int(clamping: $0.integer(UInt64.self).bigEndian) }
+        }
+        return counts
+    }
+
+    private static func elements(
+        of set: Ruleset.NamedSet, in table: String, _ socket: borrowing NetlinkSocket
+    ) throws(KernelError) -> [NetlinkAttributes] {
+        var elements: [NetlinkAttributes] = []
+        try socket.dump(.nftables(NFT_MSG_GETSETELEM, of: table, [.init(NFTA_SET_ELEM_LIST_SET, .text(set.name))])) { body in
+            let list = NetlinkAttributes(body.dropFirst(4))[NFTA_SET_ELEM_LIST_ELEMENTS]
+            elements += NetlinkAttributes.records(in: list ?? []).map { NetlinkAttributes($0.dropFirst(4)) }
+        }
+        return elements
+    }
+
+    /// The input chains that drop by default, as `TABLE CHAIN`. Those of iptables-nft are among them.
+    package static func droppingInputChains() throws(KernelError) -> [String] {
+        var (request, chains) = (NetlinkMessage.nftables(NFT_MSG_GETCHAIN, of: ""), Set<String>())
+        (request.header, request.attributes) = ([0, 0, 0, 0], [])
+        try NetlinkSocket(NETLINK_NETFILTER).dump(request) { body in
+            let chain = NetlinkAttributes(body.dropFirst(4))
+            let hook = NetlinkAttributes(chain[NFTA_CHAIN_HOOK])[NFTA_HOOK_HOOKNUM]?.integer(UInt32.self).bigEndian
+            guard hook == UInt32(Ruleset.Chain.Hook.input.rawValue), chain[NFTA_CHAIN_POLICY]?.integer(UInt32.self) == 0 else {
+                return
+            }
+            chains.insert("\(chain[NFTA_CHAIN_TABLE]?.text ?? "") \(chain[NFTA_CHAIN_NAME]?.text ?? "")")
+        }
+        return chains.sorted()
+    }
+
+    /// The kernel rolls back a batch that has no end, and answers only the messages that fail.
+    private static func transact(_ messages: [NetlinkMessage], commits: Bool) throws(KernelError) {
+        let header: [UInt8] = [0, 0] + .port(Int(NFNL_SUBSYS_NFTABLES))
+        let begin = NetlinkMessage(type: UInt16(NFNL_MSG_BATCH_BEGIN), header: header)
+        let end = commits ? [NetlinkMessage(type: begin.type + 1, header: header)] : []
+        let answers = try NetlinkSocket(NETLINK_NETFILTER).exchange([begin] + messages + end)
+        guard let code = answers.compactMap(\.code).first(where: { $0 != 0 }) else { return }
+        guard code != EPERM else { throw KernelError("change nftables", errno: code) }
+        throw KernelError(
+            "nftables: \(String(cString: strerror(code))); the kernel needs the modules in docs/install.md")
+    }
+}

@@ -1,0 +1,121 @@
+import Addresses
+import CNetlink
+import Glibc
+
+/// An entry of a routing table, as in ip-route(8).
+package struct Route: Hashable, Sendable {
+    package var destination: CIDR
+    package var table: UInt32
+    package var metric: UInt32 = 0
+    /// Whether packets are delivered to this machine.
+    package var isLocal = false
+    package var interface: UInt32?
+    /// More than one only in a route that was read.
+    package var gateways: [IPAddress] = []
+    /// The preferred source address.
+    package var source: IPAddress?
+    /// The flag `onlink`: the gateway need not be in a subnet of the interface. Only in a route that was read.
+    var isOnLink: Bool = false
+
+    package init(
+        destination: CIDR, table: UInt32, metric: UInt32 = 0, isLocal: Bool = false, interface: UInt32? = nil,
+        gateways: [IPAddress] = [], source: IPAddress? = nil, isOnLink: Bool = false
+    ) {
+        self.destination = destination
+        self.table = table
+        self.metric = metric
+        self.isLocal = isLocal
+        self.interface = interface
+        self.gateways = gateways
+        self.source = source
+        self.isOnLink = isOnLink
+    }
+
+    package static let mainTable = RT_TABLE_MAIN.rawValue
+    private static let headerLength = MemoryLayout<rtmsg>.size
+
+    /// A new route has the protocol `kernel`, because systemd-networkd deletes all other routes and rules that it does not know.
+    /// A deletion matches any protocol.
+    package func message(_ type: Int, flags: CInt = 0) -> NetlinkMessage {
+        let scope = self.isLocal ? RT_SCOPE_HOST : self.gateways.isEmpty ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE
+        let header: [UInt8] = [
+            AddressFamily(self.destination.network).code, UInt8(self.destination.length), 0, 0, 0,
+            UInt8(type == RTM_NEWROUTE ? RTPROT_KERNEL : RTPROT_UNSPEC),
+            UInt8(scope.rawValue), UInt8(self.isLocal ? RTN_LOCAL : RTN_UNICAST), 0, 0, 0, 0,
+        ]
+        let attributes: [NetlinkAttribute?] = [
+            .init(RTA_DST, self.destination.network.bytes), .init(RTA_TABLE, .host(self.table)),
+            .init(RTA_PRIORITY, .host(self.metric)), self.interface.map { .init(RTA_OIF, .host($0)) },
+            self.gateways.first.map { .init(RTA_GATEWAY, $0.bytes) }, self.source.map { .init(RTA_PREFSRC, $0.bytes) },
+        ]
+        return NetlinkMessage(type: UInt16(type), flags: flags, header: header, attributes: attributes.compactMap(\.self))
+    }
+
+    package static func all(
+        in table: UInt32, _ family: AddressFamily, where isWanted: (Route) -> Bool = { _ in true }
+    )
+        throws(KernelError) -> [Route]
+    {
+        var routes: [Route] = []
+        let request = NetlinkMessage(
+            type: UInt16(RTM_GETROUTE), header: Self.header(family), attributes: [.init(RTA_TABLE, .host(table))])
+        try NetlinkSocket(NETLINK_ROUTE).dump(request) { body in
+            if let route = Route(body, family), route.table == table, isWanted(route) { routes.append(route) }
+        }
+        return routes
+    }
+
+    /// What else the routing rules see of a packet from this machine.
+    package struct Flow: Equatable, Sendable {
+        package var source: IPAddress?
+        package var mark: UInt32 = 0
+        package var udpPort: Int?
+
+        package init(source: IPAddress? = nil, mark: UInt32 = 0, udpPort: Int? = nil) {
+            self.source = source
+            self.mark = mark
+            self.udpPort = udpPort
+        }
+    }
+
+    /// The route that a packet from this machine takes, as `ip route get` shows it; nil if there is none.
+    /// - Parameter showsEntry: the result is the table's entry that has matched, as with `fibmatch`.
+    package static func lookUp(
+        _ address: IPAddress, _ flow: Flow = Flow(), showsEntry: Bool = false
+    ) throws(KernelError) -> Route? {
+        let family = AddressFamily(address)
+        var header = Self.header(family, length: 8 * family.addressLength)
+        var attributes: [NetlinkAttribute] = [.init(RTA_DST, address.bytes), .init(RTA_MARK, .host(flow.mark))]
+        if let source = flow.source {
+            header[2] = header[1]
+            attributes.append(.init(RTA_SRC, source.bytes))
+        }
+        if let port = flow.udpPort {
+            attributes += [.init(RTA_IP_PROTO, [Statement.Transport.udp.rawValue]), .init(RTA_DPORT, .port(port))]
+        }
+        let flags: CInt = (showsEntry ? RTM_F_FIB_MATCH : 0) | (family == .ipv4 ? RTM_F_LOOKUP_TABLE : 0)
+        header.replaceSubrange(8..., with: [UInt8].host(flags))
+        let request = NetlinkMessage(type: UInt16(RTM_GETROUTE), header: header, attributes: attributes)
+        return try NetlinkSocket(NETLINK_ROUTE).exchange([request]).first { $0.code == nil }.flatMap { Route($0.body, family) }
+    }
+
+    private static func header(_ family: AddressFamily, length: Int = 0) -> [UInt8] {
+        [family.code, UInt8(length)] + [UInt8](repeating: 0, count: Self.headerLength - 2)
+    }
+}
+
+extension Route {
+    fileprivate init?(_ body: ArraySlice<UInt8>, _ family: AddressFamily) {
+        let (header, attributes) = (Array(body.prefix(Self.headerLength)), NetlinkAttributes(body.dropFirst(Self.headerLength)))
+        guard header.count == Self.headerLength, header[0] == family.code else { return nil }
+        let address = { (bytes: ArraySlice<UInt8>?) in bytes.flatMap { IPAddress(packed: $0) } }
+        let hops = NetlinkAttributes.records(in: attributes[RTA_MULTIPATH] ?? [])
+            .map { NetlinkAttributes($0.dropFirst(MemoryLayout<rtnexthop>.size)) }
+        self.init(
+            destination: address(attributes[RTA_DST]).map { CIDR(around: $0, length: Int(header[1])) } ?? family.everything,
+            table: attributes[RTA_TABLE]?.integer(UInt32.self) ?? 0, metric: attributes[RTA_PRIORITY]?.integer(UInt32.self) ?? 0,
+            isLocal: header[7] == RTN_LOCAL, interface: attributes[RTA_OIF]?.integer(UInt32.self),
+            gateways: ([attributes] + hops).compactMap { address($0[RTA_GATEWAY]) }, source: address(attributes[RTA_PREFSRC]),
+            isOnLink: body.dropFirst(8).integer(CInt.self) & RTNH_F_ONLINK != 0)
+    }
+}

@@ -1,0 +1,54 @@
+import CNetlink
+import Dispatch
+import Synchronization
+
+/// Tells when the machine's addresses, routes or routing rules have to be read again. Their tables can be large.
+package final class RoutingChanges: Sendable {
+    /// For what the kernel does not announce here, such as a flush of nftables.
+    package static let checkInterval: Duration = .milliseconds(1_500)
+
+    private let socket: NetlinkSocket
+    private let count = Mutex(0)
+
+    /// A burst of changes is reported at most this often.
+    private static let pause: Duration = .milliseconds(50)
+
+    package init() throws(KernelError) {
+        self.socket = try NetlinkSocket(
+            NETLINK_ROUTE,
+            groups: [
+                RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_IFADDR,
+                RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF,
+            ])
+    }
+
+    /// Calls `check` after each change, and also periodically, until it is cancelled.
+    package static func watch(alsoEvery interval: Duration, check: @escaping @Sendable () -> Void) async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await (try? RoutingChanges())?.follow(check) }
+            while (try? await Task.sleep(for: interval)) != nil { check() }
+        }
+    }
+
+    private func follow(_ onChange: () -> Void) async {
+        let events = AsyncStream.makeStream(of: Int.self, bufferingPolicy: .bufferingNewest(1))
+        let source = DispatchSource.makeReadSource(fileDescriptor: self.socket.descriptor)
+        source.setEventHandler { events.continuation.yield(self.generation) }
+        // The socket must stay open until the source has let go of it.
+        source.setCancelHandler { withExtendedLifetime(self) {} }
+        source.activate()
+        defer { source.cancel() }
+        for await _ in events.stream {
+            onChange()
+            try? await Task.sleep(for: Self.pause)
+        }
+    }
+
+    /// Differs from its earlier values if something has changed since then.
+    package var generation: Int {
+        self.count.withLock { count in
+            if self.socket.drain() { count += 1 }
+            return count
+        }
+    }
+}

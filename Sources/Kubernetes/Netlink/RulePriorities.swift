@@ -1,0 +1,42 @@
+import Addresses
+
+/// The four consecutive priorities of a daemon's routing rules. Pure.
+///
+/// A rule that is added without a priority, as wg-quick's are, goes just before all others. So no fixed priority stays ahead of a
+/// VPN. The rules move ahead of it instead, and back when it has gone.
+package struct RulePriorities: Sendable, Equatable {
+    /// Ahead of the rules to which CNIs and VPNs give a priority.
+    package private(set) var interception: UInt32 = 90
+    package var exemptions: UInt32 { self.interception + 1 }
+    package var lookups: UInt32 { self.interception + 2 }
+    package var end: UInt32 { self.interception + 3 }
+
+    private static let count: UInt32 = 4
+    private static let localTable: UInt32 = 255
+
+    package init() {}
+
+    /// - Parameter table: the first of the daemon's three routing tables.
+    package init(among rules: [RoutingRule], table: UInt32) {
+        let foreign = rules.filter { !Self.isOwn($0, tables: table...(table + 2)) && !Self.isSourceRule($0) }
+        let taken = Set(foreign.map(\.priority))
+        // A rule for a mark applies only to its own program's packets.
+        let rivals = foreign.filter { ($0.mask == 0 || $0.isInverted) && $0.table != Self.localTable }.map(\.priority)
+        for rival in rivals.sorted() where rival > Self.count && rival <= self.end {
+            let starts = (1...(rival - Self.count)).reversed()
+            guard let start = starts.first(where: { taken.isDisjoint(with: $0..<($0 + Self.count)) }) else { continue }
+            self.interception = start
+            return
+        }
+    }
+
+    /// The daemon's only rules for the main table. They choose the source of connections to the apiserver.
+    package static func isSourceRule(_ rule: RoutingRule) -> Bool {
+        rule.isProtected && rule.table == Route.mainTable && rule.source == CIDR(.any) && rule.destinationPorts != nil
+    }
+
+    package static func isOwn(_ rule: RoutingRule, tables: ClosedRange<UInt32>) -> Bool {
+        guard rule.isProtected, rule.priority <= RulePriorities().end else { return false }
+        return rule.table.map(tables.contains) ?? (rule.action != .other)
+    }
+}

@@ -1,0 +1,229 @@
+import Addresses
+import AdminModel
+import Logging
+import NIOCore
+import NIOPosix
+import Netlink
+import Observability
+import Settings
+import Synchronization
+import TunnelPackets
+import TunnelWire
+
+/// Keeps the device `gotunnel0` and its rules in line with a `NodeAssignment`, and restores what other programs remove. On
+/// servers and clients.
+package final class NodeDevice: Sendable {
+    /// A plan that the kernel has.
+    private struct Applied {
+        var plan: NodePlan
+        var ruleset: Ruleset
+        var misrouted: [CIDR: String]
+    }
+
+    private struct State {
+        var assignment: NodeAssignment?
+        var side: NodePlan.Side
+        /// Why there is no assignment.
+        var absence = "no server has assigned an address yet"
+        var isRefused = false
+        /// The plan that is in effect, or why there is none.
+        var outcome: Result<Applied, KernelError>?
+        var refused = RefusedPorts()
+
+        var applied: Applied? { try? self.outcome?.get() }
+
+        var problem: String? {
+            if case .failure(let error)? = self.outcome { return "\(error)" }
+            return self.applied?.misrouted.map { "\($0): \($1)" }.min()
+        }
+    }
+
+    /// What one check leaves for the next.
+    private struct Progress {
+        var kernel = NodeKernel()
+        /// Of the device that this process has open.
+        var attached: UInt32?
+        var saved: NodeAssignment?
+        var enforced: (assignment: NodeAssignment, side: NodePlan.Side, generation: Int?)?
+    }
+
+    package let packets = PacketDevice()
+    private let settings: NodeNetworkSettings
+    private let intercept: InterceptSettings
+    private let file: NodeAssignmentFile
+    private let logger: Logger
+    private let state: Mutex<State>
+    private let progress = Mutex(Progress())
+    private let changes = try? RoutingChanges()
+    private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+    package init(
+        _ settings: NodeNetworkSettings, intercept: InterceptSettings, side: NodePlan.Side, stateDirectory: String, logger: Logger
+    ) {
+        (self.settings, self.intercept, self.logger) = (settings, intercept, logger)
+        self.file = NodeAssignmentFile(directory: stateDirectory)
+        let stored = self.file.load()
+        self.state = Mutex(State(assignment: stored, side: side))
+        self.progress.withLock { $0.saved = stored }
+    }
+
+    /// For a daemon that starts without `node_network`.
+    package static func removeLeftovers(stateDirectory: String, logger: Logger) {
+        let file = NodeAssignmentFile(directory: stateDirectory)
+        guard file.exists else { return }
+        do { try NodeKernel.remove(file) } catch {
+            logger.warning(
+                "cannot remove the node network's device and rules",
+                metadata: ["reason": "\(error)", "mend": "see \"Removal\" in docs/node-network.md"])
+        }
+    }
+
+    package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
+
+    package var isUp: Bool { self.state.withLock { $0.applied != nil } }
+
+    /// Why some packets for other Nodes do not enter the device; nil if all do, or if there is no assignment.
+    package var problem: String? { self.state.withLock { $0.problem } }
+
+    package func set(_ assignment: NodeAssignment) { self.update(\.assignment, to: assignment) }
+
+    package func set(_ side: NodePlan.Side) { self.update(\.side, to: side) }
+
+    /// - Parameter isRefused: waiting will not help.
+    package func explainAbsence(_ reason: String, isRefused: Bool) {
+        self.state.withLock { ($0.absence, $0.isRefused) = (reason, isRefused) }
+    }
+
+    private func update<Value: Equatable & Sendable>(_ field: WritableKeyPath<State, Value> & Sendable, to value: Value) {
+        let hasChanged = self.state.withLock { exchange(&$0[keyPath: field], with: value) != value }
+        if hasChanged { self.checksDue.continuation.yield() }
+    }
+
+    package var rows: [RouteRow] {
+        let state = self.state.withLock { $0 }
+        func unavailable(_ reason: String, isRefused: Bool) -> [RouteRow] {
+            [RouteRow(destination: "nodes", kind: .nodeNetwork, state: isRefused ? .refused : .offline, reason: reason)]
+        }
+        return switch state.outcome {
+        case .success(let applied)?: applied.plan.rows(misrouted: applied.misrouted) + state.refused.rows
+        case .failure(let error)?: unavailable("\(error)", isRefused: true)
+        case nil: unavailable(state.absence, isRefused: state.isRefused)
+        }
+    }
+
+    package func observe(_ registry: MetricsRegistry) {
+        let gauge = registry.gauge("gotunnel_node_network_up", help: "1 if this machine has its node address, routes and filter.")
+        _ = registry.counter(
+            "gotunnel_packets_total", help: "Packets written to the node network's device (in) and read from it (out).",
+            labels: [("direction", "in")])
+        _ = registry.counter(
+            "gotunnel_packets_dropped_total", help: "Packets of the node network dropped, by reason.",
+            labels: [("reason", "queue_full")])
+        let misrouted = registry.gauge(
+            "gotunnel_node_network_broken_routes", help: "Ranges and Nodes that the kernel does not route into the device.")
+        _ = Self.counter(of: .init(transport: .tcp, number: 0), in: registry)
+        registry.onScrape { [unowned registry] in
+            gauge.set(self.isUp ? 1 : 0)
+            misrouted.set(Double(self.state.withLock { $0.applied?.misrouted.count ?? 0 }))
+            for (port, count) in self.state.withLock({ $0.refused.takeUncounted() }) {
+                Self.counter(of: port, in: registry).increment(by: count)
+            }
+        }
+    }
+
+    private static func counter(of port: RefusedPorts.Port, in registry: MetricsRegistry) -> MetricsRegistry.Counter {
+        registry.counter(
+            "gotunnel_node_network_refused_total", help: "Packets from workers that the filter has refused.",
+            labels: [("protocol", "\(port.transport)"), ("port", port.number == 0 ? "other" : "\(port.number)")])
+    }
+
+    /// Sets the device up from the stored assignment, and returns a task that keeps it so until it is cancelled. The device and
+    /// its rules then stay: the kubelet needs the address, and a controller its fallback route.
+    /// - Parameters:
+    ///   - consumers: get the packets that the device sends.
+    ///   - onChange: called when `isUp`, `problem` or the machine's addresses have changed.
+    package func start(
+        consumers: [PacketDevice.Consumer], onChange: @escaping @Sendable () -> Void
+    ) async -> Task<Void, Never> {
+        await self.check(consumers, onChange)
+        return Task {
+            await withDiscardingTaskGroup { tasks in
+                tasks.addTask { for await _ in self.checksDue.stream { await self.check(consumers, onChange) } }
+                await RoutingChanges.watch(alsoEvery: RoutingChanges.checkInterval) { self.checksDue.continuation.yield() }
+            }
+        }
+    }
+
+    /// Call before the process ends. The device keeps the length of its header, and version 0.3.0 does not set that.
+    package func release() async {
+        if let descriptor = await self.packets.stopReading() { TUN.use(.basic, on: descriptor) }
+    }
+
+    private func check(_ consumers: [PacketDevice.Consumer], _ onChange: () -> Void) async {
+        let before = self.state.withLock { $0 }
+        guard let assignment = before.assignment else { return }
+        var opened: TUN.Opened?
+        var outcome: Result<Applied, KernelError>
+        do {
+            (outcome, opened) = try await NIOThreadPool.singleton.runIfActive {
+                self.progress.withLock { progress in
+                    var opened: TUN.Opened?
+                    let outcome = Result { () throws(KernelError) in
+                        try self.enforce(assignment, before.side, earlier: before.applied, &progress, &opened)
+                    }
+                    if let counts = try? NodeKernel.refusedPorts() { self.state.withLock { $0.refused.update(counts) } }
+                    return (outcome, opened)
+                }
+            }
+            if let opened {
+                try await self.packets.attach(opened.descriptor, header: opened.header, consumers: consumers)
+                self.logger.info(
+                    "the node network's device is open", metadata: ["overlay_offload": "\(opened.header == .tunnel)"])
+            }
+        } catch {
+            guard opened != nil else { return }
+            self.progress.withLock { $0.attached = nil }
+            outcome = .failure(KernelError("cannot read \(NodeNetworkSettings.interface): \(error)"))
+        }
+        self.state.withLock { $0.outcome = outcome }
+        let after = self.state.withLock { $0 }
+        let isNews =
+            after.problem != before.problem || after.applied?.plan.assignment.address != before.applied?.plan.assignment.address
+        if isNews, let problem = after.problem {
+            self.logger.error("cannot set up the node network", metadata: ["reason": "\(problem)"])
+        } else if isNews {
+            self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
+        }
+        if isNews || after.applied?.plan.ownIPv4Addresses != before.applied?.plan.ownIPv4Addresses { onChange() }
+    }
+
+    /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
+    private func enforce(
+        _ assignment: NodeAssignment, _ side: NodePlan.Side, earlier: Applied?, _ progress: inout Progress,
+        _ opened: inout TUN.Opened?
+    ) throws(KernelError) -> Applied {
+        let (name, generation) = (NodeNetworkSettings.interface, self.changes?.generation)
+        if let earlier, let enforced = progress.enforced, generation != nil, enforced == (assignment, side, generation) {
+            try progress.kernel.enforce(earlier.ruleset)
+            return earlier
+        }
+        // A full disk must not keep the node off the network.
+        if progress.saved != assignment, (try? self.file.save(assignment)) != nil { progress.saved = assignment }
+        let (host, index) = (try HostNetworks.read(), try Interface.named(name)?.index)
+        var plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
+        // A device that works already keeps its address. Its routes give way to the host's networks.
+        if index == nil, let problem = plan.problem { throw KernelError(problem) }
+        plan.ownPorts = self.settings.allowedPorts
+        try NodeKernel.survey(for: &plan, device: index)
+        let ruleset = NodeRules(plan: plan).ruleset
+        try progress.kernel.enforce(ruleset)
+        if index == nil || index != progress.attached { opened = try TUN.open(name) }
+        guard let interface = try Interface.named(name) else { throw KernelError("another program has deleted \(name)") }
+        progress.attached = interface.index
+        let addresses = host.addresses.filter { $0.interface == index && $0.subnet == CIDR($0.address) }.map(\.address)
+        try NodeKernel.enforce(plan, on: interface, addresses: addresses)
+        progress.enforced = (assignment, side, generation)
+        let misrouted = plan.misrouted(device: interface.index) { try? Route.lookUp($0, $1) }
+        return Applied(plan: plan, ruleset: ruleset, misrouted: misrouted)
+    }
+}

@@ -1,0 +1,123 @@
+import Addresses
+import Netlink
+import Settings
+
+/// The routes and routing rules.
+extension NodePlan {
+    /// They tell this daemon's routes in the main table from other programs'.
+    static let metric: UInt32 = 17_000
+    static let fallbackMetric: UInt32 = 17_001
+    static let dnsPort: Int = 53
+    /// kube-proxy accepts and masquerades a packet by this bit of its mark, so that bit is left alone.
+    static let kubeProxyMark: UInt32 = 0x4000
+
+    /// The first has the `tunnelledHosts`, and the second all that the device reaches.
+    static func tables(_ intercept: InterceptSettings) -> ClosedRange<UInt32> {
+        (UInt32(intercept.routeTable) + 1)...(UInt32(intercept.routeTable) + 2)
+    }
+
+    private var tunnelledTable: UInt32 { Self.tables(self.intercept).lowerBound }
+    private var fullTable: UInt32 { Self.tables(self.intercept).upperBound }
+
+    /// The mark with which `NodeRules` sends a worker's packet into the device.
+    var mark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
+
+    /// The ranges are in the main table too, where routing daemons and operators look for them.
+    func routes(through interface: UInt32) -> [Route] {
+        let ranges = self.ranges
+        let source = self.source
+        func routes(to destinations: [CIDR], in table: UInt32) -> [Route] {
+            destinations.map { Route(destination: $0, table: table, metric: Self.metric, interface: interface, source: source) }
+        }
+        var all = routes(to: ranges, in: Route.mainTable) + routes(to: ranges, in: self.fullTable)
+        if let (gateway, lan) = self.fallback {
+            all += all.map {
+                Route(
+                    destination: $0.destination, table: $0.table, metric: Self.fallbackMetric, interface: lan,
+                    gateways: [gateway],
+                    source: source)
+            }
+        }
+        all += routes(to: self.routedHosts.map { CIDR($0) }, in: self.fullTable)
+        return all + routes(to: self.tunnelledHosts.map { CIDR($0) }, in: self.tunnelledTable)
+    }
+
+    /// In the order in which they are safe to add.
+    var rules: [RoutingRule] {
+        let skip = RoutingRule.Action.goto(self.priorities.end)
+        var rules: [RoutingRule] = [
+            RoutingRule(priority: self.priorities.end, action: .nothing),
+            // Cilium moves the rule of the local table behind these.
+            RoutingRule(priority: self.priorities.exemptions, action: skip, destination: CIDR(self.assignment.address)),
+        ]
+        if case .worker(let ports, _) = self.side {
+            // The links must not enter the device that they carry, and neither must the DNS queries that they wait for.
+            rules += ports.union([Self.dnsPort]).sorted().compactMap { Self.selector($0...$0) }.map {
+                RoutingRule(priority: self.priorities.exemptions, action: skip, destinationPorts: $0)
+            }
+            rules += self.hostRules + self.datagramRules
+        }
+        // A VPN's table would hide the main one.
+        return rules
+            + self.assignment.ranges.map {
+                RoutingRule(priority: self.priorities.lookups, action: self.lookUpAll, destination: $0)
+            }
+    }
+
+    private var lookUpAll: RoutingRule.Action { .lookUp(table: self.fullTable) }
+
+    /// They apply to whatever has no source yet, is forwarded, has the node address, or is marked. So the replies of a connection
+    /// that came in over the host's own network go back the same way, and ARP and `rp_filter` see nothing unusual.
+    private var hostRules: [RoutingRule] {
+        let priority = self.priorities.lookups
+        let tunnelled = RoutingRule.Action.lookUp(table: self.tunnelledTable)
+        return [
+            RoutingRule(priority: priority, action: tunnelled, source: CIDR(.any)),
+            RoutingRule(priority: priority, action: tunnelled, isForOwnPackets: true, isInverted: true),
+            RoutingRule(priority: priority, action: self.lookUpAll, source: CIDR(self.assignment.address)),
+            RoutingRule(priority: priority, action: self.lookUpAll, mark: self.mark, mask: ~Self.kubeProxyMark),
+        ]
+    }
+
+    /// A mark comes too late to choose the source. That matters for an overlay, which may bypass conntrack and so is not
+    /// masqueraded, and for the replies of a UDP server that is bound to all addresses.
+    private var datagramRules: [RoutingRule] {
+        let priority = self.priorities.lookups
+        func udp(from sourcePorts: ClosedRange<Int>? = nil, to destinationPorts: ClosedRange<Int>? = nil) -> RoutingRule {
+            RoutingRule(
+                priority: priority, action: self.lookUpAll, source: CIDR(.any), transport: .udp, sourcePorts: sourcePorts,
+                destinationPorts: destinationPorts)
+        }
+        let sent = AdmittedTraffic.overlayPorts.map { $0...$0 } + self.assignment.clusterPorts.map { $0.first...$0.last }
+        let served = [AdmittedTraffic.serviceNodePorts] + self.allowedPorts.map { $0.first...$0.last }
+        return [RoutingRule(priority: priority, action: self.lookUpAll, source: CIDR(.any), transport: .ipip)]
+            + Set(sent.compactMap(Self.selector)).map { udp(to: $0) }
+            + Set(served.compactMap(Self.selector)).map { udp(from: $0) }
+    }
+
+    /// The kernel refuses a rule that names port 65535.
+    private static func selector(_ ports: ClosedRange<Int>) -> ClosedRange<Int>? {
+        ports.lowerBound < 65_535 ? ports.clamped(to: 1...65_534) : nil
+    }
+
+    /// Asks the kernel where it really sends an overlay's packets, which other programs' rules can change.
+    /// - Returns: the ranges and hosts whose packets do not enter the device, each with the reason.
+    func misrouted(device: UInt32, lookUp: (IPAddress, Route.Flow) -> Route?) -> [CIDR: String] {
+        let flows: [Route.Flow] = [nil, self.source].map { .init(source: $0, udpPort: AdmittedTraffic.overlayPorts[0]) }
+        // The kernel notices a new carrier only after a moment.
+        let fallback: [IPAddress]? = self.fallback.map { [$0.gateway] }
+        var reasons: [CIDR: String] = [:]
+        for range in self.ranges + self.routedHosts.map({ CIDR($0) }) where range.network != self.assignment.address {
+            for route in flows.map({ lookUp(range.network, $0) }) where route?.interface != device {
+                if let route, route.gateways == fallback { continue }
+                let way: String? = route.map {
+                    "by \(self.interfaceNames[$0.interface ?? 0] ?? "another interface") (table \($0.table))"
+                }
+                reasons[range] =
+                    "the kernel sends it \(way ?? "nowhere") instead of into \(NodeNetworkSettings.interface); "
+                    + "see ip rule, and give the other program's rule a priority above 93"
+            }
+        }
+        return reasons
+    }
+}

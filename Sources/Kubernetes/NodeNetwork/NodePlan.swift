@@ -1,0 +1,109 @@
+import Addresses
+import Netlink
+import Settings
+
+/// Decides what one machine of the node network reaches through its device. Pure.
+package struct NodePlan: Sendable {
+    package enum Side: Sendable, Equatable {
+        case server
+        /// With the ports and the known addresses at which the client dials its servers and its proxy.
+        case worker(linkPorts: Set<Int>, linkAddresses: Set<IPAddress> = [])
+    }
+
+    let assignment: NodeAssignment
+    let side: Side
+    let intercept: InterceptSettings
+    /// The device itself is not among them.
+    let host: HostNetworks
+    /// `allow_ports` of this machine's own file.
+    var ownPorts: [PortRange] = []
+    /// By host, the prefix length of the route that this machine has to it without the device.
+    var ownRoutes: [IPAddress: Int] = [:]
+    var interfaceNames: [UInt32: String] = [:]
+    var priorities = RulePriorities()
+
+    /// The prefix of the device's unique local address, chosen at random (RFC 4193).
+    private static let uniqueLocalPrefix: [UInt8] = [0xFD, 0x6B, 0x3E, 0x91, 0xC4, 0x27, 0, 0, 0, 0, 0, 0]
+
+    package init(_ assignment: NodeAssignment, side: Side, intercept: InterceptSettings, host: HostNetworks) {
+        (self.assignment, self.side, self.intercept, self.host) = (assignment, side, intercept, host)
+    }
+
+    /// Why the machine cannot have its address; nil if it can.
+    package var problem: String? {
+        Self.overlap(of: CIDR(self.assignment.address), with: self.host).map { "the node address \($0)" }
+    }
+
+    /// Nil if the range is clear of the host's networks.
+    package static func overlap(of range: CIDR, with host: HostNetworks) -> String? {
+        host.ranges.filter(range.overlaps).min { $0.length < $1.length }.map {
+            "\(range) overlaps this machine's network \($0); choose another node_cidr"
+        }
+    }
+
+    /// In a dual-stack cluster, flanneld exits unless its interface has an IPv6 address. No packet is carried for it.
+    var uniqueLocalAddress: IPAddress? {
+        self.assignment.isDualStack ? IPAddress(packed: Self.uniqueLocalPrefix + self.assignment.address.bytes) : nil
+    }
+
+    var linkAddresses: Set<IPAddress> { if case .worker(_, let addresses) = self.side { addresses } else { [] } }
+
+    /// What stays outside the device although it is in `node_cidr`.
+    var exclusions: [CIDR] { Array(self.host.ranges) + self.linkAddresses.map { CIDR($0) } }
+
+    var ranges: [CIDR] {
+        let exclusions = self.exclusions
+        return self.assignment.ranges.flatMap { $0.subtracting(exclusions) }
+    }
+
+    /// What this machine's filter admits besides the usual ports.
+    var allowedPorts: [PortRange] { self.assignment.clusterPorts + self.ownPorts }
+
+    /// The hosts that a worker reaches through the device, besides those in `ranges`.
+    var routedHosts: [IPAddress] {
+        guard self.side != .server else { return [] }
+        return self.assignment.hosts.filter { !self.isHostsOwn($0) && !self.isInRanges($0) }
+    }
+
+    /// The routed hosts for which all traffic enters the device. The worker may have reached the others before it joined, and
+    /// must not lose them, so for those only the admitted ports do.
+    ///
+    /// A default route is taken to lead to a private address only if the links themselves go to a host.
+    var tunnelledHosts: [IPAddress] {
+        let dialsHost = !self.linkAddresses.isDisjoint(with: self.assignment.hosts.filter(\.isPrivate))
+        return self.routedHosts.filter { host in
+            guard let length = self.ownRoutes[host] else { return true }
+            return length <= 1 && host.isPrivate && !dialsHost
+        }
+    }
+
+    func isInRanges(_ address: IPAddress) -> Bool { self.assignment.ranges.contains { $0.contains(address) } }
+
+    var ownIPv4Addresses: Set<UInt32> { Set(self.host.addresses.compactMap(\.address.ipv4)) }
+
+    func isOwnAddress(_ address: IPAddress) -> Bool { self.host.addresses.contains { $0.address == address } }
+
+    func isHostsOwn(_ address: IPAddress) -> Bool { self.host.gateways.contains(address) || self.isOwnAddress(address) }
+
+    func interface(onLinkWith address: IPAddress) -> UInt32? {
+        self.host.addresses.filter { $0.subnet.contains(address) }.map(\.interface).min()
+    }
+
+    /// The interfaces that lead to a router, and so to other machines rather than to pods.
+    var uplinks: [UInt32] {
+        let routers = self.host.gateways.subtracting(self.host.addresses.map(\.address))
+        return Set(routers.compactMap(self.interface(onLinkWith:))).sorted()
+    }
+
+    /// The controller that carries a server's packets while its device has no carrier.
+    var fallback: (gateway: IPAddress, interface: UInt32)? {
+        self.assignment.fallbacks.lazy.filter { !self.isOwnAddress($0) }
+            .compactMap { gateway in self.interface(onLinkWith: gateway).map { (gateway, $0) } }.first
+    }
+
+    /// The source of a server's own packets. Calico drops tunnelled packets from any other address than a Node's.
+    var source: IPAddress {
+        self.assignment.internalIP.flatMap { own in self.host.addresses.contains { $0.address == own } ? own : nil }
+            ?? self.assignment.address
+    }
+}

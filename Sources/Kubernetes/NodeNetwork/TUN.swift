@@ -1,0 +1,47 @@
+import CNetlink
+import Glibc
+import Netlink
+import TunnelPackets
+
+package enum TUN {
+    package static let path = "/dev/net/tun"
+    /// The reader takes over TCP's segmentation and checksums.
+    private static let basicOffloads: CInt = TUN_F_CSUM | TUN_F_TSO4
+    /// TUN_F_UDP_TUNNEL_GSO and TUN_F_UDP_TUNNEL_GSO_CSUM, which the headers before Linux 6.17 lack.
+    private static let overlayOffloads: CInt = 0x080 | 0x100
+
+    typealias Opened = (descriptor: CInt, header: DeviceHeader)
+
+    /// Attaches to a persistent device, which is created if it is missing. It has a carrier until the file descriptor is closed.
+    static func open(_ name: String) throws(KernelError) -> Opened {
+        let descriptor = Glibc.open(Self.path, O_RDWR | O_CLOEXEC | O_NONBLOCK)
+        guard descriptor >= 0 else {
+            throw KernelError(
+                "cannot open \(Self.path): \(String(cString: strerror(errno))); run modprobe tun, and install the drop-in "
+                    + "node-network.conf or give the container that device")
+        }
+        var request = [UInt8](repeating: 0, count: 40)
+        request.replaceSubrange(0..<name.utf8.count, with: name.utf8)
+        request.replaceSubrange(16..<18, with: [UInt8].host(UInt16(IFF_TUN | IFF_NO_PI | IFF_VNET_HDR)))
+        guard tun_attach(descriptor, &request) == 0, tun_persist(descriptor) == 0, let header = Self.negotiate(descriptor) else {
+            let code = errno
+            close(descriptor)
+            guard code == EBUSY || code == EINVAL else { throw KernelError("create \(name)", errno: code) }
+            throw KernelError("another program has the device \(name); only one daemon on a machine can have node_network")
+        }
+        return (descriptor, header)
+    }
+
+    private static func negotiate(_ descriptor: CInt) -> DeviceHeader? {
+        let isOff: Bool = getenv("GOTUNNEL_OVERLAY_OFFLOAD").map { String(cString: $0) } == "off"
+        return (isOff ? [.basic] : [.tunnel, .basic]).first { Self.use($0, on: descriptor) }
+    }
+
+    /// False if the kernel lacks its offloads. Nothing may be reading the device.
+    @discardableResult
+    static func use(_ header: DeviceHeader, on descriptor: CInt) -> Bool {
+        tun_set_header_length(descriptor, CInt(DeviceHeader.tunnel.rawValue)) == 0
+            && tun_set_offloads(descriptor, Self.basicOffloads | (header == .tunnel ? Self.overlayOffloads : 0)) == 0
+            && tun_set_header_length(descriptor, CInt(header.rawValue)) == 0
+    }
+}

@@ -1,0 +1,72 @@
+import Glibc
+import NIOCore
+import TunnelTransport
+import TunnelWire
+
+/// NIO polls again after each packet, because it takes a short read for the end of the input. So this reads the rest of a batch.
+final class DeviceReader: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    static let largestRead: Int = Limits.framePayload + DeviceHeader.tunnel.rawValue
+    private static let batchBytes: Int = 256 << 10
+    private static let batchCount: Int = 128
+    /// After this many batches in a row for one other event loop, that loop reads.
+    static let handOverStreak: Int = 8
+
+    private let descriptor: CInt
+    private let header: DeviceHeader
+    private let handler: ([Packet]) -> Int?
+    private let handOver: (Int) -> Void
+    private var buffer = ByteBuffer()
+    private var lengths: [Int] = []
+    private var packets: [Packet] = []
+    private var streak: (loop: Int?, count: Int) = (nil, 0)
+
+    init(descriptor: CInt, header: DeviceHeader, handler: @escaping ([Packet]) -> Int?, handOver: @escaping (Int) -> Void) {
+        self.descriptor = descriptor
+        self.header = header
+        self.handler = handler
+        self.handOver = handOver
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        self.readBatch(after: self.unwrapInboundIn(data))
+        PacketMetrics.shared.read.increment(by: self.lengths.count)
+        for length in self.lengths {
+            var payload: ByteBuffer? = self.buffer.readSlice(length: length)
+            payload?.moveReaderIndex(forwardBy: min(length, self.header.excess))
+            if let packet = payload.flatMap(Packet.init) {
+                self.packets.append(packet)
+            } else {
+                PacketMetrics.shared.dropped(.malformed)
+            }
+        }
+        let loop: Int? = self.handler(self.packets)
+        self.packets.removeAll(keepingCapacity: true)
+        self.streak = (loop, loop == self.streak.loop ? self.streak.count + 1 : 1)
+        guard let loop, self.streak.count >= Self.handOverStreak else { return }
+        self.streak = (nil, 0)
+        try? context.channel.syncOptions?.setOption(.autoRead, value: false)
+        self.handOver(loop)
+    }
+
+    private func readBatch(after first: ByteBuffer) {
+        self.buffer.clear(minimumCapacity: Self.batchBytes)
+        self.lengths.removeAll(keepingCapacity: true)
+        self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { bytes in
+            first.withUnsafeReadableBytes { bytes.copyMemory(from: $0) }
+            var rest: UnsafeMutableRawBufferPointer = bytes
+            var length: Int = first.readableBytes
+            while length > 0 {
+                self.header.convertToWire(.init(rebasing: rest[..<length]))
+                self.lengths.append(length)
+                rest = .init(rebasing: rest[length...])
+                guard self.lengths.count < Self.batchCount, rest.count >= Self.largestRead else { break }
+                length = read(self.descriptor, rest.baseAddress, Self.largestRead)
+            }
+            return bytes.count - rest.count
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+}

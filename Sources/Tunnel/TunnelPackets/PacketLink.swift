@@ -1,0 +1,52 @@
+import Support
+import TunnelSession
+import TunnelTransport
+import TunnelWire
+
+/// A session that carries packets.
+package protocol PacketLink: AnyObject {
+    var isEnded: Bool { get }
+    func path(for packet: Packet, isDirect: Bool, now: Instant) -> PacketPath
+    func send(_ packets: ArraySlice<Packet>, isLast: Bool)
+}
+
+extension SessionDriver: PacketLink {}
+
+/// Hands packets to this machine's kernel.
+package protocol PacketSink {
+    func write(_ packets: ArraySlice<Packet>)
+}
+
+extension [Packet] {
+    /// Calls `body` for each run of packets with the same source and destination. They share one routing decision.
+    func forEachRun(_ body: (_ first: Packet, _ run: ArraySlice<Packet>, _ isLast: Bool) -> Void) {
+        var rest: ArraySlice<Packet> = self[...]
+        while let first = rest.first {
+            let run: ArraySlice<Packet> = rest.prefix { $0.source == first.source && $0.destination == first.destination }
+            rest = rest[run.endIndex...]
+            body(first, run, rest.isEmpty)
+        }
+    }
+}
+
+/// The best of the links that it has been offered.
+struct LinkChoice {
+    private let packet: Packet
+    private let now: Instant = .now
+    private var best: (link: any PacketLink, path: PacketPath)?
+
+    init(for packet: Packet) { self.packet = packet }
+
+    var isReady: Bool { self.best?.path.isReady == true }
+
+    mutating func offer(_ link: (any PacketLink)?, isDirect: Bool) {
+        guard let link, !link.isEnded else { return }
+        let path: PacketPath = link.path(for: self.packet, isDirect: isDirect, now: self.now)
+        if self.best.map({ path < $0.path }) ?? true { self.best = (link, path) }
+    }
+
+    func send(_ packets: ArraySlice<Packet>, isLast: Bool) {
+        guard let best else { return PacketMetrics.shared.dropped(.noRoute, packets.count) }
+        best.link.send(packets, isLast: isLast)
+    }
+}

@@ -1,0 +1,46 @@
+import Support
+import TunnelSession
+
+/// Derives a link's limits from its one `PathEstimator`. Sans-IO.
+///
+/// Each limit bounds another queue: `UnsentBound` the kernel's, `Pacer` a router's, and the session's `InFlightLimit` those beyond a
+/// proxy. The last measures by the session's ACKs, because TCP cannot see that far, and enters here as a `PathLoad`.
+struct LinkLimits {
+    /// Whether the sending rate may be limited.
+    var isPaced: Bool = true
+    private(set) var unsent = UnsentBound()
+    private var pacer = Pacer()
+    private var estimator = PathEstimator()
+
+    /// In bytes per second; nil for no limit.
+    var pacingRate: Int? { self.pacer.limit }
+
+    /// Call after each write. The closures ask the kernel, and are called only when the answer matters.
+    mutating func wrote(
+        _ count: Int, isWritable: Bool, load: PathLoad, now: Instant, unsentBytes: () -> Int, sample: () -> PathSample?
+    ) {
+        // Behind a proxy the socket has no backlog. A lower bound would then only shorten the frames, and keep the path fuller.
+        let isBacklogged: Bool = !isWritable || load == .fullAndNarrow && unsentBytes() > UnsentBound.range.lowerBound
+        self.estimator.wrote(count, isFull: isBacklogged, capacity: self.unsent.bytes, now: now)
+        self.unsent.follow(self.estimator.drainRate)
+        guard self.isPaced else { return }
+        if self.estimator.endTransferIfIdle(now: now) { self.pacer.endTransfer(now: now) }
+        if !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) {
+            self.pacer.endRound(round.path, rate: round.rate, now: now)
+        }
+    }
+
+    /// Call when the link becomes writable.
+    mutating func drained(now: Instant) { self.estimator.drained(now: now) }
+
+    /// Call when the send queue has emptied while writes were held back. After a stall, five calls restore a fast link's bound.
+    mutating func ranDry(on path: PathSample?) {
+        self.estimator.ranDry(at: self.unsent.assumedRate, on: path, pacedAt: self.pacer.limit)
+        self.unsent.follow(self.estimator.drainRate)
+    }
+
+    /// The estimated time to send `count` bytes, at most a second.
+    func time(for count: Int) -> Duration {
+        .nanoseconds(Int64(min(Double(max(0, count)) / (self.estimator.drainRate ?? .infinity), 1) * 1e9))
+    }
+}

@@ -1,0 +1,72 @@
+import Glibc
+import NIOCore
+import Synchronization
+
+/// Notices when `tcp_wmem` or `tcp_rmem` holds a link back, and lifts that cap if the process has CAP_NET_ADMIN.
+///
+/// The sysctls are meant for one connection, but a link carries all those of a worker. A size that is set turns the kernel's
+/// autotuning off, so it is set only once that has stopped growing a buffer that is in full use.
+package struct SocketBuffer {
+    enum Direction: String {
+        case send = "net.ipv4.tcp_wmem"
+        case receive = "net.ipv4.tcp_rmem"
+    }
+
+    /// In bytes, like the following. Only a limit: the session bounds what is in flight.
+    private static let liftedSize: CInt = 64 << 20
+    private static let checkSpacing: Int = 8 << 20
+    /// Below it, the unsent bytes alone can fill much of a buffer.
+    private static let leastSize: Int = 1 << 20
+    /// On a shorter path, the default buffers suffice for more than a link can encrypt.
+    private static let leastRoundTrip: Duration = .milliseconds(4)
+    /// SO_MEMINFO of <asm-generic/socket.h>.
+    private static let memoryOption: CInt = 55
+    private static let lastLimited = Mutex<[Direction: ContinuousClock.Instant]>([:])
+
+    /// The sysctls that have held a link of this process back in the last hour.
+    package static var limitingSysctls: [String] {
+        self.lastLimited.withLock { $0.filter { .now - $0.value < .seconds(3_600) }.keys.map(\.rawValue).sorted() }
+    }
+
+    private let direction: Direction
+    private var unchecked: Int = 0
+    private var lastSize: Int = 0
+
+    init(_ direction: Direction) { self.direction = direction }
+
+    mutating func isDue(after bytes: Int) -> Bool {
+        self.unchecked += bytes
+        return self.unchecked >= max(Self.checkSpacing, 2 * self.lastSize)
+    }
+
+    /// Autotuning keeps a buffer above twice what a round trip needs.
+    /// - Parameter used: the memory of the send queue, or the bytes that are received in a round trip.
+    mutating func isCapped(size: Int, used: Int, on path: PathSample) -> Bool {
+        let hasGrown: Bool = exchange(&self.lastSize, with: size) != size
+        // With a queue on the path, more in flight would only lengthen that.
+        return !hasGrown && (Self.leastSize..<Int(Self.liftedSize)).contains(size)
+            && Double(used) >= Double(size) * self.fullShare
+            && path.shortestRoundTrip >= Self.leastRoundTrip && path.roundTrip < path.shortestRoundTrip * 1.5
+    }
+
+    /// A sender is woken when a third is free, and a receive window may be as little as half of the buffer.
+    private var fullShare: Double { self.direction == .send ? 0.65 : 0.45 }
+
+    mutating func check(_ channel: any Channel) {
+        self.unchecked = 0
+        // SK_MEMINFO_RCVBUF is at 1, SNDBUF at 3, and WMEM_QUEUED at 5.
+        var memory = [UInt32](repeating: 0, count: 6)
+        var length = socklen_t(4 * memory.count)
+        let isSend: Bool = self.direction == .send
+        guard let socket = channel.descriptor, let info = TCPInfo.of(channel), let path = info.path,
+            getsockopt(socket, SOL_SOCKET, Self.memoryOption, &memory, &length) == 0,
+            self.isCapped(size: Int(memory[isSend ? 3 : 1]), used: isSend ? Int(memory[5]) : info.receivedPerRoundTrip, on: path)
+        else { return }
+        // The kernel doubles it.
+        var size: CInt = Self.liftedSize / 2
+        guard setsockopt(socket, SOL_SOCKET, isSend ? SO_SNDBUFFORCE : SO_RCVBUFFORCE, &size, 4) == 0 else {
+            return Self.lastLimited.withLock { $0[self.direction] = .now }
+        }
+        if !isSend { setsockopt(socket, CInt(IPPROTO_TCP), TCP_WINDOW_CLAMP, &size, 4) }
+    }
+}

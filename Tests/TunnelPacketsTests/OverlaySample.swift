@@ -1,0 +1,1 @@
+../TunnelWireTests/OverlaySample.swift

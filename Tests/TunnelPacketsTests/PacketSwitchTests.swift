@@ -1,0 +1,71 @@
+import NIOCore
+import NIOPosix
+import Testing
+import TunnelSession
+import TunnelTransport
+import TunnelWire
+
+@testable import TunnelPackets
+
+@Suite struct PacketSwitchTests {
+    private struct Routes: PacketRoutes {
+        var decision = PacketSwitch.Decision.device
+        let worker = Recorder()
+        let peer = Recorder()
+
+        func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision {
+            packet.source == 1 ? self.decision : .drop(.forbidden)
+        }
+        func link(toWorker name: String) -> (any PacketLink)? { self.worker }
+        func link(toServer name: ServerName) -> (any PacketLink)? { self.peer }
+        func carriers(of worker: String) -> [ServerName] { ["c2"] }
+    }
+
+    private var routes = Routes()
+    private let device = Recorder()
+
+    private mutating func forward(_ packets: [Packet] = [packet()], by decision: PacketSwitch.Decision) {
+        self.routes.decision = decision
+        PacketSwitch(loop: 0, routes: self.routes, device: self.device).forward(packets, from: .peer)
+    }
+
+    @Test mutating func aForgedPacketCannotHideInABatch() {
+        self.forward([packet(), packet(), packet(from: 9), packet()], by: .worker("w1", mayRelay: true))
+        #expect(self.routes.worker.runs == [[packet(), packet()], [packet()]])
+        #expect(self.routes.worker.flushes == 1)
+    }
+
+    @Test(arguments: [true, false]) mutating func aPeerStandsInForASilentLink(mayRelay: Bool) {
+        self.routes.worker.fitness = .silent
+        self.forward(by: .worker("w1", mayRelay: mayRelay))
+        #expect(self.routes.peer.runs.isEmpty != mayRelay)
+        #expect(self.routes.worker.runs.isEmpty == mayRelay)
+    }
+
+    @Test(arguments: [true, false]) mutating func theDeviceStandsInForALostPeer(mayUseDevice: Bool) {
+        self.routes.peer.isEnded = true
+        self.forward(by: .server("c2", orDevice: mayUseDevice))
+        #expect(self.device.runs.isEmpty != mayUseDevice)
+        #expect(self.routes.peer.runs.isEmpty)
+    }
+
+    @Test func anotherLoopGetsPacketsInOrderAndOnlySoMany() async throws {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let (arrivals, continuation) = AsyncStream.makeStream(of: Packet.self)
+        let inbox = PacketInbox(on: loop) { packets, _, isLast in
+            for packet in packets { continuation.yield(packet) }
+            if isLast { continuation.finish() }
+        }
+        let home = Placement.loop(key: Placement.key(client: "w1"), count: 2)
+        let sent = (0..<100).map { packet(to: $0, length: 60_000) }
+        let preferred = try await loop.submit {
+            let own = PacketSwitch(loop: 1 - home, routes: Routes(decision: .worker("w1", mayRelay: false)), device: Recorder())
+            own.inboxes = [inbox, inbox]
+            return own.forward(sent, from: .device)
+        }.get()
+        #expect(preferred == home)
+        var received: [Packet] = []
+        for await packet in arrivals { received.append(packet) }
+        #expect(received == Array(sent.prefix(70)))
+    }
+}
