@@ -59,7 +59,8 @@ import TunnelWire
         }
     }
 
-    @Test(arguments: [(20, false, 30), (20, true, 100), (2, false, 200), (2, true, 200)])
+    /// Behind a proxy, the limit on data in flight allows a round trip and 100 ms.
+    @Test(arguments: [(20, false, 30), (20, true, 125), (2, false, 200), (2, true, 200)])
     func thePathStaysFullAndItsQueuesShort(megabits: Int, isProxied: Bool, milliseconds: Int) throws {
         var payload = ByteBuffer(repeating: 0, count: 1_410)
         payload.setInteger(UInt32(0x4500_0578), at: Packet.offloadHeaderLength)

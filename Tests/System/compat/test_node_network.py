@@ -2,15 +2,39 @@
 
 import pytest
 
-from node_network.network import SERVERS, WORKERS
+from node_network.network import LAN, SERVERS, WORKERS
+from node_network.overlay import OFF, ON, check_every_pairing
 from node_network.site import empty_site
 from node_network.transfer import Transfer
+from support.hosts import ask
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 
 def test_beside_old_machines(versions):
     (check_old_machines_carry_packets if versions.has_node_network else check_old_machines_stay_linked)(versions)
+
+
+@pytest.mark.needs("ethtool")
+def test_an_overlay_in_every_pairing(versions):
+    if not versions.has_node_network:
+        pytest.skip("this release has no node network")
+    with empty_site(versions.new) as site:
+        check_every_pairing(site, [ON, {"programs": versions.old}, OFF], "noudpcsum")
+
+
+def test_an_old_server_never_opens_a_port_that_has_allow_from(versions):
+    if not versions.has_node_network:
+        pytest.skip("this release has no node network")
+    exposure = '{name: app, target: "127.0.0.1:22", remote_port: 20022, allow_from: [192.0.2.4/32]}'
+    with empty_site(versions.new) as site:
+        for host in SERVERS:
+            site.start(host, None, "exposures: {bind: 0.0.0.0}", programs=versions.old if host == "c3" else versions.new)
+        site.start("w1", None, "links: 3", f"exposures: [{exposure}]")
+        site.wait("w1 has all its links", lambda: len(site.linked("w1")) == len(SERVERS))
+        site.wait("c1 admits the range", lambda: ask("n1", LAN["c1"], 20022).startswith("w1 "))
+        assert ask("w2", LAN["c1"], 20022) == "ConnectionResetError"
+        assert ask("w2", LAN["c3"], 20022) == "ConnectionRefusedError"
 
 
 def check_old_machines_carry_packets(versions):

@@ -1,10 +1,17 @@
 """The node network under the units, with what only the guests' kernel has: IPIP, IPVS and WireGuard."""
 
+import hashlib
+import json
+import random
+import socket
+
 import pytest
 from tunnelkit import kubeapi
 
-from support import distribution
-from support.processes import supervised, temporary_directory, wait_for
+from node_network.network import configure
+from support import distribution, hosts
+from support.machines import Machine
+from support.processes import run, supervised, temporary_directory, wait_for
 
 from .machine import ROUTER
 
@@ -75,6 +82,33 @@ def test_an_ipvs_service_whose_endpoint_is_a_controller(nodes):
             chain post {{ type nat hook postrouting priority 100; mark & 0x4000 != 0 meta mark set mark ^ 0x4000 masquerade; }}
         }}'""")
     wait_for_answer(nodes["w1"], "10.96.0.7:80", "c1")
+
+
+def test_an_overlay_between_a_guests_kernel_and_this_machines(nodes, programs, directory, children):
+    """Linux 6.12 cannot take an overlay's segments together, so the daemon there splits what a later kernel sends."""
+    run("ip", "netns", "add", "w2")
+    run(*"ip link add w2 up master lan type veth peer name eth0 netns w2".split())
+    hosts.run("w2", "ip link set lo up")
+    configure("w2", "eth0", "203.0.113.22", ROUTER)
+    w2 = Machine(directory / "w2", "client", programs, children, ["nsenter", "--net=/run/netns/w2"])
+    w2.set_up("join", json.loads(nodes["c1"].run("gotunnelctl invite w2 --json"))["invitation"])
+    own = hosts.run("w2", "ip -4 -brief address show gotunnel0").split()[2].removesuffix("/32")
+    for number, (name, address) in enumerate(ADDRESSES.items(), start=1):
+        add = f"ip link add overlay{number} up mtu 1350 type vxlan id {number} dstport 8472"
+        hosts.run("w2", f"{add} local {own} remote {address}", f"ip address add 10.244.{number}.1/24 dev overlay{number}")
+        nodes[name].run(f"""{add} local {address} remote {own}; ip address add 10.244.{number}.2/24 dev overlay{number}
+            systemd-run socat -t 600 TCP-LISTEN:{PORT + 1},fork EXEC:sha256sum
+            until ss -Hltn sport = :{PORT + 1} | grep .; do sleep 1; done""")
+        data = random.randbytes(4 << 20)
+        with hosts.connect("w2", f"10.244.{number}.2", PORT + 1, timeout=300) as connection:
+            connection.sendall(data)
+            connection.shutdown(socket.SHUT_WR)
+            assert connection.recv(64).decode() == hashlib.sha256(data).hexdigest()
+    if "tx-udp_tnl-segmentation: on" in hosts.run("w2", "ethtool -k gotunnel0"):
+        # Had the guests dropped those packets, TCP would have repeated their data in single segments.
+        sent = json.loads(hosts.run("w2", "ip -json -stats link show gotunnel0"))[0]["stats64"]["tx"]
+        assert sent["bytes"] < 1.5 * len(ADDRESSES) * len(data)
+        assert sent["bytes"] / sent["packets"] > 1_500
 
 
 def test_wg_quick_takes_the_default_route(nodes):

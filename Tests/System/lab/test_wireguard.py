@@ -11,10 +11,15 @@ import pytest
 from labkit import tunnel
 from labkit.lab import DIRECTORY, SOURCES, WORKERS, host_path, kubelab, run, shell, spawn, wait_for
 
+from support import ROOT
+
 from . import pod_network, podnet, workloads
 from .labs import WIREGUARD
 
-pytestmark = [pytest.mark.labs(WIREGUARD), pytest.mark.needs("cc", "iperf3", "wg", "wireguard-go")]
+WIREGUARD_GO = str(ROOT / ".build-tools/wireguard-go/usr/bin/wireguard-go")
+"""From `scripts/setup bench`."""
+
+pytestmark = [pytest.mark.labs(WIREGUARD), pytest.mark.needs("cc", "iperf3", "wg", WIREGUARD_GO)]
 
 SECONDS = 6
 WARM_UP = 2
@@ -48,7 +53,7 @@ def _wireguard():
     keys = {node: shell(node, "umask 077; wg genkey | tee wg.key | wg pubkey").strip() for node in NODES}
     with contextlib.ExitStack() as cleanup:
         for number, node in enumerate(NODES, 1):
-            kubelab("start", node, "wireguard", "wireguard-go", "--foreground", "wg0").output()
+            kubelab("start", node, "wireguard", WIREGUARD_GO, "--foreground", "wg0").output()
             cleanup.callback(kubelab, "stop", node, "wireguard")
             wait_for(f"{node} has wg0", partial(shell, node, "wg set wg0 private-key wg.key; echo done"))
             shell(node, f"ip address add 10.99.0.{number}/24 dev wg0; ip link set wg0 up; ip route add 10.244.0.0/16 dev wg0")

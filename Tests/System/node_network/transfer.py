@@ -14,7 +14,8 @@ from .network import TRANSFER_PORT
 class Transfer:
     """Echoes random bytes on several connections."""
 
-    def __init__(self, source, address, count=2):
+    def __init__(self, source, address, count=2, size=8_000):
+        self.size = size
         self.connections = [connect(source, address, TRANSFER_PORT) for _ in range(count)]
         self.rounds, self.longest_pause, self.errors, self.is_over = [0] * count, 0.0, [], False
         self.threads = [threading.Thread(target=self._run, args=(index,), daemon=True) for index in range(count)]
@@ -47,7 +48,7 @@ class Transfer:
             with connection.makefile("rb") as reader:
                 while not self.is_over:
                     began = time.monotonic()
-                    connection.sendall(piece := random.randbytes(8_000))
+                    connection.sendall(piece := random.randbytes(self.size))
                     assert_same_bytes(reader.read(len(piece)), piece)
                     self.longest_pause = max(self.longest_pause, time.monotonic() - began)
                     self.rounds[index] += 1

@@ -56,7 +56,8 @@ def _prepare(machine, name, debs, key):
     machine.run("sh", "-ec", f"""
         hostname {name}; echo 127.0.0.1 localhost {name} > /etc/hosts
         ip address add {ADDRESSES[name]}/24 dev eth0; ip link set eth0 up
-        dpkg --force-unsafe-io --install {debs}/gotunnel-common_*.deb {debs}/gotunnel-{"server" if name == "c1" else "client"}_*.deb
+        dpkg --force-unsafe-io --install {debs}/gotunnel-common_*.deb \
+            {debs}/gotunnel-{"server" if name == "c1" else "client"}_*.deb
         useradd --user-group --home-dir {HOME} --password '*' ops; echo 'ops ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/ops
         mkdir -p {HOME}/.ssh /run/sshd; cd {HOME}/.ssh; chmod 600 /run/key; cp /run/key id_ed25519
         echo '{key[1]}' > authorized_keys; echo '* {key[1]}' > known_hosts; chown -R ops: {HOME}

@@ -1,0 +1,56 @@
+"""Verified transfers inside VXLAN, between daemons that differ in how they take an overlay's segments."""
+
+from contextlib import ExitStack
+from itertools import combinations_with_replacement
+
+from support.hosts import run
+
+from .network import LAN, ORDINARY, SERVERS, WORKERS
+from .transfer import Transfer
+
+ON = {}
+OFF = {"launcher": ("env", "GOTUNNEL_OVERLAY_OFFLOAD=off")}
+DAEMONS = (*SERVERS, *WORKERS)
+
+
+def add_overlay(site, number, source, target, checksum="udpcsum"):
+    """Returns the target's address in it."""
+    for end, (host, other) in enumerate([(source, target), (target, source)], start=1):
+        ends = f"local {site.address(host)} remote {site.address(other)}"
+        run(host, f"ip link add overlay{number} up mtu 1350 type vxlan id {number} dstport 8472 {checksum} {ends}",
+            f"ip address add 10.244.{number}.{end}/24 dev overlay{number}")
+    return f"10.244.{number}.2"
+
+
+def damage(site):
+    """Retransmissions would hide it from a transfer."""
+    counters = "".join(run(host, "nstat -asz IpInHdrErrors TcpInCsumErrors UdpInCsumErrors") for host in (*DAEMONS, ORDINARY))
+    invalid = sum(int(line.split()[1]) for line in counters.splitlines() if "Errors" in line)
+    return invalid, site.dropped(DAEMONS, "malformed"), site.dropped(DAEMONS, "device")
+
+
+def check_every_pairing(site, kinds, checksum):
+    """Each kind is options of `Site.start`. The same connections last while the daemons change on their persistent devices."""
+    running = dict.fromkeys(DAEMONS, ON)
+    for host in DAEMONS:
+        site.start(host)
+    site.wait_until_whole()
+    run(ORDINARY, f"ip route add 198.19.0.0/16 via {LAN['c1']}")
+    for server in SERVERS:
+        # A veth would pass pending checksums on, and nobody would verify them.
+        run(server, "ethtool -K eth0 tx off")
+    paths = [("w1", "c1"), ("w1", "w2"), ("w1", ORDINARY)]
+    with ExitStack() as stack:
+        transfers = [stack.enter_context(Transfer(path[0], add_overlay(site, number, *path, checksum), count=1, size=60_001))
+                     for number, path in enumerate(paths, start=1)]
+        for relay in kinds:
+            for workers in combinations_with_replacement(kinds, 2):
+                for host, kind in zip(DAEMONS, (relay, relay, relay, *workers), strict=True):
+                    if running[host] != kind:
+                        site.restart(host, **kind)
+                        running[host] = kind
+                site.wait_until_whole()
+                before = damage(site)
+                for transfer in transfers * 3:
+                    transfer.progress()
+                assert damage(site) == (0, 0, before[2]), running
