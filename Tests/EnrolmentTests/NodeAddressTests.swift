@@ -34,6 +34,15 @@ import Testing
         #expect(self.assign("w5") == "node_cidr 10.0.0.0/29 is full")
     }
 
+    @Test mutating func oneTransactionGivesNoAddressTwice() throws {
+        let range = try #require(CIDR("10.0.0.0/29"))
+        let requests: [AddressRequest] = (1...7).map { (.worker("w\($0)"), IPAddress("10.0.0.3")) }
+        let results = try self.commit { $0.assignAddresses(requests, in: range) { _, _ in false } }
+        let expected: [UInt8?] = [3, 1, 2, 4, 5, 6, nil]
+        #expect(results.map { try? $0.get().bytes[3] } == expected)
+        #expect(self.assign("w4") == "10.0.0.4")
+    }
+
     @Test(arguments: [(4, 4), (1, 2), (0, 2), (7, 2), (9, 2)])
     mutating func anEarlierAddressIsKeptIfItIsFree(earlier: Int, assigned: Int) throws {
         _ = self.assign("w1")

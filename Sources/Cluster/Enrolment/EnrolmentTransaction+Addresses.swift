@@ -3,6 +3,8 @@ import ClusterAPI
 import Support
 
 /// Each assignment is two records, by holder and by address, so that two servers cannot give out either twice.
+package typealias AddressRequest = (holder: AddressHolder, earlier: IPAddress?)
+
 extension EnrolmentTransaction {
     /// A worker keeps the address that it has, even if the range has changed since. A server moves into its own range, and so does
     /// a worker that returns after a revocation.
@@ -33,6 +35,25 @@ extension EnrolmentTransaction {
         if let old { self.write(Self.key(of: old.address), nil) }
         try self.record(address, of: holder)
         return address
+    }
+
+    /// Each assignment touches up to four records.
+    package static let addressBatchLimit: Int = RecordLimits.transaction / 4
+
+    /// `assignAddress` for several at once, so that a fleet does not wait for one commit after another.
+    package mutating func assignAddresses(
+        _ requests: [AddressRequest], in range: CIDR, avoiding isAvoided: (IPAddress, AddressHolder) -> Bool
+    ) -> [Result<IPAddress, EnrolmentError>] {
+        var assigned: Set<IPAddress> = []
+        return requests.map { holder, earlier in
+            Result { () throws(EnrolmentError) in
+                let address: IPAddress = try self.assignAddress(to: holder, in: range, preferring: earlier) {
+                    assigned.contains($0) || isAvoided($0, holder)
+                }
+                assigned.insert(address)
+                return address
+            }
+        }
     }
 
     /// Returns whether the worker had an address in use.

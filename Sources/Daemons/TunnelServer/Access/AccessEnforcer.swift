@@ -106,7 +106,7 @@ final class AccessEnforcer: Sendable {
     /// - Parameter clients: the names that a change concerns; nil for all.
     private func review(_ clients: [String]?) {
         let access = self.shared.access.current
-        let (updates, filter) = self.filter.withLock { ($0.review(clients, access), $0) }
+        let (updates, filter) = self.filter.withLock { ($0.review(clients, access), $0.restricted(to: clients)) }
         for update in updates { self.shared.directory.apply(update) }
         self.loops.post { $0.review(clients, filter) }
     }

@@ -40,6 +40,11 @@ struct RegistryFilter: Sendable {
         }
     }
 
+    /// For another thread. While that holds a whole copy, the next change has to duplicate all entries.
+    func restricted(to clients: [String]?) -> RegistryFilter {
+        clients?.reduce(into: RegistryFilter()) { $0.entries[$1] = self.entries[$1] } ?? self
+    }
+
     func isDenied(_ client: String, at server: ServerName) -> Bool { self.entries[client]?[server]?.isDenied ?? false }
 
     /// Whether `server` has a route of the client to this host, and this server does not accept it.

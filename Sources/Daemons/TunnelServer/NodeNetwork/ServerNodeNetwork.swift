@@ -67,7 +67,7 @@ struct ServerNodeNetwork: Sendable {
                 device.explainAbsence("node_cidr \(overlap)", isRefused: true)
                 return nil
             }
-            if let error = await self.assign(own, in: range) {
+            if let error = await self.assign([(own, nil)], in: range)[own] {
                 device.explainAbsence("no node address yet: \(error)", isRefused: error.kind == .refused)
                 return nil
             }
@@ -75,34 +75,46 @@ struct ServerNodeNetwork: Sendable {
         var refusals: [String: String] = [:]
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
         // Those that had an address come first, or a new worker might get it.
-        for (worker, earlier) in waiting.sorted(by: { ($0.value ?? .max, $0.key) < ($1.value ?? .max, $1.key) }) {
-            // The worker has asked its other servers too.
-            if self.shared.enrolment.records.nodeAddress(of: .worker(worker)) != nil { continue }
-            guard let error = await self.assign(.worker(worker), in: range, preferring: earlier.map(IPAddress.init(ipv4:))) else {
-                continue
+        var queue: ArraySlice<AddressRequest> = waiting.sorted { ($0.value ?? .max, $0.key) < ($1.value ?? .max, $1.key) }
+            .map { (.worker($0.key), $0.value.map(IPAddress.init(ipv4:))) }[...]
+        while !queue.isEmpty {
+            // The workers have asked their other servers too.
+            let batch: [AddressRequest] = queue.prefix(EnrolmentTransaction.addressBatchLimit)
+                .filter { self.shared.enrolment.records.nodeAddress(of: $0.holder) == nil }
+            queue = queue.dropFirst(EnrolmentTransaction.addressBatchLimit)
+            for (worker, error) in await self.assign(batch, in: range) {
+                // Without a leader the others would each wait as long.
+                guard error.kind == .refused else { return waiting.mapValues { _ in "" }.merging(refusals) { $1 } }
+                refusals["\(worker)"] = "\(error)"
             }
-            refusals[worker] = error.kind == .refused ? "\(error)" : ""
-            // Without a leader the others would each wait as long.
-            if error.kind != .refused { return waiting.mapValues { _ in "" }.merging(refusals) { $1 } }
         }
         return refusals
     }
 
-    private func assign(_ holder: AddressHolder, in range: CIDR, preferring earlier: IPAddress? = nil) async -> EnrolmentError? {
+    private func assign(_ requests: [AddressRequest], in range: CIDR) async -> [AddressHolder: EnrolmentError] {
+        guard !requests.isEmpty else { return [:] }
         let watcher = self.shared.routing.watcher
+        let results: [Result<IPAddress, EnrolmentError>]
         do {
-            let address = try await self.writer.commit { transaction throws(EnrolmentError) in
-                try transaction.assignAddress(to: holder, in: range, preferring: earlier) { address in
+            results = try await self.writer.commit { transaction in
+                transaction.assignAddresses(requests, in: range) { address, holder in
                     watcher?.withView {
                         $0.nodes(withAddress: .address(address)).contains { AddressHolder.worker($0.name) != holder }
                     } == true
                 }
             }
-            self.shared.logger.info("node address is assigned", metadata: ["name": "\(holder)", "address": "\(address)"])
-            return nil
         } catch {
-            return error
+            results = requests.map { _ in .failure(error) }
         }
+        var errors: [AddressHolder: EnrolmentError] = [:]
+        for ((holder, _), result) in zip(requests, results) {
+            switch result {
+            case .success(let address):
+                self.shared.logger.info("node address is assigned", metadata: ["name": "\(holder)", "address": "\(address)"])
+            case .failure(let error): errors[holder] = error
+            }
+        }
+        return errors
     }
 
     /// With the machine's networks, or with the cluster's as far as its objects show them.
