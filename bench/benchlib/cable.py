@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 from pathlib import Path
 
 from tunnelkit.processes import wait_until
@@ -54,8 +55,25 @@ def lay_veth(site: Site) -> Cable:
     return _add_routes(site, names)
 
 
-def _make_namespaces(site: Site) -> list[str]:
-    names = [f"{PREFIX}{os.getpid()}-{end}" for end in ("near", "far")]
+def lay_lan(site: Site, count: int) -> list[tuple[str, ...]]:
+    """Hosts on one bridge, at FAR and the addresses after it. The first forwards packets."""
+    hub, *others = names = _make_namespaces(site, tuple(f"{site.directory.name}-{number}" for number in range(count)))
+    _ip("-n", hub, "link", "add", "cable", "type", "bridge")
+    _ip("netns", "exec", hub, "sysctl", "-w", "net.ipv4.ip_forward=1")
+    for number, name in enumerate(others):
+        _ip("-n", hub, "link", "add", f"port{number}", "up", "master", "cable", "type", "veth", "peer", "cable", "netns", name)
+    for number, name in enumerate(names):
+        _ip("-n", name, "address", "add", f"{lan_address(number)}/24", "dev", "cable")
+        _ip("-n", name, "link", "set", "cable", "up")
+    return [("ip", "netns", "exec", name) for name in names]
+
+
+def lan_address(number: int) -> str:
+    return str(IPv4Address(FAR) + number)
+
+
+def _make_namespaces(site: Site, ends: tuple[str, ...] = ("near", "far")) -> list[str]:
+    names = [f"{PREFIX}{os.getpid()}-{end}" for end in ends]
     for name in names:
         site.afterwards.callback(_remove, name)
         _ip("netns", "add", name)

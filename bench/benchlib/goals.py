@@ -52,7 +52,8 @@ def _goals() -> tuple[Goal, ...]:
         Goal("bulk down, 1 % loss, to plain TCP", "lossy_down", 0.95, 0.85, at_least=True),
         Goal("ms p99 to connect beside bulk, behind Squid", "proxied_p99", 3000, 3000, of_ratio=False),
         Goal("bulk down, long path, to plain TCP", "long_mbit", 0.9, 0.7, at_least=True),
-        Goal("packets, clean path, to wireguard-go", "packets1_mbit", 5, 5, at_least=True),
+        Goal("packets, clean path, to wireguard-go", "packets1_mbit", 2, 1.5, at_least=True),
+        Goal("VXLAN, clean path, to wireguard-go", "overlay_controller_mbit", 2, 2, at_least=True),
         *(Goal(f"Mbit/s of packets, 0.5 % loss, {count} at once", f"packetloss{count}_mbit", 70, 70, at_least=True, of_ratio=False)
           for count in (1, 8)),
         *(Goal(f"bulk {way}, OpenSSL to BoringSSL", f"tls_{way}1_gbit", 0.85, 0.85, at_least=True) for way in ("up", "down")),

@@ -17,17 +17,20 @@ from .measure import OURS, Figure, Measure, Pace, Site, Stage
 from .routes import start_raw_backend, start_tunnel
 
 PLAIN, UNPROXIED = "plain TCP", "no proxy"
+UNPRIVILEGED: str = "no capability"
+DEFAULT_BUFFERS: tuple[int, int] = (4 << 20, 6 << 20)
+"""The maxima of tcp_wmem and tcp_rmem on Debian 12 and 13."""
 PROXY_PORT = 3128
 HEAD_START_SECONDS = 10
 """Long enough for a stream's window, and with it an unbounded queue, to grow."""
 
 
-def _start_tunnel(site: Site, ends: cable.Cable, proxy: str = "none") -> tuple[str, str]:
+def _start_tunnel(site: Site, ends: cable.Cable, proxy: str = "none", launcher: tuple[str, ...] = ()) -> tuple[str, str]:
     """Returns where the near end reaches the backend: through the tunnel, and past it."""
     backend, server, forward = free_ports(3)
     start_raw_backend(site, f"0.0.0.0:{backend}", ends.far)
     start_tunnel(site, f"{cable.FAR}:{server}", [Forward("raw", backend, forward)], client_options=[f"proxy: {proxy}"],
-                 server_within=ends.far, client_within=ends.near)
+                 server_within=ends.far + launcher, client_within=ends.near + launcher)
     return f"{LOOPBACK}:{forward}", f"{cable.FAR}:{backend}"
 
 
@@ -56,16 +59,23 @@ def _connect_beside_upload(outer: Site, is_proxied: bool, seconds: float) -> dic
     return {"proxied_p50": result["p50_us"] / 1e3, "proxied_p99": result["p99_us"] / 1e3}
 
 
-def _download(outer: Site, is_tunnelled: bool, seconds: float) -> dict[str, float]:
-    """Each run has a new link, so that both sides begin with slow start."""
+def _download(outer: Site, side: str, count: int, buffers: tuple[int, int], seconds: float) -> float:
+    """In Mbit/s. Each run has a new link, so that all sides begin with slow start."""
     with outer.part() as site:
         ends = cable.lay(site, 0, queue_bytes=12_500_000, round_trip_ms=200, mbit=500)
         for end in (ends.near, ends.far):
-            subprocess.run([*end, "sysctl", "-qw", "net.ipv4.tcp_wmem=4096 16384 67108864",
-                            "net.ipv4.tcp_rmem=4096 131072 67108864"], check=True)
-        tunnel, bypass = _start_tunnel(site, ends)
-        result = Load(site.load.program, ends.near).run("pump", tunnel if is_tunnelled else bypass, "down", 1, seconds)
-    return {"long_mbit": gbit_of(result) * 1e3}
+            subprocess.run([*end, "sysctl", "-qw", f"net.ipv4.tcp_wmem=4096 16384 {buffers[0]}",
+                            f"net.ipv4.tcp_rmem=4096 131072 {buffers[1]}"], check=True)
+        launcher = ("setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin") if side == UNPRIVILEGED else ()
+        tunnel, bypass = _start_tunnel(site, ends, launcher=launcher)
+        result = Load(site.load.program, ends.near).run("pump", bypass if side == PLAIN else tunnel, "down", count, seconds)
+    return gbit_of(result) * 1e3
+
+
+def _long(name: str, key: str, label: str, count: int, buffers: tuple[int, int] = DEFAULT_BUFFERS) -> Measure:
+    return Measure(name, f"{label}, over a long and fast path, beside plain TCP",
+                   (Figure(key, label, "Mbit/s", more_is_better=True),),
+                   lambda side, seconds: {key: side(count, buffers, seconds)}, cable.obstacle)
 
 
 def _run(side: Callable[[float], dict[str, float]], seconds: float) -> dict[str, float]:
@@ -79,8 +89,9 @@ PROXIED = Stage("40 ms, 1 Mbit/s, behind Squid", (UNPROXIED, OURS), (OURS, UNPRO
     ), _run, lambda: cable.obstacle() or ("" if shutil.which("squid") else "needs squid")),
 ), lambda site: {side: partial(_connect_beside_upload, site, side == OURS) for side in (UNPROXIED, OURS)},
     short=Pace(1, 15.0), long=Pace(5, 30.0))
-LONG = Stage("200 ms, 500 Mbit/s", (PLAIN, OURS), (OURS, PLAIN), (
-    Measure("long-bulk", "one download over a long and fast path, beside one plain TCP connection",
-            (Figure("long_mbit", "bulk down, 1 stream", "Mbit/s", more_is_better=True),), _run, cable.obstacle),
-), lambda site: {side: partial(_download, site, side == OURS) for side in (PLAIN, OURS)},
+LONG = Stage("200 ms, 500 Mbit/s", (PLAIN, UNPRIVILEGED, OURS), (OURS, PLAIN), (
+    _long("long-bulk", "long_mbit", "1 download", 1),
+    _long("long-eight", "long8_mbit", "8 downloads", 8),
+    _long("long-tuned", "long_tuned_mbit", "1 download, buffers of 64 MiB", 1, (64 << 20, 64 << 20)),
+), lambda site: {side: partial(_download, site, side) for side in (PLAIN, UNPRIVILEGED, OURS)},
     short=Pace(1, 30.0), long=Pace(5, 60.0))

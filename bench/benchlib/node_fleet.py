@@ -1,0 +1,106 @@
+"""What it costs three servers when a fleet joins the node network, and each worker gets an address."""
+
+import time
+from functools import partial
+
+from tunnelkit.admin import AdminSocket, make_token, output_of
+from tunnelkit.processes import anonymous_memory_bytes, cpu_seconds, wait_until
+
+from . import cable
+from .files import file_limit
+from .fleet import SPARE_FILES, TIMEOUT
+from .measure import OURS, Figure, Measure, Pace, Site, Stage
+from .packet_tunnels import Host, node_address, server_section
+
+SERVERS: list[str] = [f"{cable.lan_address(number)}:17000" for number in range(3)]
+LATE_WORKERS: int = 100
+
+
+def _start_servers(site: Site, hosts: list[Host]) -> dict[str, AdminSocket]:
+    here = site.directory
+    common = [f"tokens: [{{id: fleet, token_file: {make_token(site.programs, here / 'token')}, clients: ['fleet-*']}}]",
+              f"cluster: {{peers: {SERVERS}, secret_file: {make_token(site.programs, here / 'secret')}}}", server_section(here)]
+    admins = {f"c{number}": AdminSocket(here / f"c{number}.sock") for number in range(len(SERVERS))}
+    for (name, admin), host, address in zip(admins.items(), hosts, SERVERS, strict=True):
+        own = [f"name: {name}", f'addr: "{address}"', f"state_dir: {here}/{name}", f"admin: {{socket: {admin.path}}}"]
+        (here / f"{name}.yaml").write_text("\n  ".join(["server:", *own, *common]) + "\n")
+        site.children.start(name, [*host, site.programs / "gotunnel-server", "--config", here / f"{name}.yaml"])
+    wait_until("the servers have node addresses", lambda: all(map(node_address, admins.values())), site.children)
+    return admins
+
+
+def _route_sources(hosts: list[Host], fleet: Host) -> None:
+    """Each worker dials from a loopback address of its own, as the servers' limits per source require."""
+    for host in (*hosts, fleet):
+        output_of([*host, "sysctl", "-w", "net.ipv4.conf.all.route_localnet=1"])
+    for host in hosts:
+        output_of([*host, "ip", "route", "delete", "local", "127.0.0.0/8", "table", "local"])
+        output_of([*host, "ip", "route", "add", "127.0.0.0/8", "via", cable.lan_address(len(hosts))])
+    output_of([*fleet, "sysctl", "-w", "net.ipv4.conf.all.arp_announce=2"])
+
+
+def _cpu_seconds(site: Site, admins: dict[str, AdminSocket]) -> float:
+    return sum(cpu_seconds(site.children.process(name)) for name in admins)
+
+
+def _addresses(admin: AdminSocket) -> int:
+    return sum(bool(row.get("node_address")) for row in admin.get_json("/v1/workers") or [])
+
+
+def _join(site: Site, host: Host, admins: dict[str, AdminSocket], numbers: range, idle_load: float = 0) -> float:
+    """Returns the servers' CPU time for each worker, in milliseconds, without the final count of the addresses."""
+    samples: list[float] = []
+
+    def sample() -> None:
+        samples.append(_cpu_seconds(site, admins) - idle_load * time.monotonic())
+
+    def has_addresses() -> bool:
+        time.sleep(1)
+        sample()
+        return all(_addresses(admin) >= numbers[-1] for admin in admins.values())
+
+    sample()
+    site.children.start(f"fleet-{numbers[0]}", [
+        *host, site.programs / "gotunnel-chaos", "fleet", "--node-network", "--clients", len(numbers), "--first", numbers[0],
+        *(f"--server={address}" for address in SERVERS), "--token-file", site.directory / "token",
+        "--state", site.directory / "fleet"])
+    wait_until("every worker has two links",
+               lambda: sum(admin.counter("gotunnel_clients") for admin in admins.values()) >= 2 * numbers[-1],
+               site.children, TIMEOUT, pause=0.25)
+    wait_until("every worker has an address", has_addresses, site.children, TIMEOUT, pause=0.25)
+    return (samples[-1] - samples[0]) / len(numbers) * 1e3
+
+
+def _run(workers: int, outer: Site, seconds: float) -> dict[str, float]:
+    with outer.part() as site:
+        *hosts, fleet = cable.lay_lan(site, len(SERVERS) + 1)
+        _route_sources(hosts, fleet)
+        admins = _start_servers(site, hosts)
+        processes = [site.children.process(name) for name in admins]
+        memory = sum(map(anonymous_memory_bytes, processes))
+        began = time.monotonic()
+        figures = {"cpu": _join(site, fleet, admins, range(1, workers + 1))}
+        figures["join"] = time.monotonic() - began
+        time.sleep(seconds)
+        before = _cpu_seconds(site, admins)
+        time.sleep(seconds)
+        idle_load = (_cpu_seconds(site, admins) - before) / seconds
+        figures["memory"] = (sum(map(anonymous_memory_bytes, processes)) - memory) / (2 * workers) / 1024
+        figures["late"] = _join(site, fleet, admins, range(workers + 1, workers + LATE_WORKERS + 1), idle_load)
+        for name in admins:
+            site.children.kill(name)
+    return {f"nodes{workers}_{key}": value for key, value in figures.items()}
+
+
+def _measure(workers: int) -> Measure:
+    files = 2 * workers + SPARE_FILES
+    return Measure(f"nodes-{workers}", f"{workers} workers join three servers and get node addresses", (
+        Figure(f"nodes{workers}_join", f"{workers} workers join", "s", digits=1),
+        Figure(f"nodes{workers}_cpu", "  CPU of all servers", "ms/worker", digits=1),
+        Figure(f"nodes{workers}_late", f"  the same for {LATE_WORKERS} more", "ms/worker", digits=1),
+        Figure(f"nodes{workers}_memory", "  memory of a server", "KiB/session", digits=1),
+    ), partial(_run, workers), lambda: cable.obstacle() or ("" if file_limit() >= files else f"needs 'ulimit -n {files}'"))
+
+
+STAGE: Stage = Stage("fleet with node addresses", (OURS,), None, (_measure(1000), _measure(5000)), lambda site: {OURS: site},
+                     short=Pace(1, 5.0), long=Pace(3, 10.0))

@@ -1,0 +1,119 @@
+"""Tunnels that carry IP packets between a controller, at the far end of a cable, and its workers."""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+from tunnelkit import kubeapi
+from tunnelkit.admin import AdminSocket, make_token, output_of
+from tunnelkit.network import LOOPBACK, make_certificate
+from tunnelkit.processes import cpu_seconds, wait_until
+
+from . import cable
+from .measure import Site
+
+Host = tuple[str, ...]
+"""The words of a command that runs another one there. In a list, the controller is the first."""
+
+BACKEND_PORT: int = 30001
+"""A NodePort, which workers may reach."""
+FORWARD_PORT: int = 16443
+WIREGUARD_GO: Path = Path(__file__).resolve().parents[2] / ".build-tools/wireguard-go/usr/bin/wireguard-go"
+
+
+@dataclass
+class Tunnel:
+    site: Site
+    addresses: list[str] = field(default_factory=list)
+    """Of each host, like the devices."""
+    devices: list[str] = field(default_factory=list)
+    processes: list[str] = field(default_factory=list)
+
+    def start(self, name: str, command: list[str | Path]) -> None:
+        self.site.children.start(name, command)
+        self.processes.append(name)
+
+    def cpu_seconds(self) -> float:
+        return sum(cpu_seconds(self.site.children.process(name)) for name in self.processes)
+
+
+def obstacle() -> str:
+    is_set_up = WIREGUARD_GO.exists() and shutil.which("wg") and shutil.which("openvpn")
+    return cable.obstacle() or ("" if is_set_up else "needs wireguard-go, wg and openvpn: run scripts/setup bench")
+
+
+def succeeds(command: list[str]) -> bool:
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+def server_section(directory: Path) -> str:
+    """Node addresses need no apiserver, so none runs."""
+    kubeconfig = directory / "kubeconfig"
+    kubeconfig.write_text(kubeapi.kubeconfig(1, make_certificate(directory, "api")[0], {"token": "t"}))
+    kubeconfig.chmod(0o600)
+    return f"kubernetes: {{kubeconfig: {kubeconfig}, node_network: true}}"
+
+
+def node_address(admin: AdminSocket) -> str:
+    rows = admin.get_json("/v1/routes") or []
+    return next((row["destination"] for row in rows if (row["kind"], row.get("via")) == ("node_network", "local")), "")
+
+
+def start_gotunnel(site: Site, hosts: Sequence[Host], offload: str = "on") -> Tunnel:
+    here = site.directory
+    token = make_token(site.programs, here / "token")
+    keys = {
+        "client": [f'server_addrs: ["{cable.FAR}:17000"]', f"token_file: {token}", "kubernetes: {node_network: true}",
+                   f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: raw}}]'],
+        "server": [f'addr: "{cable.FAR}:17000"', f"tokens: [{{id: worker, token_file: {token}, clients: [client1, client2]}}]",
+                   server_section(here), f'services: {{raw: {{targets: ["{LOOPBACK}:{BACKEND_PORT}"]}}}}'],
+    }
+    tunnel = Tunnel(site, devices=["gotunnel0"] * len(hosts))
+    for number, host in enumerate(hosts):
+        role = "client" if number else "server"
+        name = f"{role}{number}"
+        admin = AdminSocket(here / f"{name}.sock")
+        lines = [f"{role}:", f"name: {name}", f"state_dir: {here}/{name}", f"admin: {{socket: {admin.path}}}", *keys[role]]
+        (here / f"{name}.yaml").write_text("\n  ".join(lines) + "\n")
+        tunnel.start(name, [*host, "env", f"GOTUNNEL_OVERLAY_OFFLOAD={offload}", site.programs / f"gotunnel-{role}",
+                            "--config", here / f"{name}.yaml"])
+        wait_until(f"{name} has its node address", partial(node_address, admin), site.children)
+        tunnel.addresses.append(node_address(admin))
+    return tunnel
+
+
+def start_wireguard(site: Site, hosts: Sequence[Host]) -> Tunnel:
+    """The devices' names differ, because the control sockets are in one directory."""
+    numbers = range(len(hosts))
+    tunnel = Tunnel(site, [f"10.78.0.{number + 1}" for number in numbers], [f"wg{os.getpid()}-{number}" for number in numbers])
+    keys = [output_of(["wg", "genkey"]) for _ in hosts]
+    public = [subprocess.check_output(["wg", "pubkey"], input=key, text=True).strip() for key in keys]
+    workers = " ".join(f"peer {public[number]} allowed-ips {tunnel.addresses[number]}/32" for number in numbers[1:])
+    controller = f"peer {public[0]} endpoint {cable.FAR}:51820 allowed-ips 0.0.0.0/0 persistent-keepalive 25"
+    for host, device, key, address in zip(hosts, tunnel.devices, keys, tunnel.addresses, strict=True):
+        tunnel.start(device, [*host, WIREGUARD_GO, "--foreground", device])
+        wait_until("wireguard-go has its device", partial(succeeds, [*host, "wg", "show", device]), site.children)
+        peers = workers if host == hosts[0] else controller
+        subprocess.run([*host, "wg", "set", device, "private-key", "/dev/stdin", "listen-port", "51820", *peers.split()],
+                       input=key, text=True, check=True)
+        output_of([*host, "ip", "address", "add", f"{address}/24", "dev", device])
+        output_of([*host, "ip", "link", "set", device, "up"])
+    return tunnel
+
+
+def start_openvpn(site: Site, hosts: Sequence[Host]) -> Tunnel:
+    """Over TCP, like gotunnel. The server hands out addresses in order."""
+    certificate, key = make_certificate(site.directory, "openvpn")
+    tunnel = Tunnel(site, [f"10.79.0.{number + 1}" for number in range(len(hosts))], ["tun0"] * len(hosts))
+    common = (f"env OPENSSL_CONF=/dev/null openvpn --dev tun0 --ca {certificate} --cert {certificate} --key {key} "
+              "--data-ciphers AES-128-GCM --socket-flags TCP_NODELAY")
+    server = "--proto tcp-server --topology subnet --server 10.79.0.0 255.255.255.0 --dh none --duplicate-cn --client-to-client"
+    for number, host in enumerate(hosts):
+        options = f"--proto tcp-client --client --remote {cable.FAR}" if number else server
+        tunnel.start(f"openvpn{number}", [*host, *common.split(), *options.split()])
+        wait_until("OpenVPN is up", partial(succeeds, [*host, "ping", "-c1", "-W1", tunnel.addresses[0]]), site.children)
+    return tunnel
