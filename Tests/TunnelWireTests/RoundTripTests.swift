@@ -63,7 +63,9 @@ import TunnelWire
                     version: version,
                     results: (0..<count).map {
                         ExposureResult(name: names[$0], mappedPort: ports[$0], problem: problems[$0])
-                    }), &random)
+                    },
+                    // With its optional last field, so that what follows is a later version's.
+                    defaultAddress: random.host()), &random)
             try self.check(
                 Services(
                     (0..<count).map {
