@@ -165,7 +165,7 @@ final class ClusterRuntime {
 
     private func exchangeReports() {
         for name in self.reports.takeRecipients() { self.send(.duty(.report(self.reports.own)), to: name) }
-        let isWaiting = self.node.committed == .zero && (self.links.hasUndialledPeers || self.reports.mayHaveSettings)
+        let isWaiting = (self.links.hasUndialledPeers || self.reports.mayHaveSettings) && self.node.committed == .zero
         if exchange(&self.awaitsSettings, with: isWaiting) != isWaiting { self.onUpdate(.awaitsSettings(isWaiting)) }
     }
 

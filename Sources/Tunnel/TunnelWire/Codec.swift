@@ -29,6 +29,11 @@ extension WirePayload {
 }
 
 extension ByteBuffer {
+    // Other modules cannot specialise it, and would look up type metadata for every field.
+    @_specialize(where T == UInt8)
+    @_specialize(where T == UInt16)
+    @_specialize(where T == UInt32)
+    @_specialize(where T == UInt64)
     package mutating func readWire<T: FixedWidthInteger>(_ type: T.Type = T.self, _ what: StaticString) throws(WireError) -> T {
         guard let value = self.readInteger(as: T.self) else { throw WireError(.malformed, "\(what) is missing") }
         return value

@@ -96,25 +96,14 @@ struct FleetLedger {
         // The clock may have been set back.
         self.trustedFrom = min(self.trustedFrom, now + Self.longestGap / 2)
         (self.updatedAt, self.enrolled) = (now, enrolled)
-        var own: [String: WorkerLink] = [:]
+        var own = [String: WorkerLink](minimumCapacity: samples.count)
         // With a shared token, short sessions can bring any number of names.
         for sample in samples where sample.link != nil || self.hasRoom(for: sample.name) {
             self.record(sample, now: now)
             if let link = sample.link { own[sample.name] = link }
         }
         for name in elsewhere.keys where self.entries[name] == nil { self.entries[name] = Entry(listedAt: now) }
-        var forgotten: [String] = []
-        // Not `indices`, which holds on to the dictionary, so that the first write would copy it.
-        var index = self.entries.startIndex
-        while index != self.entries.endIndex {
-            defer { self.entries.formIndex(after: &index) }
-            var (name, entry) = self.entries[index]
-            self.review(name, &entry, own: own[name], elsewhere: elsewhere[name] ?? [], now: now)
-            if self.isListed(name, entry) { entry.listedAt = now }
-            if now > entry.listedAt + Self.retention { forgotten.append(name) }
-            self.entries.values[index] = entry
-        }
-        for name in forgotten { self.entries[name] = nil }
+        self.reviewAll(own: own, elsewhere: elsewhere, now: now)
         for sample in samples where sample.hasExpired && self.lost.count < Self.lostCapacity { self.lost[sample.name] = now }
         self.lost = self.lost.filter { name, since in
             now < since + Self.lostRetention && !enrolled.contains(name) && self.entries[name]?.isOnline != true
@@ -139,6 +128,22 @@ struct FleetLedger {
         self.entries[sample.name] = entry
     }
 
+    private mutating func reviewAll(own: [String: WorkerLink], elsewhere: [String: [ServerName]], now: UInt64) {
+        // Taken out, so that each entry is changed in place.
+        var entries: [String: Entry] = exchange(&self.entries, with: [:])
+        var forgotten: [String] = []
+        // Not `indices`, which holds on to the dictionary, so that the first write would copy it.
+        var index = entries.startIndex
+        while index != entries.endIndex {
+            let name: String = entries.keys[index]
+            self.review(name, &entries.values[index], own: own[name], elsewhere: elsewhere[name] ?? [], now: now)
+            if now > entries.values[index].listedAt + Self.retention { forgotten.append(name) }
+            entries.formIndex(after: &index)
+        }
+        for name in forgotten { entries[name] = nil }
+        self.entries = entries
+    }
+
     private mutating func review(_ name: String, _ entry: inout Entry, own: WorkerLink?, elsewhere: [ServerName], now: UInt64) {
         let reported = entry.links[self.server]
         if own.map({ reported?.resembles($0) != true }) ?? (reported != nil) {
@@ -151,8 +156,10 @@ struct FleetLedger {
         if holders != entry.holders || isOnline != entry.isOnline {
             self.changed.insert(name)
             self.hasNews = true
+            entry.holders = holders
+            entry.isOnline = isOnline
         }
-        (entry.holders, entry.isOnline) = (holders, isOnline)
+        if self.isListed(name, entry) { entry.listedAt = now }
         entry.hasTimedOut = !isOnline && (entry.hasTimedOut || holders.contains { entry.link(at: $0).hasTimedOut })
         if isOnline, now >= self.trustedFrom { entry.history.lastSeen = now }
     }

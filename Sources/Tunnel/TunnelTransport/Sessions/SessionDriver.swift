@@ -248,13 +248,16 @@ package final class SessionDriver {
     }
 
     package func snapshot() -> SessionSnapshot {
-        let now = self.environment.now
-        return SessionSnapshot(
-            isAttached: self.session.isAttached, isSuspect: self.session.isSuspect(now: now),
-            isPeerDraining: self.session.isPeerDraining, roundTrip: self.session.roundTrip,
-            streams: self.streamCount, replayBytes: self.session.replayBytes, heldBytes: self.session.heldBytes,
-            resumes: self.session.resumes, replayedBytes: self.session.replayedBytes,
-            bytesReceived: self.session.received, bytesSent: self.session.sent)
+        let now: Instant = self.environment.now
+        let streams: Int = self.streamCount
+        // Each `self.session.property` would copy the whole session.
+        return { (session: inout Session) in
+            SessionSnapshot(
+                isAttached: session.isAttached, isSuspect: session.isSuspect(now: now), isPeerDraining: session.isPeerDraining,
+                roundTrip: session.roundTrip, streams: streams, replayBytes: session.replayBytes, heldBytes: session.heldBytes,
+                resumes: session.resumes, replayedBytes: session.replayedBytes, bytesReceived: session.received,
+                bytesSent: session.sent)
+        }(&self.session)
     }
 
     package func streamSnapshots() -> [StreamSnapshot] {
