@@ -1,14 +1,10 @@
 import ArgumentParser
-import FoundationEssentials
 import Settings
 import Support
 import TLSProviders
 
 /// `gotunnelctl`: inspects and controls a running daemon, creates tokens and certificates, checks configurations.
 struct GotunnelCtl: AsyncParsableCommand {
-    /// Of this program's file.
-    static var path: String { (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? "gotunnelctl" }
-
     static let configuration = CommandConfiguration(
         commandName: "gotunnelctl",
         abstract: "Manage gotunnel-server and gotunnel-client.",

@@ -22,7 +22,7 @@ struct VersionCommand: AsyncParsableCommand {
     @OptionGroup var output: Output
 
     func run() async throws {
-        let prefix: URL = URL(filePath: GotunnelCtl.path).deletingLastPathComponent().deletingLastPathComponent()
+        let prefix: URL = URL(filePath: OwnExecutable.path).deletingLastPathComponent().deletingLastPathComponent()
         let text: String? = try? String(contentsOf: prefix.appending(path: "lib/gotunnel/version"), encoding: .utf8)
         var versions = Versions(package: text?.filter { !$0.isWhitespace })
         for socket in Set(Role.allCases.map { connection.client(preferring: $0).socket }) {

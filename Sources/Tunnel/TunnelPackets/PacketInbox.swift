@@ -5,13 +5,19 @@ import TunnelWire
 
 /// Takes packets to another event loop, in batches, and drops them if that loop falls behind.
 package final class PacketInbox: Sendable {
-    package typealias Handler = @Sendable (ArraySlice<Packet>, PacketSwitch.Delivery, _ isLast: Bool) -> Void
+    package typealias Handler = @Sendable (ArraySlice<Packet>, Delivery, _ isLast: Bool) -> Void
+
+    /// Accompanies packets to the event loop that has their worker's session.
+    package struct Delivery: Sendable {
+        var worker: String
+        var mayRelay: Bool
+    }
 
     /// Two take turns: one is filled while the event loop empties the other.
     private struct Batch {
         /// Copies, each after its length, so that the buffers that they were read into are free again.
         var bytes = ByteBuffer()
-        var runs: [(count: Int, delivery: PacketSwitch.Delivery)] = []
+        var runs: [(count: Int, delivery: Delivery)] = []
         var packets: [Packet] = []
     }
 
@@ -33,7 +39,7 @@ package final class PacketInbox: Sendable {
         self.handler = handler
     }
 
-    func post(_ run: ArraySlice<Packet>, _ delivery: PacketSwitch.Delivery) {
+    func post(_ run: ArraySlice<Packet>, _ delivery: Delivery) {
         let position: Int? = self.waiting.withLock { batch in
             guard batch.bytes.readableBytes + batch.runs.count * Self.overhead < Self.limit else { return nil }
             for packet in run {

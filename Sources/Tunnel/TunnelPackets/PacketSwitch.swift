@@ -28,12 +28,6 @@ package final class PacketSwitch {
         case drop(PacketDrop)
     }
 
-    /// Accompanies packets to the event loop that has their worker's session.
-    package struct Delivery: Sendable {
-        var worker: String
-        var mayRelay: Bool
-    }
-
     /// One for each event loop.
     package var inboxes: [PacketInbox] = []
     private let index: Int
@@ -68,7 +62,7 @@ package final class PacketSwitch {
             if !choice.isReady, mayUseDevice { self.device.write(run) } else { choice.send(run, isLast: isLast) }
         case .worker(let name, let mayRelay):
             let home: Int = Placement.loop(key: Placement.key(client: name), count: self.inboxes.count)
-            let delivery = Delivery(worker: name, mayRelay: mayRelay)
+            let delivery = PacketInbox.Delivery(worker: name, mayRelay: mayRelay)
             guard home == self.index || self.inboxes.isEmpty else {
                 self.inboxes[home].post(run, delivery)
                 return home
@@ -79,7 +73,7 @@ package final class PacketSwitch {
     }
 
     /// By the worker's own session, or else through a server that has one.
-    package func deliver(_ run: ArraySlice<Packet>, _ delivery: Delivery, isLast: Bool) {
+    package func deliver(_ run: ArraySlice<Packet>, _ delivery: PacketInbox.Delivery, isLast: Bool) {
         guard let first = run.first else { return }
         var choice = LinkChoice(for: first)
         choice.offer(self.routes.link(toWorker: delivery.worker), isDirect: true)

@@ -45,14 +45,14 @@ struct SSH: ParsableCommand {
             let socket: CInt = try admin.connect(ConnectionRequest(worker: name, exposure: exposure, uid: user.id))
             throw ExitCode(try runSSH(over: socket, environment: user.become(environment: environment)))
         }
-        let proxy: [String] = [GotunnelCtl.path, "connect", name, try Endpoint.name(exposure), "--socket", admin.socket]
+        let proxy: [String] = [OwnExecutable.path, "connect", name, try Endpoint.name(exposure), "--socket", admin.socket]
         var words: [String] = command(proxy: proxy)
         do {
             try admin.checkSocket()
         } catch let error as AdminClientError where error.exitCode == 77 && geteuid() != 0 && access("/usr/bin/sudo", X_OK) == 0 {
             Console.remark("gotunnelctl: \(error). Trying sudo.")
             // Not only the ProxyCommand: there, sudo would compete with ssh for the terminal.
-            words = ["/usr/bin/sudo", GotunnelCtl.path] + CommandLine.arguments.dropFirst()
+            words = ["/usr/bin/sudo", OwnExecutable.path] + CommandLine.arguments.dropFirst()
         }
         Spawn.unblockSignals()
         _ = Spawn.withVectors(words, environment) { arguments, _ in execvp(words[0], arguments) }
@@ -82,7 +82,7 @@ struct SSH: ParsableCommand {
             for descriptor in [socket, proxy, listener] { close(descriptor) }
         }
         let words: [String] = command(
-            proxy: [GotunnelCtl.path, "receive-connection", path], options: ["-o", "ProxyUseFdpass=yes"])
+            proxy: [OwnExecutable.path, "receive-connection", path], options: ["-o", "ProxyUseFdpass=yes"])
         do { return try Spawn.runInForeground(words, environment: environment) } catch { throw Self.cannotRun(error.code) }
     }
 

@@ -101,7 +101,7 @@ extension Installation {
     func startCommand() throws -> String? {
         guard !machine.usesSystemd else { return nil }
         let searched = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)
-        let places = [URL(filePath: GotunnelCtl.path).deletingLastPathComponent().path] + searched
+        let places = [URL(filePath: OwnExecutable.path).deletingLastPathComponent().path] + searched
         let installed = places.map { "\($0)/\(role.daemon)" }.first(where: FileManager.default.isExecutableFile)
         // Files under another root may be meant for an image or a pod.
         guard let program = installed ?? (machine.root.isEmpty ? nil : role.daemon) else {
