@@ -64,8 +64,8 @@ def _join(site: Site, host: Host, admins: dict[str, AdminSocket], numbers: range
         *host, site.programs / "gotunnel-chaos", "fleet", "--node-network", "--clients", len(numbers), "--first", numbers[0],
         *(f"--server={address}" for address in SERVERS), "--token-file", site.directory / "token",
         "--state", site.directory / "fleet"])
-    wait_until("every worker has two links",
-               lambda: sum(admin.counter("gotunnel_clients") for admin in admins.values()) >= 2 * numbers[-1],
+    wait_until("every worker has a link to every server",
+               lambda: sum(admin.counter("gotunnel_clients") for admin in admins.values()) >= len(SERVERS) * numbers[-1],
                site.children, TIMEOUT, pause=0.25)
     wait_until("every worker has an address", has_addresses, site.children, TIMEOUT, pause=0.25)
     return (samples[-1] - samples[0]) / len(numbers) * 1e3
@@ -85,7 +85,7 @@ def _run(workers: int, outer: Site, seconds: float) -> dict[str, float]:
         before = _cpu_seconds(site, admins)
         time.sleep(seconds)
         idle_load = (_cpu_seconds(site, admins) - before) / seconds
-        figures["memory"] = (sum(map(anonymous_memory_bytes, processes)) - memory) / (2 * workers) / 1024
+        figures["memory"] = (sum(map(anonymous_memory_bytes, processes)) - memory) / (len(SERVERS) * workers) / 1024
         figures["late"] = _join(site, fleet, admins, range(workers + 1, workers + LATE_WORKERS + 1), idle_load)
         for name in admins:
             site.children.kill(name)
@@ -93,7 +93,7 @@ def _run(workers: int, outer: Site, seconds: float) -> dict[str, float]:
 
 
 def _measure(workers: int) -> Measure:
-    files = 2 * workers + SPARE_FILES
+    files = len(SERVERS) * workers + SPARE_FILES
     return Measure(f"nodes-{workers}", f"{workers} workers join three servers and get node addresses", (
         Figure(f"nodes{workers}_join", f"{workers} workers join", "s", digits=1),
         Figure(f"nodes{workers}_cpu", "  CPU of all servers", "ms/worker", digits=1),

@@ -3,7 +3,7 @@
 from .measure import Figure
 from .results import StageResults, Summary
 
-LABEL, CELL = 28, 13
+LABEL, CELL = 30, 14
 
 
 def lines_of(results: StageResults) -> list[str]:
