@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shutil
 import statistics
 import subprocess
 from functools import partial
@@ -53,7 +54,9 @@ def _wireguard():
     keys = {node: shell(node, "umask 077; wg genkey | tee wg.key | wg pubkey").strip() for node in NODES}
     with contextlib.ExitStack() as cleanup:
         for number, node in enumerate(NODES, 1):
-            kubelab("start", node, "wireguard", WIREGUARD_GO, "--foreground", "wg0").output()
+            # The hosts do not see the sources.
+            shutil.copy(WIREGUARD_GO, host_path(node, "/var/lib/home"))
+            kubelab("start", node, "wireguard", "/var/lib/home/wireguard-go", "--foreground", "wg0").output()
             cleanup.callback(kubelab, "stop", node, "wireguard")
             wait_for(f"{node} has wg0", partial(shell, node, "wg set wg0 private-key wg.key; echo done"))
             shell(node, f"ip address add 10.99.0.{number}/24 dev wg0; ip link set wg0 up; ip route add 10.244.0.0/16 dev wg0")
