@@ -54,8 +54,8 @@ package struct RotationStep: Codable, Equatable, Sendable {
 
 /// `cluster-secrets.json` in the state directory: the latest `RotationStep` that this server has taken. The daemon cannot write
 /// its configuration, so the configured secrets of that time stand for the step's from then on.
-package struct RotatedSecrets: Codable, Sendable {
-    private var version = 1
+package struct RotatedSecrets: VersionedDocument, Sendable {
+    package private(set) var version: Int = 1
     package private(set) var current: RotationStep
     /// Digests of the configured secrets that `current` replaces. One that is configured later counts as it is written.
     private var replaces: [String]
@@ -96,22 +96,13 @@ package struct RotatedSecrets: Codable, Sendable {
 
     /// Nil if there is none.
     package static func load(directory: String) throws(IdentityProblem) -> RotatedSecrets? {
-        guard let file = try StateFile.read(Self.path(in: directory)) else { return nil }
-        guard let stored = try? JSONDecoder().decode(RotatedSecrets.self, from: Data(file.bytes)), stored.version == 1,
-            stored.current.isValid
-        else {
-            throw IdentityProblem(
-                .damaged, at: file.path, "is damaged, or was written by a newer version",
-                hint: "remove it; the server then fetches the cluster secret from its peers")
-        }
-        return stored
+        try Self.file(in: directory).load(
+            as: .secret(), hint: "remove it; the server then fetches the cluster secret from its peers")
     }
 
-    package func save(directory: String) throws(IdentityProblem) {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        try StateFile.write(Array((try? encoder.encode(self)) ?? Data()) + [0x0A], to: Self.path(in: directory), mode: 0o600)
-    }
+    package func save(directory: String) throws(IdentityProblem) { try Self.file(in: directory).save(self) }
 
-    private static func path(in directory: String) -> String { "\(directory)/cluster-secrets.json" }
+    package var isValid: Bool { self.current.isValid }
+
+    private static func file(in directory: String) -> VersionedFile<Self> { .init("cluster-secrets.json", in: directory) }
 }

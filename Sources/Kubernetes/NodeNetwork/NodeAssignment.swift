@@ -32,7 +32,7 @@ package struct NodeAssignment: Sendable, Equatable {
 
 /// `node-network.json` in the state directory. It also says that the kernel may have the device and its rules.
 package struct NodeAssignmentFile: Sendable {
-    private struct Document: Codable {
+    private struct Document: VersionedDocument {
         var version = 1
         var address: String
         var ranges: [String]
@@ -44,16 +44,17 @@ package struct NodeAssignmentFile: Sendable {
         var isDualStack: Bool?
     }
 
-    let path: String
+    private let file: VersionedFile<Document>
 
-    package init(directory: String) { self.path = "\(directory)/node-network.json" }
+    package init(directory: String) { self.file = VersionedFile("node-network.json", in: directory) }
+
+    var path: String { self.file.path }
 
     package var exists: Bool { access(self.path, F_OK) == 0 }
 
     /// Nil if it is missing or damaged: the servers know all that it holds.
     package func load() -> NodeAssignment? {
-        guard let file = try? StateFile.read(self.path, as: .open, maximumSize: 4 << 20),
-            let document = try? JSONDecoder().decode(Document.self, from: Data(file.bytes)),
+        guard let document = try? self.file.load(maximumSize: 4 << 20),
             let address = IPAddress(document.address), !address.isIPv6
         else { return nil }
         let addresses = { (texts: [String]) in texts.compactMap { IPAddress($0) }.filter { !$0.isIPv6 } }
@@ -75,7 +76,7 @@ package struct NodeAssignmentFile: Sendable {
             internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description),
             aliases: assignment.aliases.map(\.description), clusterPorts: assignment.clusterPorts.map(\.description),
             isDualStack: assignment.isDualStack)
-        try StateFile.write(Array(try JSONEncoder().encode(document)), to: self.path, mode: 0o600)
+        try self.file.save(document, isIndented: false)
     }
 
     func remove() { unlink(self.path) }

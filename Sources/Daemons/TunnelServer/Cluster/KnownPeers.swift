@@ -1,6 +1,5 @@
 import Addresses
 import ClusterAPI
-import FoundationEssentials
 import Identity
 import Settings
 import TunnelWire
@@ -17,7 +16,7 @@ struct KnownPeers: Equatable, Sendable {
         var former: [PeerAddress] = []
     }
 
-    private struct Document: Codable {
+    private struct Document: VersionedDocument {
         struct Server: Codable {
             var peer: [String]
             var client: [String]
@@ -57,13 +56,13 @@ struct KnownPeers: Equatable, Sendable {
         self.servers[name].map { $0.client.isEmpty ? $0.peer : $0.client } ?? []
     }
 
-    static func path(in directory: String) -> String { "\(directory)/peers.json" }
+    static func path(in directory: String) -> String { Self.file(in: directory).path }
+
+    private static func file(in directory: String) -> VersionedFile<Document> { .init("peers.json", in: directory) }
 
     /// Empty if the file is missing or unusable: it is rebuilt as the servers link.
     static func load(directory: String) -> KnownPeers {
-        guard let file = try? StateFile.read(Self.path(in: directory), as: .open),
-            let document = try? JSONDecoder().decode(Document.self, from: Data(file.bytes)), document.version == 1
-        else { return KnownPeers() }
+        guard let document = try? Self.file(in: directory).load() else { return KnownPeers() }
         let parse = { (texts: [String]) in texts.prefix(Limits.peerAddresses).compactMap { HostPort.server($0)?.peerAddress } }
         let servers = document.servers.filter { WireName.isValid($0.key) }
         return KnownPeers(
@@ -71,12 +70,9 @@ struct KnownPeers: Equatable, Sendable {
     }
 
     func save(directory: String) throws {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         let servers = self.servers.mapValues {
             Document.Server(peer: $0.peer.map(\.text), client: $0.client.map(\.text), former: $0.former.map(\.text))
         }
-        let bytes = try encoder.encode(Document(version: 1, servers: servers))
-        try StateFile.write(Array(bytes) + [UInt8(ascii: "\n")], to: Self.path(in: directory), mode: 0o600)
+        try Self.file(in: directory).save(Document(version: 1, servers: servers))
     }
 }

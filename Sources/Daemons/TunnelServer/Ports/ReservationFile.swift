@@ -1,13 +1,13 @@
 import ClusterAPI
-import Foundation
 import Identity
 import TunnelWire
 
 /// `port-reservations.json` in the state directory. A file of its own, so that earlier versions can still read `cluster.state`.
 struct ReservationFile: Sendable {
-    private struct Document: Codable {
+    private struct Document: VersionedDocument {
         var version: Int
         var reservations: [Entry]
+        var isValid: Bool { self.reservations.allSatisfy(\.isValid) }
 
         enum CodingKeys: String, CodingKey { case version, reservations }
     }
@@ -41,21 +41,18 @@ struct ReservationFile: Sendable {
         }
     }
 
-    let path: String
+    private let file: VersionedFile<Document>
 
-    init(directory: String) { self.path = "\(directory)/port-reservations.json" }
+    init(directory: String) { self.file = VersionedFile("port-reservations.json", in: directory) }
+
+    var path: String { self.file.path }
 
     /// By client; empty if there is no file, or one that a power cut has left empty.
     func load() throws(IdentityProblem) -> [String: ReservationRecord] {
-        guard let file = try StateFile.read(self.path, as: .open, maximumSize: 1 << 30), !file.bytes.isEmpty else { return [:] }
-        guard let document = try? JSONDecoder().decode(Document.self, from: Data(file.bytes)), document.version == 1,
-            document.reservations.allSatisfy(\.isValid)
-        else {
-            throw IdentityProblem(
-                .damaged, at: self.path, "is damaged or of a newer version",
-                hint: "remove it; reservations are learned again from peers and from clients that link")
-        }
-        return Dictionary(grouping: document.reservations, by: \.client).mapValues {
+        let document: Document? = try self.file.load(
+            maximumSize: 1 << 30, mayBeEmpty: true,
+            hint: "remove it; reservations are learned again from peers and from clients that link")
+        return Dictionary(grouping: document?.reservations ?? [], by: \.client).mapValues {
             ReservationRecord(ports: $0.map(\.reservation))
         }
     }
@@ -70,9 +67,6 @@ struct ReservationFile: Sendable {
                     pickedFor: $0.pickedFor, isUDP: $0.port.isUDP ? true : nil)
             }
         }
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-        let bytes = try encoder.encode(Document(version: 1, reservations: entries))
-        try StateFile.write(Array(bytes) + [0x0a], to: self.path, mode: 0o600)
+        try self.file.save(Document(version: 1, reservations: entries))
     }
 }
