@@ -10,8 +10,8 @@ import Testing
     private var day: Int64 = 1
 
     @discardableResult
-    private mutating func commit<Value>(_ operation: (inout EnrolmentTransaction) throws -> Value) rethrows -> Value {
-        var transaction = EnrolmentTransaction(self.records, voters: [], now: Timestamp(milliseconds: self.day * 86_400_000))
+    private mutating func commit<Value>(_ operation: (inout RecordTransaction) throws -> Value) rethrows -> Value {
+        var transaction = RecordTransaction(self.records, voters: [], now: Timestamp(milliseconds: self.day * 86_400_000))
         defer { for write in transaction.writes { self.records[write.key] = write.value } }
         return try operation(&transaction)
     }

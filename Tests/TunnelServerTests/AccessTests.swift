@@ -119,7 +119,7 @@ import TunnelWire
     @Test mutating func settingsThatThisVersionCannotReadKeepTheLastValidOnes() throws {
         var applied = AppliedSettings()
         for (base, text) in ["clients: {}", "a_later_key: 1"].enumerated() {
-            var transaction = EnrolmentTransaction(self.records, now: Timestamp(milliseconds: 0))
+            var transaction = RecordTransaction(self.records, now: Timestamp(milliseconds: 0))
             _ = try transaction.store(SettingsUpload(text, replacing: UInt64(base), id: UInt64(base)))
             for write in transaction.writes { self.records[write.key] = write.value }
             applied = applied.updated(from: self.records)

@@ -72,7 +72,7 @@ package struct SettingsUpload: Sendable {
     package var revision: UInt64 { self.head.revision }
 }
 
-extension EnrolmentTransaction {
+extension RecordTransaction {
     /// Writes the next chunks, and the head after the last. Every transaction compares the head, so an upload is refused as soon
     /// as another has taken effect.
     /// - Returns: false if it has to be repeated, because more chunks are left.

@@ -31,7 +31,7 @@ final class SharedState: Sendable {
     let logger: Logger
     let refusals: RefusalLog
     let admission = Admission()
-    let enrolment: EnrolmentStore
+    let enrolment: RecordStore
     let fleetInbox = FleetInbox()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()
@@ -48,7 +48,7 @@ final class SharedState: Sendable {
         self.settings = Live(settings)
         let applied = AppliedSettings().updated(from: records)
         self.clusterSettings = Live(applied)
-        self.enrolment = EnrolmentStore(records)
+        self.enrolment = RecordStore(records)
         self.rules = Live(ServerRules(settings, cluster: applied.settings, tokens: tokens))
         self.services = ServiceRegistry(settings.addingServices(of: applied.settings).services, logger: logger)
         self.cluster = cluster

@@ -1,7 +1,7 @@
 /// The current inputs of `ClientAccess`. Shared by all threads.
 struct AccessSource: Sendable {
     let rules: Live<ServerRules>
-    let enrolment: EnrolmentStore
+    let enrolment: RecordStore
     let routing: RoutingTable
 
     var current: ClientAccess {

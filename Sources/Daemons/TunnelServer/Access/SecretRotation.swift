@@ -16,7 +16,7 @@ import TunnelWire
 final class SecretRotation: Sendable {
     private let shared: SharedState
     private let access: AccessEnforcer
-    private let writer: EnrolmentWriter
+    private let writer: RecordWriter
     /// Shared with reloads, which replace the credentials too.
     private let turns: ReloadQueue
     /// Nil unless this server's peers are authenticated by a cluster secret.
@@ -27,8 +27,7 @@ final class SecretRotation: Sendable {
 
     private static let timeout = Duration.seconds(5)
 
-    init(_ shared: SharedState, access: AccessEnforcer, writer: EnrolmentWriter, turns: ReloadQueue, key: PeerKey?, voter: Voter)
-    {
+    init(_ shared: SharedState, access: AccessEnforcer, writer: RecordWriter, turns: ReloadQueue, key: PeerKey?, voter: Voter) {
         (self.shared, self.access, self.writer) = (shared, access, writer)
         (self.turns, self.key, self.voter) = (turns, key, voter)
     }

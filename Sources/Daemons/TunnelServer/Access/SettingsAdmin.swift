@@ -5,7 +5,7 @@ import Settings
 
 /// The operator's side of the cluster settings.
 struct SettingsAdmin: AdminClusterSettings {
-    let writer: EnrolmentWriter
+    let writer: RecordWriter
     let shared: SharedState
 
     func show() -> SettingsDocument {

@@ -12,7 +12,7 @@ import TunnelWire
 
 /// Answers the machines that join and leave.
 final class EnrolmentService: EnrolmentHost {
-    let writer: EnrolmentWriter
+    let writer: RecordWriter
     let rotation: SecretRotation
     private let shared: SharedState
     private let credentials: Live<ServerCredentials>
@@ -27,7 +27,7 @@ final class EnrolmentService: EnrolmentHost {
         _ shared: SharedState, _ configEnvironment: ConfigEnvironment, access: AccessEnforcer, turns: ReloadQueue, key: PeerKey?,
         voter: Voter
     ) {
-        self.writer = EnrolmentWriter(engine: shared.cluster, store: shared.enrolment, directory: shared.directory)
+        self.writer = RecordWriter(engine: shared.cluster, store: shared.enrolment, directory: shared.directory)
         self.rotation = SecretRotation(shared, access: access, writer: self.writer, turns: turns, key: key, voter: voter)
         self.credentials = access.credentials
         self.originalSecret = access.credentials.current.configuredSecrets.first

@@ -18,7 +18,7 @@ actor FleetMonitor {
     private let loops: PerLoop<ServerLoop>
     private let unsaved = Live<[String: WorkerHistory]>([:])
     private let writer: StateWriter
-    private let enrolment: EnrolmentWriter
+    private let enrolment: RecordWriter
     /// A scrape cannot wait for this actor.
     private let missing = Live<Set<String>>([])
     private var ephemeral = EphemeralWorkers()
@@ -32,7 +32,7 @@ actor FleetMonitor {
     /// How often a history is saved in which only the times and the traffic have changed.
     private static let saveInterval = Duration.seconds(300)
 
-    init(_ shared: SharedState, loops: PerLoop<ServerLoop>, writer: EnrolmentWriter) {
+    init(_ shared: SharedState, loops: PerLoop<ServerLoop>, writer: RecordWriter) {
         self.enrolment = writer
         let file = FleetFile(directory: shared.settings.current.stateDirectory)
         var stored: [String: WorkerHistory] = [:]

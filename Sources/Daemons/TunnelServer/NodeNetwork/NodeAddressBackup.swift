@@ -29,7 +29,7 @@ struct NodeAddressBackup {
     }
 
     /// Returns the lines for the operator.
-    func restore(by writer: EnrolmentWriter) async throws -> [String] {
+    func restore(by writer: RecordWriter) async throws -> [String] {
         var conflicts: [String] = []
         let batch = RecordLimits.transaction / 2
         for start in stride(from: 0, to: self.entries.count, by: batch) {

@@ -13,7 +13,7 @@ import TunnelWire
 struct ServerNodeNetwork: Sendable {
     let shared: SharedState
     let loops: PerLoop<ServerLoop>
-    let writer: EnrolmentWriter
+    let writer: RecordWriter
     let announcer: Announcer
 
     /// How soon a request that failed, for example without a leader, is repeated.
@@ -79,9 +79,9 @@ struct ServerNodeNetwork: Sendable {
             .map { (.worker($0.key), $0.value.map(IPAddress.init(ipv4:))) }[...]
         while !queue.isEmpty {
             // The workers have asked their other servers too.
-            let batch: [AddressRequest] = queue.prefix(EnrolmentTransaction.addressBatchLimit)
+            let batch: [AddressRequest] = queue.prefix(RecordTransaction.addressBatchLimit)
                 .filter { self.shared.enrolment.records.nodeAddress(of: $0.holder) == nil }
-            queue = queue.dropFirst(EnrolmentTransaction.addressBatchLimit)
+            queue = queue.dropFirst(RecordTransaction.addressBatchLimit)
             for (worker, error) in await self.assign(batch, in: range) {
                 // Without a leader the others would each wait as long.
                 guard error.kind == .refused else { return waiting.mapValues { _ in "" }.merging(refusals) { $1 } }

@@ -3,7 +3,7 @@ import NIOCore
 
 /// The records that a rotation of the cluster secret needs. The secret itself is never among them: a removed server can read
 /// them until it is locked out.
-extension EnrolmentTransaction {
+extension RecordTransaction {
     private static let generationKey = "rotation/generation"
 
     package mutating func publish(_ key: ServerKeyRecord, of server: String) {

@@ -6,7 +6,7 @@ import Support
 import Testing
 import TunnelWire
 
-@Suite struct EnrolmentTransactionTests {
+@Suite struct RecordTransactionTests {
     private var records = Records()
     private var now = Timestamp(milliseconds: 1_000_000)
     private var voters: Set<String> = ["c1"]
@@ -16,8 +16,8 @@ import TunnelWire
     }
 
     @discardableResult
-    private mutating func commit<Value>(_ operation: (inout EnrolmentTransaction) throws -> Value) rethrows -> Value {
-        var transaction = EnrolmentTransaction(self.records, voters: self.voters, now: self.now)
+    private mutating func commit<Value>(_ operation: (inout RecordTransaction) throws -> Value) rethrows -> Value {
+        var transaction = RecordTransaction(self.records, voters: self.voters, now: self.now)
         defer {
             #expect(transaction.writes.count <= RecordLimits.transaction)
             for write in transaction.writes { self.records[write.key] = write.value }
@@ -122,13 +122,13 @@ import TunnelWire
         #expect(first.isWorker && first.invitations == 1)
         #expect(self.join("w1") == "the invitation has been revoked")
         #expect(self.join("w1", by: 2) == "the invitation has been revoked")
-        #expect(self.commit { $0.revoke("w1") } == EnrolmentTransaction.Revocation())
+        #expect(self.commit { $0.revoke("w1") } == RecordTransaction.Revocation())
     }
 
     /// Two servers decide on the same snapshot; the cluster then accepts only the first.
     @Test mutating func concurrentJoinsConflictOnTheInvitation() throws {
         try self.invite("*")
-        var other = EnrolmentTransaction(self.records, now: self.now)
+        var other = RecordTransaction(self.records, now: self.now)
         _ = try other.join("w2", invitation: Self.key(1), credential: Self.key(101))
         #expect(self.join("w1") == nil)
         #expect(other.writes.contains { self.records[$0.key] != $0.expected })
@@ -136,8 +136,8 @@ import TunnelWire
     }
 
     @Test func aRefusalNamesTheRecordsThatItRestsOn() {
-        var transaction = EnrolmentTransaction([:], now: self.now)
-        #expect(transaction.revoke("w1") == EnrolmentTransaction.Revocation())
+        var transaction = RecordTransaction([:], now: self.now)
+        #expect(transaction.revoke("w1") == RecordTransaction.Revocation())
         #expect(transaction.writes == [RecordWrite(key: "worker/w1", expected: nil, value: nil)])
     }
 
@@ -155,7 +155,7 @@ import TunnelWire
     @Test mutating func aRevocationDeletesEveryInvitationBeforeTheWorker() throws {
         for number in 1...UInt8(70) { try self.invite("w1", number) }
         #expect(self.join("w1") == nil)
-        var parts: [EnrolmentTransaction.Revocation] = []
+        var parts: [RecordTransaction.Revocation] = []
         while parts.last?.isComplete != true { parts.append(self.commit { $0.revoke("w1") }) }
         #expect(parts.map(\.isWorker) == [false, false, true])
         #expect(parts.map(\.invitations).reduce(0, +) == 69)

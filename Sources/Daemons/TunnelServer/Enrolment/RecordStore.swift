@@ -6,7 +6,7 @@ import Synchronization
 import TunnelWire
 
 /// This server's copy of the cluster's records, which authentication reads without waiting for anything. Shared by all threads.
-final class EnrolmentStore: Sendable {
+final class RecordStore: Sendable {
     /// Yields after each commit of the cluster.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let state: Mutex<Records>

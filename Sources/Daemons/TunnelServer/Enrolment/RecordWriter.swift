@@ -4,10 +4,10 @@ import Enrolment
 import Support
 import Synchronization
 
-/// Commits enrolment transactions, one at a time: concurrent joins with one invitation would only conflict with each other.
-final class EnrolmentWriter: Sendable {
+/// Commits transactions, one at a time: concurrent joins with one invitation would only conflict with each other.
+final class RecordWriter: Sendable {
     private let engine: any ClusterEngine
-    private let store: EnrolmentStore
+    private let store: RecordStore
     private let directory: ClusterDirectory
     private let queue = Mutex<(last: Task<Void, Never>?, length: Int)>((nil, 0))
     /// Why the latest write got no answer; nil if it got one.
@@ -17,7 +17,7 @@ final class EnrolmentWriter: Sendable {
     /// For waiting in the queue and for retries; the engine has its own timeout for a leader.
     private static let timeout = Duration.seconds(8)
 
-    init(engine: any ClusterEngine, store: EnrolmentStore, directory: ClusterDirectory) {
+    init(engine: any ClusterEngine, store: RecordStore, directory: ClusterDirectory) {
         self.engine = engine
         self.store = store
         self.directory = directory
@@ -25,7 +25,7 @@ final class EnrolmentWriter: Sendable {
 
     /// Runs `operation` on the current records, and again whenever they turn out to have been stale.
     func commit<Value: Sendable>(
-        _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+        _ operation: @escaping @Sendable (inout RecordTransaction) throws(EnrolmentError) -> Value
     ) async throws(EnrolmentError) -> Value {
         let deadline = ContinuousClock.now + Self.timeout
         let task = self.queue.withLock { queue -> Task<Result<Value, EnrolmentError>, Never>? in
@@ -43,7 +43,7 @@ final class EnrolmentWriter: Sendable {
 
     /// `commit` for the admin API, with its errors.
     func administer<Value: Sendable>(
-        dryRun: Bool = false, _ operation: @escaping @Sendable (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+        dryRun: Bool = false, _ operation: @escaping @Sendable (inout RecordTransaction) throws(EnrolmentError) -> Value
     ) async throws -> Value {
         do {
             return dryRun ? try self.preview(operation) : try await self.commit(operation)
@@ -54,19 +54,19 @@ final class EnrolmentWriter: Sendable {
 
     /// Runs `operation` on this server's copy of the records, and discards its writes.
     private func preview<Value>(
-        _ operation: (inout EnrolmentTransaction) throws(EnrolmentError) -> Value
+        _ operation: (inout RecordTransaction) throws(EnrolmentError) -> Value
     ) throws(EnrolmentError) -> Value {
         var transaction = self.begin()
         return try operation(&transaction)
     }
 
-    private func begin() -> EnrolmentTransaction {
+    private func begin() -> RecordTransaction {
         let voters = Set(self.directory.leadership?.voters.voters.map(\.name) ?? [])
-        return EnrolmentTransaction(self.store.records, voters: voters, now: .now())
+        return RecordTransaction(self.store.records, voters: voters, now: .now())
     }
 
     private func attempt<Value>(
-        _ operation: (inout EnrolmentTransaction) throws(EnrolmentError) -> Value, until deadline: ContinuousClock.Instant
+        _ operation: (inout RecordTransaction) throws(EnrolmentError) -> Value, until deadline: ContinuousClock.Instant
     ) async -> Result<Value, EnrolmentError> {
         while ContinuousClock.now < deadline {
             var transaction = self.begin()

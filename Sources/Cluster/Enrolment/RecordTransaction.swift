@@ -3,9 +3,11 @@ import Identity
 import Support
 import TunnelWire
 
-/// The rules of enrolment, sans-IO. An operation decides on a snapshot of the records, which may be stale, and leaves in `writes`
-/// all that it read and changed. Its result, a refusal too, holds only once the cluster has accepted those writes.
-package struct EnrolmentTransaction {
+/// The rules for changing the cluster's records: enrolments, node addresses, settings and rotations. Sans-IO.
+///
+/// An operation decides on a snapshot of the records, which may be stale, and leaves in `writes` all that it read and changed. Its
+/// result, a refusal too, holds only once the cluster has accepted those writes.
+package struct RecordTransaction {
     let records: Records
     private let voters: Set<ServerName>
     let now: Timestamp
