@@ -155,9 +155,8 @@ final class ClusterRuntime {
             for action in self.node.on(next, now: BootClock.now, rng: &self.rng) { self.perform(action) }
         }
         self.isHandling = false
-        if exchange(&self.committed, with: self.node.committed) != self.node.committed {
-            self.onUpdate(.committed(self.node.committed))
-        }
+        let committed: CommitIndex = self.node.committed
+        if exchange(&self.committed, with: committed) != committed { self.onUpdate(.committed(committed)) }
         self.exchangeReports()
         self.count()
         self.planTimer()

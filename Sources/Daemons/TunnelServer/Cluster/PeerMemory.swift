@@ -14,11 +14,14 @@ final class PeerMemory: Sendable {
     /// A handoff causes updates before the engine has started, and the engine would miss a link that was dialled then.
     private let isDialling: Atomic<Bool> = Atomic(false)
 
-    init(engine: ClusterService, shared: SharedState, stored: KnownPeers) {
-        (self.engine, self.directory, self.settings) = (engine, shared.directory, shared.settings)
-        shared.directory.knownPeers = stored
-        self.writer = StateWriter("the peers' addresses", logger: shared.logger) { [shared] in
-            try shared.directory.knownPeers.save(directory: shared.settings.current.stateDirectory)
+    init(engine: ClusterService, directory: ClusterDirectory, settings: Live<ServerSettings>, stored: KnownPeers, logger: Logger)
+    {
+        self.engine = engine
+        self.directory = directory
+        self.settings = settings
+        directory.knownPeers = stored
+        self.writer = StateWriter("the peers' addresses", logger: logger) {
+            try directory.knownPeers.save(directory: settings.current.stateDirectory)
         }
     }
 

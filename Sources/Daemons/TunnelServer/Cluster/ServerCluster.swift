@@ -44,7 +44,9 @@ final class ServerCluster: Sendable {
         let writer = StateWriter("port reservations", logger: logger) {
             try ReservationFile(directory: settings.stateDirectory).save(directory.reservations)
         }
-        let peers = PeerMemory(engine: engine, shared: shared, stored: plan.knownPeers)
+        let peers = PeerMemory(
+            engine: engine, directory: shared.directory, settings: shared.settings, stored: plan.knownPeers, logger: shared.logger
+        )
         engine.onUpdate { [permit = plan.permit] update in
             for update in access.apply(update) { effects.apply(update) }
             if case .committed(let index) = update, index != .zero { permit?.useUp() }

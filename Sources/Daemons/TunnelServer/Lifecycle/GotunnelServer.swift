@@ -114,9 +114,9 @@ package final class GotunnelServer: Service {
             settings: shared.settings, admission: shared.admission, cluster: engine, directory: shared.directory,
             announcer: self.announcer, loops: loops, logger: shared.logger)
         self.reloader = Reloader(
-            path: path, configEnvironment: configEnvironment, shared: shared, access: self.access, turns: turns,
-            links: links,
-            egress: egress, cluster: self.cluster, announcer: self.announcer)
+            path: path, configEnvironment: configEnvironment, settings: shared.settings, budget: shared.budget,
+            access: self.access, turns: turns, links: links, egress: egress, cluster: self.cluster, announcer: self.announcer,
+            logger: shared.logger)
         (self.fleet, self.pinger) = (FleetMonitor(shared, loops: loops, writer: self.enrolment.writer), pinger)
         self.listener = LinkListener(links, settings: shared.settings)
         self.interception = ServerInterception(shared: shared, loops: loops)

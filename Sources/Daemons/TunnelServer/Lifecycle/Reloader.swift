@@ -16,7 +16,9 @@ final class Reloader: Sendable {
     let certificates: CertificateWatch
     private let path: String
     private let configEnvironment: ConfigEnvironment
-    private let shared: SharedState
+    private let settings: Live<ServerSettings>
+    private let budget: MemoryBudget
+    private let logger: Logger
     private let access: AccessEnforcer
     private let links: LinkServer
     private let egress: EgressListeners
@@ -25,13 +27,16 @@ final class Reloader: Sendable {
     private let turns: ReloadQueue
 
     init(
-        path: String, configEnvironment: ConfigEnvironment, shared: SharedState, access: AccessEnforcer, turns: ReloadQueue,
-        links: LinkServer, egress: EgressListeners, cluster: ServerCluster, announcer: Announcer
+        path: String, configEnvironment: ConfigEnvironment, settings: Live<ServerSettings>, budget: MemoryBudget,
+        access: AccessEnforcer, turns: ReloadQueue,
+        links: LinkServer, egress: EgressListeners, cluster: ServerCluster, announcer: Announcer, logger: Logger
     ) {
-        self.certificates = CertificateWatch(access.credentials.current.expiries, logger: shared.logger)
+        self.certificates = CertificateWatch(access.credentials.current.expiries, logger: logger)
         self.path = path
         self.configEnvironment = configEnvironment
-        self.shared = shared
+        self.settings = settings
+        self.budget = budget
+        self.logger = logger
         self.access = access
         self.links = links
         self.egress = egress
@@ -45,7 +50,7 @@ final class Reloader: Sendable {
 
     private func loadAndApply() async throws -> [String] {
         let loaded = try SettingsLoader.loadServer(path: self.path, in: self.configEnvironment)
-        let old = self.shared.settings.current
+        let old = self.settings.current
         var change = SettingsChange.between(old, loaded.settings)
         // Also the settings that wait for a restart, or that restart would fail.
         try StartupCheck.files(loaded.settings, self.configEnvironment)
@@ -58,7 +63,7 @@ final class Reloader: Sendable {
         change.addContents(of: credentials.links.changedKeys(since: self.access.credentials.current.links))
         let ended = await self.access.use(settings, credentials)
         self.links.setHandshakeLimit(settings.limits.handshakes)
-        self.shared.budget.setLimit(settings.limits.memoryBudget)
+        self.budget.setLimit(settings.limits.memoryBudget)
         LogSetup.setLevel(settings.log.level.loggerLevel)
         self.certificates.replace(credentials.expiries)
         if self.cluster.use(etcd, settings) { change.addContents(of: ["server.cluster.etcd"]) }
@@ -68,7 +73,7 @@ final class Reloader: Sendable {
         self.announcer.announceServers()
         let revoked = ended == 0 ? [] : ["server.tls: sessions ended because their certificate is no longer accepted: \(ended)"]
         let lines = loaded.notices.map(\.rendered) + revoked + change.lines
-        for line in lines { self.shared.logger.notice("configuration reloaded", metadata: ["change": "\(line)"]) }
+        for line in lines { self.logger.notice("configuration reloaded", metadata: ["change": "\(line)"]) }
         return lines
     }
 }

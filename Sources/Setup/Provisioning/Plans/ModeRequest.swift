@@ -27,10 +27,10 @@ package struct ModeRequest: Sendable, Equatable {
     package func mode(for existing: Installation, invitation: Invitation? = nil) throws(SetupError) -> KubernetesMode {
         let earlier: KubernetesMode? = existing.record.flatMap { $0.kubernetes ? $0.mode : nil }
         var mode = KubernetesMode()
-        if podNetwork ?? existing.hasPodNetwork ?? invitation?.hasPodNetwork ?? false {
+        if Self.isOn(requested: podNetwork, installed: existing.hasPodNetwork, invited: invitation?.hasPodNetwork) {
             mode.podNetwork = earlier?.podNetwork ?? .init()
         }
-        if nodeNetwork ?? (apiserver == nil ? nil : true) ?? existing.hasNodeNetwork ?? invitation?.hasNodeNetwork ?? false {
+        if Self.isOn(requested: wantsNodeNetwork, installed: existing.hasNodeNetwork, invited: invitation?.hasNodeNetwork) {
             mode.nodeNetwork = earlier?.nodeNetwork ?? .init()
         }
         guard existing.role == .server else {
@@ -49,8 +49,16 @@ package struct ModeRequest: Sendable, Equatable {
         }
         let fallback: CIDR? = invitation == nil ? NodeNetworkSettings.defaultCIDR : nil
         mode.nodeNetwork?.cidr = (nodeCIDR ?? existing.nodeCIDR ?? fallback)?.description
-        mode.hasEgress = egress ?? earlier?.hasEgress ?? invitation.map { !$0.lacksEgress } ?? false
+        mode.hasEgress = Self.isOn(requested: egress, installed: earlier?.hasEgress, invited: invitation.map { !$0.lacksEgress })
         return try Self.checked(mode)
+    }
+
+    /// A cluster without kubeadm's files can use no other mode.
+    private var wantsNodeNetwork: Bool? { nodeNetwork ?? (apiserver == nil ? nil : true) }
+
+    /// The first source that has an answer decides.
+    private static func isOn(requested: Bool?, installed: Bool?, invited: Bool?) -> Bool {
+        requested ?? installed ?? invited ?? false
     }
 
     private static func checked(_ mode: KubernetesMode) throws(SetupError) -> KubernetesMode {
