@@ -65,7 +65,7 @@ import TunnelWire
                         ExposureResult(name: names[$0], mappedPort: ports[$0], problem: problems[$0])
                     },
                     // With its optional last field, so that what follows is a later version's.
-                    defaultAddress: random.host()), &random)
+                    defaultAddress: random.text()), &random)
             try self.check(
                 Services(
                     (0..<count).map {

@@ -70,7 +70,7 @@ FAST = [
     Suite("lint", "format, syntax and types", [], 1800, [Job("scripts/lint", Load.COMPUTING)]),
     Suite("integration", "real programs and processes", DEBUG, 2400, [
         Job(swift(CLUSTER), Load.WAITING, Root.OPTIONAL, "cluster"),
-        Job(swift(SERVERS), Load.WAITING, name="servers"),
+        Job(swift(SERVERS), Load.WAITING, Root.OPTIONAL, "servers"),
         Job(swift(INTEGRATION, CLUSTER, SERVERS, LOADS, SLOW_ENGINES), Load.WAITING, Root.OPTIONAL, "others"),
         Job(swift(LOADS), name="loads"),
     ]),

@@ -14,9 +14,11 @@ extension Integration {
                 setup.client = "admin: {socket: \"\(pair.folder["run/client.sock"])\", addr: \"127.0.0.1:\(admin)\"}"
                 try pair.writeClient(setup)
                 try await pair.startServer()
+                // That user cannot traverse a private home directory to reach the program.
                 let script = """
                     read -r stat < /proc/self/stat && echo "$stat" > "$0/stat" && mount -o bind,ro "$0" "$0" &&
-                    exec unshare --map-user=54321 --map-group=54321 env -i "$@"
+                    cd "${1%/*}" && program="./${1##*/}" && shift &&
+                    exec unshare --map-user=54321 --map-group=54321 env -i "$program" "$@"
                     """
                 try pair.deployment.start(
                     "client", wrapper: ["unshare", "--mount", "--pid", "--kill-child", "sh", "-c", script, pair.folder.path])
