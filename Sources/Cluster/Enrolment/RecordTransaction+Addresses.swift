@@ -2,9 +2,9 @@ import Addresses
 import ClusterAPI
 import Support
 
-/// Each assignment is two records, by holder and by address, so that two servers cannot give out either twice.
 package typealias AddressRequest = (holder: AddressHolder, earlier: IPAddress?)
 
+/// Each assignment is two records, by holder and by address, so that two servers cannot give out either twice.
 extension RecordTransaction {
     /// A worker keeps the address that it has, even if the range has changed since. A server moves into its own range, and so does
     /// a worker that returns after a revocation.
