@@ -14,7 +14,6 @@ struct DatagramRun {
     private static let mostDatagrams: Int = 64
     /// VIRTIO_NET_HDR_GSO_UDP_L4.
     private static let segmentationType: UInt8 = 5
-    private static let udpProtocol: UInt8 = 17
 
     /// All have the same length, except that the last may be shorter.
     let packets: ArraySlice<Packet>
@@ -44,7 +43,7 @@ struct DatagramRun {
     /// The kernel computes new UDP checksums, so one that is already complete would no longer reveal damage.
     private static func isJoinable(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let short = { (offset: Int) in Int(bytes.loadUnaligned(fromByteOffset: offset, as: UInt16.self).bigEndian) }
-        guard bytes.count > Self.data, bytes[1] == 0, bytes[Self.ip + 9] == Self.udpProtocol else { return false }
+        guard bytes.count > Self.data, bytes[1] == 0, bytes[Self.ip + 9] == IPv4.udp else { return false }
         guard short(Self.ip + 6) & 0x3fff == 0, short(Self.udp + 4) == bytes.count - Self.udp else { return false }
         return bytes[0] & 1 != 0 || short(Self.udp + 6) == 0
     }
@@ -77,7 +76,7 @@ struct DatagramRun {
         let field = { (offset: Int) in Int(bytes.loadUnaligned(fromByteOffset: offset, as: UInt16.self).littleEndian) }
         let start: Int = Self.ip + field(6)
         guard bytes[0] & 1 != 0, start >= Self.data else { return }
-        let sum: UInt16 = Self.sum(.init(rebasing: bytes[start...]))
+        let sum: UInt16 = IPv4.sum(.init(rebasing: bytes[start...]))
         copy.storeBytes(of: (sum == .max ? sum : ~sum).bigEndian, toByteOffset: start + field(8), as: UInt16.self)
     }
 
@@ -92,20 +91,10 @@ struct DatagramRun {
         store(8, UInt16(6).littleEndian)
         store(Self.ip + 2, UInt16(self.length - Self.ip).bigEndian)
         store(Self.ip + 10, 0)
-        store(Self.ip + 10, ~Self.sum(.init(rebasing: joined[Self.ip..<Self.udp])).bigEndian)
+        store(Self.ip + 10, ~IPv4.sum(.init(rebasing: joined[Self.ip..<Self.udp])).bigEndian)
         let udpLength: Int = self.length - Self.udp
         let addresses = UnsafeRawBufferPointer(rebasing: joined[(Self.ip + 12)..<Self.udp])
         store(Self.udp + 4, UInt16(udpLength).bigEndian)
-        store(Self.udp + 6, Self.sum(addresses, plus: Int(Self.udpProtocol) + udpLength).bigEndian)
-    }
-
-    /// In one's complement (RFC 1071), four bytes at a time.
-    private static func sum(_ bytes: UnsafeRawBufferPointer, plus initial: Int = 0) -> UInt16 {
-        var sum: Int = initial
-        let words: Int = bytes.count / 4
-        for word in 0..<words { sum &+= Int(bytes.loadUnaligned(fromByteOffset: 4 &* word, as: UInt32.self).bigEndian) }
-        for offset in 4 * words..<bytes.count { sum += Int(bytes[offset]) << (offset.isMultiple(of: 2) ? 8 : 0) }
-        while sum > 0xffff { sum = (sum & 0xffff) + (sum >> 16) }
-        return UInt16(sum)
+        store(Self.udp + 6, IPv4.sum(addresses, plus: Int(IPv4.udp) + udpLength).bigEndian)
     }
 }

@@ -1,5 +1,3 @@
-import NIOCore
-
 /// The layout of a packet that holds several TCP segments inside VXLAN or Geneve. Offsets count from the outer IP header.
 ///
 /// The kernel describes it in a longer `virtio_net_hdr`. On the wire, the usual 10 bytes suffice: the outer UDP header is always at
@@ -15,25 +13,25 @@ package struct OverlaySegments {
 
     private let innerIP: Int
     private let tcp: Int
-    fileprivate let headers: Int
-    fileprivate let segmentSize: Int
+    let headers: Int
+    let segmentSize: Int
     private let hasOuterChecksum: Bool
 
     /// Nil unless every offset and length agrees with the headers.
     /// - Parameter payload: of a PACKET whose outer header is valid and says UDP.
     init?(_ payload: UnsafeRawBufferPointer) {
         let field = { (offset: Int) in Int(payload.loadUnaligned(fromByteOffset: offset, as: UInt16.self).littleEndian) }
-        let ip = UnsafeRawBufferPointer(rebasing: payload[Packet.offloadHeaderLength...])
+        let ip = UnsafeRawBufferPointer(rebasing: payload[Limits.offloadHeader...])
         let short = { (offset: Int) in Int(ip.loadUnaligned(fromByteOffset: offset, as: UInt16.self).bigEndian) }
         let innerIP: Int = field(2)
         let tcp: Int = field(6)
-        guard payload[0] & ~Self.outerChecksum == 1, field(8) == 16, (Packet.smallestSegment..<0xffff).contains(field(4)),
-            Self.innerOffsets.contains(innerIP), innerIP.isMultiple(of: 2), tcp >= innerIP + Packet.ipHeaderLength,
+        guard payload[0] & ~Self.outerChecksum == 1, field(8) == 16, (Limits.smallestSegment..<0xffff).contains(field(4)),
+            Self.innerOffsets.contains(innerIP), innerIP.isMultiple(of: 2), tcp >= innerIP + IPv4.headerLength,
             tcp + 20 <= ip.count
         else { return nil }
         let headers: Int = tcp + 4 * Int(ip[tcp + 12] >> 4)
         guard short(Self.udp + 4) == ip.count - Self.udp, ip[innerIP] >> 4 == 4, tcp == innerIP + 4 * Int(ip[innerIP] & 15),
-            short(innerIP + 2) == ip.count - innerIP, short(innerIP + 6) & 0x3fff == 0, ip[innerIP + 9] == Packet.tcp,
+            short(innerIP + 2) == ip.count - innerIP, short(innerIP + 6) & 0x3fff == 0, ip[innerIP + 9] == IPv4.tcp,
             headers >= tcp + 20, headers < ip.count
         else { return nil }
         self.innerIP = innerIP
@@ -44,10 +42,10 @@ package struct OverlaySegments {
     }
 
     /// Corrects the copied headers of one segment. Its TCP checksum stays pending, as when the kernel segments.
-    fileprivate func finish(_ payload: UnsafeMutableRawBufferPointer, index: Int, isLast: Bool) {
+    func finish(_ payload: UnsafeMutableRawBufferPointer, index: Int, isLast: Bool) {
         payload[0] = 1
         for offset in 1..<6 { payload[offset] = 0 }
-        let ip = UnsafeMutableRawBufferPointer(rebasing: payload[Packet.offloadHeaderLength...])
+        let ip = UnsafeMutableRawBufferPointer(rebasing: payload[Limits.offloadHeader...])
         for (start, end) in [(0, Self.udp), (self.innerIP, self.tcp)] {
             ip[short: start + 2] = ip.count - start
             ip[short: start + 4] += index
@@ -60,34 +58,15 @@ package struct OverlaySegments {
         // CWR belongs to the first segment, and PSH and FIN to the last.
         if index > 0 { ip[self.tcp + 13] &= ~0x80 }
         if !isLast { ip[self.tcp + 13] &= ~0x09 }
-        let pseudoHeader: Int = ip.sum(self.innerIP + 12..<self.innerIP + 20, plus: Int(Packet.tcp) + ip.count - self.tcp)
+        let pseudoHeader: Int = ip.sum(self.innerIP + 12..<self.innerIP + 20, plus: Int(IPv4.tcp) + ip.count - self.tcp)
         ip[short: self.tcp + 16] = pseudoHeader
         let udpLength: Int = ip.count - Self.udp
         ip[short: Self.udp + 4] = udpLength
         ip[short: Self.udp + 6] = 0
         guard self.hasOuterChecksum else { return }
         // With its checksum, the TCP segment will add up to the complement of its pseudo-header, so its data need not be read.
-        let sum: Int = ip.sum(12..<self.tcp, plus: Int(Packet.udp) + udpLength + (0xffff - pseudoHeader))
+        let sum: Int = ip.sum(12..<self.tcp, plus: Int(IPv4.udp) + udpLength + (0xffff - pseudoHeader))
         ip[short: Self.udp + 6] = sum == 0xffff ? sum : ~sum
-    }
-}
-
-extension Packet {
-    /// Calls `body` with one packet for each of an overlay's segments, or else with this one.
-    package func forEachSegment(_ body: (Packet) -> Void) {
-        self.payload.withUnsafeReadableBytes { bytes in
-            guard self.hasOverlaySegments, let layout = OverlaySegments(bytes) else { return body(self) }
-            let headers: Int = Self.offloadHeaderLength + layout.headers
-            var segment: ByteBuffer = ByteBufferAllocator().buffer(capacity: headers + layout.segmentSize)
-            for (index, start) in stride(from: headers, to: bytes.count, by: layout.segmentSize).enumerated() {
-                let end: Int = min(start + layout.segmentSize, bytes.count)
-                segment.clear()
-                segment.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[..<headers]))
-                segment.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[start..<end]))
-                segment.withUnsafeMutableReadableBytes { layout.finish($0, index: index, isLast: end == bytes.count) }
-                if let packet = Packet(segment) { body(packet) }
-            }
-        }
     }
 }
 
@@ -100,10 +79,7 @@ extension UnsafeMutableRawBufferPointer {
         }
     }
 
-    /// In one's complement (RFC 1071).
     fileprivate func sum(_ range: Range<Int>, plus initial: Int = 0) -> Int {
-        var sum: Int = stride(from: range.lowerBound, to: range.upperBound, by: 2).reduce(initial) { $0 + self[short: $1] }
-        while sum > 0xffff { sum = (sum & 0xffff) + (sum >> 16) }
-        return sum
+        Int(IPv4.sum(.init(rebasing: self[range]), plus: initial))
     }
 }

@@ -16,14 +16,7 @@ package struct Packet: Sendable, Equatable {
     /// Whether it holds several TCP segments inside a UDP overlay, which not every receiver takes. See `OverlaySegments`.
     package let hasOverlaySegments: Bool
 
-    package static let offloadHeaderLength = 10
-
-    private static let ipip: UInt8 = 4
-    static let tcp: UInt8 = 6
-    static let udp: UInt8 = 17
-    static let ipHeaderLength = 20
-    /// Smaller segments would let one frame become thousands of packets.
-    static let smallestSegment = 64
+    package static let offloadHeaderLength: Int = Limits.offloadHeader
 
     /// Nil for anything but IPv4 without options, and for offloads that could change what a filter has seen.
     package init?(_ payload: ByteBuffer) {
@@ -49,25 +42,25 @@ package struct Packet: Sendable, Equatable {
     }
 
     private static func parse(_ bytes: UnsafeRawBufferPointer) -> (NodeAddress, NodeAddress, UInt32, Bool)? {
-        guard bytes.count >= Self.offloadHeaderLength + Self.ipHeaderLength else { return nil }
+        guard bytes.count >= Self.offloadHeaderLength + IPv4.headerLength else { return nil }
         let ip = UnsafeRawBufferPointer(rebasing: bytes[Self.offloadHeaderLength...])
         let word = { (offset: Int) in ip.loadUnaligned(fromByteOffset: offset, as: UInt32.self).bigEndian }
         guard ip[0] == 0x45, Int(word(0) & 0xffff) == ip.count else { return nil }
         let (transport, isFragment) = (ip[9], word(4) & 0x3fff != 0)
         guard Self.hasSafeOffloads(bytes, transport: isFragment ? nil : transport, length: ip.count) else { return nil }
         // IPIP has no ports, and the same outer addresses for all pods of two Nodes.
-        let isIPIP: Bool = transport == Self.ipip && !isFragment && ip.count >= 2 * Self.ipHeaderLength
-        let flow: UInt32 = Self.flow(of: isIPIP ? UnsafeRawBufferPointer(rebasing: ip[Self.ipHeaderLength...]) : ip)
+        let isIPIP: Bool = transport == IPv4.ipip && !isFragment && ip.count >= 2 * IPv4.headerLength
+        let flow: UInt32 = Self.flow(of: isIPIP ? UnsafeRawBufferPointer(rebasing: ip[IPv4.headerLength...]) : ip)
         return (word(12), word(16), flow, bytes[1] == OverlaySegments.type)
     }
 
     private static func flow(of ip: UnsafeRawBufferPointer) -> UInt32 {
         let word = { (offset: Int) in UInt64(ip.loadUnaligned(fromByteOffset: offset, as: UInt32.self).bigEndian) }
         let hasPorts: Bool =
-            ip[0] == 0x45 && word(4) & 0x3fff == 0 && (ip[9] == Self.tcp || ip[9] == Self.udp)
-            && ip.count >= Self.ipHeaderLength + 4
+            ip[0] == 0x45 && word(4) & 0x3fff == 0 && (ip[9] == IPv4.tcp || ip[9] == IPv4.udp)
+            && ip.count >= IPv4.headerLength + 4
         let addresses: UInt64 = word(12) << 32 | word(16)
-        let ports: UInt64 = hasPorts ? word(Self.ipHeaderLength) : 0
+        let ports: UInt64 = hasPorts ? word(IPv4.headerLength) : 0
         let key: UInt64 = addresses &* 0x9E37_79B9_7F4A_7C15 ^ (ports << 8 | UInt64(ip[9]))
         return UInt32(truncatingIfNeeded: (key &* 0xBF58_476D_1CE4_E5B9) >> 32)
     }
@@ -80,15 +73,34 @@ package struct Packet: Sendable, Equatable {
         guard needsChecksum else { return segmentation == 0 }
         guard start + offset + 2 <= length else { return false }
         switch transport {
-        case Self.tcp:
-            let isSegmentable = segmentation == 1 && field(4) >= Self.smallestSegment
-            return start == Self.ipHeaderLength && offset == 16 && (segmentation == 0 || isSegmentable)
-        case Self.udp where segmentation == OverlaySegments.type: return OverlaySegments(header) != nil
+        case IPv4.tcp:
+            let isSegmentable = segmentation == 1 && field(4) >= Limits.smallestSegment
+            return start == IPv4.headerLength && offset == 16 && (segmentation == 0 || isSegmentable)
+        case IPv4.udp where segmentation == OverlaySegments.type: return OverlaySegments(header) != nil
         // Further in, it is the checksum of an overlay's inner packet.
-        case Self.udp:
-            return segmentation == 0 && (start == Self.ipHeaderLength && offset == 6 || start >= Self.ipHeaderLength + 8)
-        case Self.ipip: return segmentation == 0 && start >= 2 * Self.ipHeaderLength
+        case IPv4.udp:
+            return segmentation == 0 && (start == IPv4.headerLength && offset == 6 || start >= IPv4.headerLength + 8)
+        case IPv4.ipip: return segmentation == 0 && start >= 2 * IPv4.headerLength
         default: return false
+        }
+    }
+}
+
+extension Packet {
+    /// Calls `body` with one packet for each of an overlay's segments, or else with this one.
+    package func forEachSegment(_ body: (Packet) -> Void) {
+        self.payload.withUnsafeReadableBytes { bytes in
+            guard self.hasOverlaySegments, let layout = OverlaySegments(bytes) else { return body(self) }
+            let headers: Int = Self.offloadHeaderLength + layout.headers
+            var segment: ByteBuffer = ByteBufferAllocator().buffer(capacity: headers + layout.segmentSize)
+            for (index, start) in stride(from: headers, to: bytes.count, by: layout.segmentSize).enumerated() {
+                let end: Int = min(start + layout.segmentSize, bytes.count)
+                segment.clear()
+                segment.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[..<headers]))
+                segment.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[start..<end]))
+                segment.withUnsafeMutableReadableBytes { layout.finish($0, index: index, isLast: end == bytes.count) }
+                if let packet = Packet(segment) { body(packet) }
+            }
         }
     }
 }
