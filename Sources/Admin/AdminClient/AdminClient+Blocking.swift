@@ -8,8 +8,13 @@ extension AdminClient {
     private static let answerLimit = 4 << 20
 
     /// A TCP socket that leads to the exposure, for the caller to close.
-    package func connect(_ request: ConnectionRequest) throws -> CInt {
-        guard let descriptor = try self.call("POST /v1/connect", body: AdminJSON.encode(request)).descriptor else {
+    package func connect(_ request: ConnectionRequest) throws -> CInt { try self.descriptor(from: "connect", request) }
+
+    /// A connection that a server has made to this worker, for the caller to close.
+    package func takeSpare(_ request: SpareRequest) throws -> CInt { try self.descriptor(from: "spare", request) }
+
+    private func descriptor(from resource: String, _ request: some Encodable) throws -> CInt {
+        guard let descriptor = try self.call("POST /v1/\(resource)", body: AdminJSON.encode(request)).descriptor else {
             throw AdminClientError(description: "no connection was received; are there file descriptors left?", exitCode: 69)
         }
         return descriptor

@@ -145,6 +145,10 @@ package struct AdminClient: Sendable {
         try await post("/v1/enrolment/revoke", RevokeRequest(name: name, dryRun: dryRun), timeout: timeout + Self.leaderTimeout)
     }
 
+    package func readdress(_ request: ReaddressRequest) async throws -> ActionResult {
+        try await post("/v1/enrolment/readdress", request, timeout: timeout + Self.leaderTimeout)
+    }
+
     package func exportEnrolment() async throws -> EnrolmentBackup { try await post("/v1/enrolment/export") }
 
     /// Takes one write to the cluster for every 32 workers.

@@ -6,6 +6,7 @@ package protocol AdminEnrolment: Sendable {
     func invite(_ request: InviteRequest) async throws -> InviteResult
     /// - Parameter name: a worker, or the pattern or id of an open invitation. Throws 404 for anything else.
     func revoke(_ name: String, dryRun: Bool) async throws -> ActionResult
+    func readdress(_ request: ReaddressRequest) async throws -> ActionResult
     func export() -> EnrolmentBackup
     /// Adds the workers whose names are not enrolled, and the cluster settings if there are none.
     func restore(_ backup: EnrolmentBackup) async throws -> ActionResult
@@ -23,6 +24,10 @@ package struct InviteRequest: Codable, Sendable {
     package var replace: Bool?
     /// Revoke its workers once they have been offline this long.
     package var ephemeralSeconds: Double?
+    /// Where the servers dial the worker: `HOST` or `HOST:PORT`.
+    package var dial: String?
+    /// The InternalIP of an ordinary Node.
+    package var nodeIp: String?
     /// For `gotunnelctl init`: only the first such request makes an invitation. Later ones return it while it is open, else 404.
     package var initial: Bool?
     /// Only check the request. The answer's `string` is empty.
@@ -53,6 +58,22 @@ package struct RevokeRequest: Codable, Sendable {
     }
 }
 
+/// Body of `POST /v1/enrolment/readdress`.
+package struct ReaddressRequest: Codable, Sendable {
+    package var name: String
+    package var dial: String
+    /// Also if the worker does not answer there.
+    package var force: Bool?
+    package var dryRun: Bool?
+
+    package init(name: String, dial: String, force: Bool?, dryRun: Bool?) {
+        self.name = name
+        self.dial = dial
+        self.force = force
+        self.dryRun = dryRun
+    }
+}
+
 package struct InviteResult: Codable, Sendable {
     /// The argument of `gotunnelctl join`. It is a secret.
     package var string: String
@@ -74,6 +95,8 @@ package struct InvitationRow: Codable, Sendable, Equatable {
     package var usesLeft: Int
     package var expires: Timestamp
     package var ephemeralSeconds: UInt32?
+    package var dial: String?
+    package var nodeIp: String?
 
     package init(id: String, role: String, names: String, usesLeft: Int, expires: Timestamp) {
         self.id = id
@@ -94,6 +117,8 @@ package struct EnrolmentList: Codable, Sendable, Equatable {
         /// The id of a second valid token, while a replacement is unfinished.
         package var nextToken: String?
         package var ephemeralSeconds: UInt32?
+        package var dial: String?
+        package var nodeIp: String?
 
         package init(name: String, token: String, since: Timestamp) {
             self.name = name

@@ -10,6 +10,14 @@ package struct ConnectionRequest: Codable, Sendable {
     }
 }
 
+/// Body of `POST /v1/spare`.
+package struct SpareRequest: Codable, Sendable {
+    /// The key of an invitation or a token, which a server may use besides the client's own.
+    package var key: [UInt8]
+
+    package init(key: [UInt8]) { self.key = key }
+}
+
 /// The process at the other end of the admin socket, as the kernel names it.
 package struct AdminCaller: Sendable {
     package var pid: Int32
@@ -20,7 +28,7 @@ package struct AdminCaller: Sendable {
 
 /// Body of `POST /v1/ping`.
 package struct PingRequest: Codable, Sendable {
-    /// Only on a server.
+    /// Nil on a client means its servers.
     package var worker: String?
 
     package init(worker: String? = nil) { self.worker = worker }
@@ -34,9 +42,11 @@ package struct PingProbe: Codable, Sendable, Equatable {
     package var rttSeconds: Double?
     /// Why there was none.
     package var reason: String?
+    /// Between two workers: why the path is not direct.
+    package var relayReason: String?
 
     private enum CodingKeys: String, CodingKey {
-        case path, rttSeconds, reason
+        case path, rttSeconds, reason, relayReason
     }
 
     package init(path: [String], rttSeconds: Double?, reason: String?) {

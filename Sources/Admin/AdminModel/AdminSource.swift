@@ -18,7 +18,9 @@ package protocol AdminSource: Sendable {
     /// Opens a stream to an exposure, and returns a TCP socket that leads to it, for the caller to close. Throws 403 if policy
     /// forbids it, 404 for an unknown name, and 502 with any other reason.
     func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt
-    /// Sends one probe on each path: from a server to this worker, or from a client, with nil, to its servers.
+    /// A connection that a server has made to this client, for the caller to use and close. Throws 502 if none comes.
+    func takeSpare(_ request: SpareRequest) async throws -> CInt
+    /// Sends one probe on each path: to this worker, or from a client, with nil, to its servers.
     func ping(worker: String?) async throws -> [PingProbe]
     /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
     /// has timed out.
@@ -67,6 +69,10 @@ extension AdminSource {
 
     package func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt {
         throw AdminError.notSupported("only servers reach exposures; run this on a controller")
+    }
+
+    package func takeSpare(_ request: SpareRequest) async throws -> CInt {
+        throw AdminError.notSupported("only workers are dialled")
     }
 
     package func ping(worker: String?) async throws -> [PingProbe] { throw AdminError.notSupported("this process has no links") }

@@ -12,6 +12,8 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
         package var nextToken: String?
         package var nextKey: Data?
         package var ephemeralSeconds: UInt32?
+        package var dial: String?
+        package var nodeIp: String?
 
         package init(name: String, token: String, key: Data, since: Timestamp) {
             self.name = name

@@ -18,6 +18,11 @@ extension StreamRow: Filterable {
 
 extension RouteRow: Filterable {
     package var filterFields: [String?] { [destination, kind.rawValue, via, state.rawValue, reason] }
+
+    /// A server's path begins with the name of the worker that it belongs to.
+    package func filterValue(for key: String) -> String? {
+        key == "client" && kind == .path ? String(destination.prefix { $0 != " " }) : nil
+    }
 }
 
 extension EventRow: Filterable {

@@ -12,6 +12,8 @@ package struct RouteRow: Codable, Sendable, Equatable {
         case podNetwork = "pod_network"
         /// An address or range of the node network.
         case nodeNetwork = "node_network"
+        /// Between two workers, or from a server to a worker that it dials.
+        case path
     }
 
     package enum State: String, Codable, Sendable {
@@ -21,10 +23,11 @@ package struct RouteRow: Codable, Sendable, Equatable {
     package var destination: String
     package var kind: Kind
     /// `direct`, `client NAME` or `service NAME`; for pods `node NAME`, `local` or `cni`; in the node network also `server NAME`,
-    /// `tunnel`, or `filter` for a port that was refused; `null` if there is no route.
+    /// `tunnel`, or `filter` for a port that was refused; for a path `direct`, `servers` or `dial ADDRESS`; `null` if there is
+    /// no route.
     @OrNull package var via: String?
     package var state: State
-    /// Why the state is not `ok`; left out otherwise.
+    /// Why the state is not `ok`, or a path is not direct; left out otherwise.
     package var reason: String?
 
     enum CodingKeys: String, CodingKey { case destination, kind, via, state, reason }
@@ -35,5 +38,13 @@ package struct RouteRow: Codable, Sendable, Equatable {
         self._via = OrNull(wrappedValue: via)
         self.state = state
         self.reason = reason
+    }
+}
+
+extension RouteRow {
+    /// A path between two workers.
+    /// - Parameter problem: why it is not direct; nil if it is.
+    package init(path destination: String, problem: String?) {
+        self.init(destination: destination, kind: .path, via: problem == nil ? "direct" : "servers", reason: problem)
     }
 }

@@ -110,6 +110,15 @@ struct AdminRoutes {
             try await socket.pass(descriptor)
             return ActionResult("connected to \(wanted.exposure) of \(wanted.worker)")
         }
+        post("/v1/spare", router) { request, _ in
+            guard let wanted = try await body(SpareRequest.self, of: request), let socket = CallerSocket.current else {
+                throw AdminError(400, "missing body: expected {\"key\": [BYTES]}")
+            }
+            let descriptor: CInt = try await source.takeSpare(wanted)
+            defer { close(descriptor) }
+            try await socket.pass(descriptor)
+            return ActionResult("a server has dialled")
+        }
         post("/v1/ping", router) { request, _ in
             let worker = try await body(PingRequest.self, of: request)?.worker
             return try await source.ping(worker: try worker.map { try Self.name($0, of: "worker") })
@@ -187,6 +196,11 @@ struct AdminRoutes {
         post("/v1/enrolment/revoke", router) { request, _ in
             guard let body = try await body(RevokeRequest.self, of: request) else { throw missing }
             return try await source.enrolment().revoke(body.name, dryRun: body.dryRun ?? false)
+        }
+        post("/v1/enrolment/readdress", router) { request, _ in
+            guard var body = try await body(ReaddressRequest.self, of: request) else { throw missing }
+            body.name = try Self.name(body.name, of: "worker")
+            return try await source.enrolment().readdress(body)
         }
         // A POST, so that the read-only TCP address does not serve the keys.
         post("/v1/enrolment/export", router) { _, _ in try source.enrolment().export() }

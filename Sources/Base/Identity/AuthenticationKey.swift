@@ -11,6 +11,8 @@ package enum KeyPurpose: Sendable, Equatable {
     case invitation
     /// Mutual authentication of two servers by their `PeerKey`s.
     case peerKey
+    /// Mutual authentication of two workers.
+    case directLink
 
     /// The `info` of HKDF.
     var label: String {
@@ -19,6 +21,7 @@ package enum KeyPurpose: Sendable, Equatable {
         case .clusterSecret: "gotunnel/1 cluster secret"
         case .invitation: "gotunnel/1 invitation"
         case .peerKey: "gotunnel/1 peer key"
+        case .directLink: "gotunnel/1 direct link"
         }
     }
 }
@@ -51,6 +54,17 @@ package struct AuthenticationKey: Sendable, Equatable {
     /// A digest of `context` that only a holder of this key can compute, and that does not disclose the key.
     package func tag(for context: String) -> [UInt8] {
         Array(HMAC<SHA256>.authenticationCode(for: Array("gotunnel/1 tag \(context)".utf8), using: proofKey).prefix(16))
+    }
+
+    /// Constant-time.
+    package func isValid(tag: [UInt8], for context: String) -> Bool {
+        SymmetricKey(data: tag) == SymmetricKey(data: self.tag(for: context))
+    }
+
+    /// The key for the direct links between two workers, in either order. It discloses neither worker's key to the other.
+    package func pairKey(with other: AuthenticationKey) -> [UInt8] {
+        let material: [UInt8] = [reveal(), other.reveal()].sorted { $0.lexicographicallyPrecedes($1) }.flatMap(\.self)
+        return AuthenticationKey(tokenID: "", material: SymmetricKey(data: material), purpose: .directLink).reveal()
     }
 
     /// The key itself, for the cluster's records: it authenticates as well as the token does.

@@ -113,7 +113,20 @@ package struct ServerCertificate: Sendable {
         return key
     }
 
+    /// A self-signed certificate that is never stored, for a listener that nobody pins.
+    package static func ephemeral(name: String) throws(IdentityProblem) -> ServerCertificate {
+        try selfSigned(certificateFile, key: P256.Signing.PrivateKey(), name: name, now: Date())
+    }
+
     private static func create(
+        _ path: String, key: P256.Signing.PrivateKey, name: String, now: Date
+    ) throws(IdentityProblem) -> ServerCertificate {
+        let certificate: ServerCertificate = try selfSigned(path, key: key, name: name, now: now)
+        try StateFile.write(Array(certificate.certificatePEM.utf8), to: path, mode: 0o644)
+        return certificate
+    }
+
+    private static func selfSigned(
         _ path: String, key: P256.Signing.PrivateKey, name: String, now: Date
     ) throws(IdentityProblem) -> ServerCertificate {
         let template = CertificateTemplate(
@@ -125,7 +138,6 @@ package struct ServerCertificate: Sendable {
         } catch {
             throw IdentityProblem(.damaged, at: path, "cannot be created (\(error))", hint: "report this as a bug")
         }
-        try StateFile.write(Array(pem.utf8), to: path, mode: 0o644)
         let keyPath = path.dropLast(certificateFile.count) + keyFile
         return try ServerCertificate(
             certificate: StateFile(path: path, bytes: Array(pem.utf8)),

@@ -12,10 +12,14 @@ package struct EnrolmentClient: Sendable {
     package var uplink = Uplink()
     /// See ``RequestLink/frontTimeout``.
     package var frontTimeout = Duration.zero
+    /// For a worker that the servers dial: gives the connections that they authenticate with this key. No address is dialled.
+    package var inbound: (@Sendable (AuthenticationKey) -> any LinkConnector)?
     private let tls: TLSContext
     private let proxy: ProxyPolicy
     private let history = DialHistory()
 
+    /// Placeholders, one for each of the usual three servers.
+    private static let inboundAttempts = [HostPort](repeating: HostPort(unchecked: .name("inbound"), port: 1), count: 3)
     /// Longer than a server waits for its leader.
     private static let responseTimeout = Duration.seconds(25)
 
@@ -31,6 +35,7 @@ package struct EnrolmentClient: Sendable {
         var link = RequestLink(name: name, credential: .token(key), tls: self.tls)
         (link.proxy, link.history) = (self.proxy, self.history)
         (link.uplink, link.frontTimeout) = (self.uplink, self.frontTimeout)
+        link.connector = self.inbound?(key)
         return link
     }
 
@@ -105,7 +110,8 @@ package struct EnrolmentClient: Sendable {
     ) async throws(EnrolmentError) -> ByteBuffer {
         var (unanswered, unknown, unreachable): (String?, String?, [String]) = (nil, nil, [])
         var seen = Set<PeerAddress>()
-        for address in addresses.filter({ seen.insert($0).inserted }).compactMap({ HostPort.server($0.text) }) {
+        let dialled: [HostPort] = addresses.filter { seen.insert($0).inserted }.compactMap { HostPort.server($0.text) }
+        for address in link.connector == nil ? dialled : Self.inboundAttempts {
             var link = link
             link.front = address.front
             do {
@@ -114,8 +120,12 @@ package struct EnrolmentClient: Sendable {
             } catch {
                 switch (error.isAuthenticated, error.error.failure) {
                 case (true, .forbidden): throw EnrolmentError(.refused, error.description)
-                case (true, _): unanswered = "\(address): \(error); run the command again"
+                case (true, _):
+                    unanswered =
+                        "\(link.connector == nil ? "\(address)" : error.server?.name ?? ""): \(error); run the command again"
                 case (false, .authentication): unknown = unknown ?? explain(error.server)
+                case (false, _) where link.connector != nil && error.error.isConnectFailure && (unanswered ?? unknown) == nil:
+                    throw EnrolmentError(.unreachable, error.description)
                 case (false, _): unreachable.append("\(address): \(error)")
                 }
             }

@@ -37,6 +37,7 @@ package struct MachineRecord: Equatable, Sendable {
     package var nextKey: AuthenticationKey?
     /// After how many seconds offline the worker is revoked; nil for never.
     package var ephemeralSeconds: UInt32?
+    package var place = WorkerPlace()
 
     package init(key: AuthenticationKey, since: Timestamp) {
         self.key = key
@@ -50,6 +51,7 @@ package struct MachineRecord: Equatable, Sendable {
         guard let (seconds, flags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self) else { return }
         self.ephemeralSeconds = seconds == 0 ? nil : seconds
         self.nextKey = flags & 1 == 0 ? nil : try? buffer.readKey()
+        if flags & 2 != 0, let place = try? WorkerPlace(reading: &buffer) { self.place = place }
     }
 
     package func key(withID id: String) -> AuthenticationKey? {
@@ -62,10 +64,11 @@ package struct MachineRecord: Equatable, Sendable {
         var buffer = ByteBuffer()
         buffer.writeKey(self.key)
         buffer.writeTimestamp(self.since)
-        if self.ephemeralSeconds != nil || self.nextKey != nil {
-            buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, UInt8(self.nextKey == nil ? 0 : 1))
+        if self.ephemeralSeconds != nil || self.nextKey != nil || !self.place.isEmpty {
+            buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, UInt8(flags: self.nextKey != nil, !self.place.isEmpty))
         }
         if let nextKey { buffer.writeKey(nextKey) }
+        self.place.write(into: &buffer)
         return Array(buffer.readableBytesView)
     }
 }
@@ -139,6 +142,7 @@ package struct InvitationRecord: Equatable, Sendable {
     package var issuer: Issuer?
     /// For the workers that join with it.
     package var ephemeralSeconds: UInt32?
+    package var place = WorkerPlace()
 
     package init(terms: InvitationTerms, key: AuthenticationKey, usesLeft: UInt32, replaces: Bool) {
         self.terms = terms
@@ -154,6 +158,7 @@ package struct InvitationRecord: Equatable, Sendable {
         else { return nil }
         self.init(terms: terms, key: key, usesLeft: uses, replaces: flags & 1 != 0)
         if flags & 2 != 0 { self.ephemeralSeconds = buffer.readInteger() }
+        if flags & 4 != 0, let place = try? WorkerPlace(reading: &buffer) { self.place = place }
         self.issuer = Issuer(reading: &buffer)
     }
 
@@ -161,8 +166,10 @@ package struct InvitationRecord: Equatable, Sendable {
         var buffer = ByteBuffer()
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
-        buffer.writeMultipleIntegers(self.usesLeft, UInt8(self.replaces ? 1 : 0) | (self.ephemeralSeconds == nil ? 0 : 2))
+        buffer.writeMultipleIntegers(
+            self.usesLeft, UInt8(flags: self.replaces, self.ephemeralSeconds != nil, !self.place.isEmpty))
         if let ephemeralSeconds { buffer.writeInteger(ephemeralSeconds) }
+        self.place.write(into: &buffer)
         self.issuer?.write(into: &buffer)
         return Array(buffer.readableBytesView)
     }

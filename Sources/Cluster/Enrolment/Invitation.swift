@@ -51,6 +51,7 @@ package struct Invitation: Sendable {
     /// The inviting server has `node_network`, and with it perhaps no `egress`.
     package var hasNodeNetwork = false
     package var lacksEgress = false
+    package var place = WorkerPlace()
     /// In the order in which to try them.
     package var addresses: [PeerAddress]
 
@@ -76,10 +77,11 @@ package struct Invitation: Sendable {
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
         buffer.writeWireText(self.cluster)
-        let flags = [self.isKubernetes, self.hasPodNetwork, self.hasNodeNetwork, self.lacksEgress]
-        buffer.writeInteger(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
+        buffer.writeInteger(
+            UInt8(flags: self.isKubernetes, self.hasPodNetwork, self.hasNodeNetwork, self.lacksEgress, !self.place.isEmpty))
         buffer.writeInteger(UInt8(self.addresses.count))
         for address in self.addresses { address.write(into: &buffer) }
+        self.place.write(into: &buffer)
         buffer.writeBytes(Digest.sha256(buffer.readableBytesView).prefix(Self.checksumLength))
         let base64 = Data(buffer.readableBytesView).base64EncodedString()
         return Self.prefix + base64.replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
@@ -107,6 +109,7 @@ package struct Invitation: Sendable {
             terms: terms, key: key, cluster: cluster, isKubernetes: flags & 1 != 0, hasPodNetwork: flags & 2 != 0,
             addresses: try (0..<buffer.readWire(UInt8.self, "address count")).map { _ in try PeerAddress(reading: &buffer) })
         (invitation.hasNodeNetwork, invitation.lacksEgress) = (flags & 4 != 0, flags & 8 != 0)
+        if flags & 16 != 0 { invitation.place = try WorkerPlace(reading: &buffer) }
         return invitation
     }
 }

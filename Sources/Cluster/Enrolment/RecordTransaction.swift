@@ -29,6 +29,7 @@ package struct RecordTransaction {
     package mutating func invite(_ invitation: InvitationRecord) throws(EnrolmentError) {
         let terms = invitation.terms
         if terms.names.isExact, !invitation.replaces { try self.expectUnused(terms.names.description, by: terms.role) }
+        try self.expectAvailable(invitation.place, for: terms.names.description)
         let now = self.now
         _ = self.deleteInvitations { $0.isObsolete(at: now) }
         let key = RecordKind.invitation.key(invitation.key.tokenID)
@@ -69,6 +70,8 @@ package struct RecordTransaction {
         var machine = MachineRecord(key: kept ?? credential, since: self.now)
         machine.nextKey = kept == nil ? nil : credential
         machine.ephemeralSeconds = invitation.ephemeralSeconds
+        machine.place = invitation.place
+        try self.expectAvailable(machine.place, for: name)
         try self.add(machineKey, machine.bytes)
         invitation.usesLeft -= 1
         self.write(invitationKey, invitation.bytes)
@@ -176,6 +179,9 @@ package struct RecordTransaction {
     }
 
     mutating func add(_ key: String, _ value: [UInt8]) throws(EnrolmentError) {
+        guard value.count <= RecordLimits.value else {
+            throw EnrolmentError(.refused, "the name and the address are too long to be stored together: shorten one")
+        }
         guard self.records[key] != nil || self.records.byteCount < RecordLimits.total else {
             throw EnrolmentError(
                 .refused, "the cluster cannot store more workers and invitations: revoke some, or use certificates")

@@ -1,6 +1,7 @@
 import AdminModel
 import Daemon
 import FoundationEssentials
+import Identity
 import NIOCore
 import Observability
 import Settings
@@ -52,13 +53,36 @@ struct ClientAdmin: AdminSource {
             backup: backup, stateInMemory: self.client.keepsStateInMemory ? true : nil)
         status.instance = "\(self.client.instance)"
         status.problems = self.client.problems.withLock { $0.isEmpty ? nil : $0.map { "\($0.key): \($0.value)" }.sorted() }
+        if let problem = try await self.client.onLoop({ $0.links.settings.isPassive ? $0.port?.problem : nil }) {
+            status.problems = (status.problems ?? []) + ["client.listen: \(problem)"]
+        }
         status.config = URL(filePath: self.client.configuration).absoluteURL.path
         status.services = try await self.client.onLoop { $0.links.offeredServices }
         return .client(status)
     }
 
+    func takeSpare(_ request: SpareRequest) async throws -> CInt {
+        guard request.key.count == AuthenticationKey.length else { throw AdminError(400, "the key must have 32 bytes") }
+        let key = AuthenticationKey(tokenID: "", revealed: request.key)
+        let descriptor: EventLoopFuture<CInt> = try await self.client.onLoop { worker in
+            guard let port = worker.port, port.isListening else { throw AdminError(409, "this client does not listen") }
+            return port.lendSpare(accepting: key)
+        }
+        do { return try await descriptor.get() } catch { throw AdminError(502, "\(error)") }
+    }
+
     func ping(worker: String?) async throws -> [PingProbe] {
-        guard worker == nil else { throw AdminError(400, "a worker pings only its servers: leave out the name") }
+        guard let worker else { return try await self.pingServers() }
+        let probe: EventLoopFuture<PingProbe> = try await self.client.onLoop { own in
+            guard let pinger = own.pinger else {
+                throw AdminError(400, "without the node network, a worker pings only its servers: leave out the name")
+            }
+            return pinger.ping(worker)
+        }
+        return [try await probe.get()]
+    }
+
+    private func pingServers() async throws -> [PingProbe] {
         let (name, eventLoop) = (self.client.name, self.client.eventLoop)
         return try await self.client.onLoop { worker in
             if let problem = worker.links.problem { throw AdminError(502, "no link to a server: \(problem)") }
@@ -104,7 +128,9 @@ struct ClientAdmin: AdminSource {
     }
 
     func routes() async throws -> [RouteRow] {
-        try await self.client.onLoop { $0.interception?.rows ?? [] } + (self.client.pods?.rows ?? []) + self.client.nodeRows()
+        let intercepted: [RouteRow] = try await self.client.onLoop { $0.interception?.rows ?? [] }
+        let paths: [RouteRow] = try await self.client.onLoop { $0.links.direct?.rows ?? [] }
+        return try await intercepted + (self.client.pods?.rows ?? []) + self.client.nodeRows() + paths
     }
 
     func drain(wait: Bool) async throws -> ActionResult {
@@ -150,6 +176,7 @@ extension GotunnelClient: DaemonService {
         let (budget, links) = (self.budget, self.links)
         self.pods?.observe(metrics.registry)
         self.nodeDevice?.observe(metrics.registry)
+        if self.nodeDevice != nil { self.paths.observe(metrics.registry) }
         metrics.registry.onScrape {
             for state in LinkStatus.State.allCases { metrics.links(state).set(links[state]) }
             metrics.memory.set(budget.held)

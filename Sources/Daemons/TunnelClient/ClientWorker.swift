@@ -1,5 +1,6 @@
 import Addresses
 import Daemon
+import Identity
 import Intercept
 import Logging
 import NIOCore
@@ -16,7 +17,11 @@ package final class ClientWorker: ServerLinksDelegate {
     let opener: StreamOpener
     var destinations: LocalDestinations
     var interception: Interception?
+    /// Nil without `node_network`.
+    var pinger: PathPinger?
     private(set) var podListeners: PodListeners?
+    /// Nil unless the client is passive or has the node network.
+    private(set) var port: WorkerPort?
     /// Called when every server has refused this client and none ever accepted it.
     var onRefusal: ((String) -> Void)?
     private let exposures: ExposureRegistry
@@ -62,6 +67,19 @@ package final class ClientWorker: ServerLinksDelegate {
     package func start() { self.links.start(learned: []) }
 
     package var linkedServers: [String] { self.links.connections.filter(\.isUp).compactMap(\.peer?.name) }
+
+    /// - Parameter key: of the client's token.
+    func makePort(key: AuthenticationKey?, inherited: InheritedSockets?) {
+        let settings: ClientSettings = self.links.settings
+        guard settings.isPassive || settings.kubernetes?.nodeNetwork.isEnabled == true else { return }
+        let port = WorkerPort(
+            at: settings.listen, provider: settings.tlsProvider, environment: self.environment, inherited: inherited,
+            logger: self.links.logger)
+        self.port = port
+        guard settings.isPassive else { return }
+        port.spares.key = key
+        self.links.takeLinks(from: port.spares)
+    }
 
     func joinPodNetwork(_ pods: PodInterception, inherited: InheritedSockets?) {
         self.links.pods = pods
@@ -119,7 +137,9 @@ package final class ClientWorker: ServerLinksDelegate {
 
     /// Stops accepting. New connections queue in the kernel for the next process.
     func freezeListeners() -> [HandoffListener] {
-        self.forwards.freeze() + self.intercepted.freeze() + (self.podListeners?.freeze() ?? [])
+        let own: [HandoffListener] = self.port?.freeze() ?? []
+        self.links.direct?.stop()
+        return own + self.forwards.freeze() + self.intercepted.freeze() + (self.podListeners?.freeze() ?? [])
     }
 
     /// Stops all I/O and returns the state to hand over.
@@ -137,6 +157,8 @@ package final class ClientWorker: ServerLinksDelegate {
         self.podListeners?.close()
         self.opener.close()
         self.links.stop()
+        self.links.direct?.stop()
+        self.port?.close()
     }
 
     // MARK: ServerLinksDelegate

@@ -32,6 +32,7 @@ extension DialHistory {
 extension LinkDialer {
     /// False once a proxy from the environment was bypassed: each of the name's addresses then counts as a server again.
     func leavesNameToProxy(_ entry: HostPort) -> Bool {
+        if self.connector != nil { return true }
         let host = entry.host.description
         guard self.proxy.proxy(for: host) != nil else { return false }
         return self.proxy.isRequired || self.history?.isDirect(host: host, port: entry.port) != true

@@ -25,6 +25,8 @@ package final class GotunnelClient: Service {
     let pods: PodInterception?
     /// Nil without `node_network`.
     let nodeDevice: NodeDevice?
+    let introductions: IntroductionFile
+    let paths = PathMetrics()
     let links: LinkCounts
     let budget: MemoryBudget
     let totals: TransportTotals
@@ -33,7 +35,7 @@ package final class GotunnelClient: Service {
     private let logger: Logger
     private let group: MultiThreadedEventLoopGroup
     private let worker: NIOLoopBound<ClientWorker>
-    private let party: LocalParty
+    let party: LocalParty
     private let state: ClientState
     /// The credentials in use, to tell a reload what has changed.
     private let proof: Mutex<ClientCredentials.Proof>
@@ -78,6 +80,7 @@ package final class GotunnelClient: Service {
             let worker = ClientWorker(
                 settings: settings, dialer: dialer, servers: state.servers, exposures: exposures, environment: environment,
                 counts: counts, inherited: inheritedState?.sockets, logger: logger)
+            worker.makePort(key: proof.key, inherited: inheritedState?.sockets)
             if let pods { worker.joinPodNetwork(pods, inherited: inheritedState?.sockets) }
             return NIOLoopBound(worker, eventLoop: loop)
         }.get()
@@ -116,6 +119,8 @@ package final class GotunnelClient: Service {
                 stateDirectory: loaded.settings.stateDirectory,
                 logger: logger)
         }
+        self.introductions = IntroductionFile(
+            directory: state.isInMemory ? nil : loaded.settings.stateDirectory, worker: party.name, logger: logger)
         self.links = links
         self.budget = budget
         self.totals = totals
@@ -162,6 +167,7 @@ package final class GotunnelClient: Service {
 
     package func end() async {
         await self.nodeDevice?.release()
+        await self.introductions.close()
         try? await self.group.shutdownGracefully()
     }
 
@@ -176,6 +182,7 @@ package final class GotunnelClient: Service {
         let continuation = self.ending.continuation
         let worker = self.worker
         let problems = try await worker.eventLoop.flatSubmit {
+            if worker.value.links.settings.isPassive { worker.value.port?.open() }
             worker.value.onRefusal = { continuation.yield($0) }
             return worker.value.forwards.apply(forwards)
         }.get()
@@ -250,6 +257,7 @@ package final class GotunnelClient: Service {
         let problems = try await worker.eventLoop.flatSubmit {
             worker.value.links.apply(settings, dialer: proof.dialer(settings, party: party, eventLoop: worker.eventLoop))
             worker.value.apply(settings)
+            if settings.isPassive { worker.value.port?.spares.key = proof.key }
             return worker.value.forwards.apply(settings.forwards)
         }.get()
         self.settings.withLock { $0 = settings }

@@ -12,6 +12,8 @@ struct ServerRules: Sendable {
     var tokens: TokenRing?
     /// What the egress listener dials itself.
     var direct: [CIDR]
+    /// Nil if the cluster settings do not say.
+    var directLinks: Bool?
     var maximumClients: Int
     var streamsPerTarget: Int
     /// Where mapped ports listen.
@@ -36,6 +38,7 @@ struct ServerRules: Sendable {
         self.claims = ClaimPolicy(settings.clients, cluster: cluster.clients)
         self.tokens = tokens
         self.direct = settings.egress?.direct ?? []
+        self.directLinks = cluster.directLinks
         self.maximumClients = settings.limits.clients
         self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit
         self.bind = BindPolicy(settings.exposures, cluster: cluster.allowBind)

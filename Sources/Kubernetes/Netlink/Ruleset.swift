@@ -135,6 +135,8 @@ package enum Statement: Equatable, Sendable {
     /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
     case tproxy(AddressFamily, port: Int)
     case masquerade
+    /// Rewrites the source to this IPv4 address.
+    case sourceNAT(IPAddress)
     /// Rewrites the destination to the address of the input interface.
     case redirect
     /// Answers TCP with a reset, and anything else with "port unreachable".

@@ -58,6 +58,14 @@ extension Statement {
             ]
         case .counter: [.expression("counter")]
         case .masquerade: [.expression("masq")]
+        case .sourceNAT(let address):
+            [
+                .immediate(address.bytes),
+                .expression(
+                    "nat", .init(NFTA_NAT_TYPE, .network(NFT_NAT_SNAT)),
+                    .init(NFTA_NAT_FAMILY, .network(AddressFamily.ipv4.code)),
+                    .register(NFTA_NAT_REG_ADDR_MIN)),
+            ]
         case .redirect: [.expression("redir")]
         case .reject(.tcp): [.expression("reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_TCP_RST)))]
         case .reject:

@@ -12,7 +12,7 @@ package struct NodeAssignment: Sendable, Equatable {
     package var hosts: [IPAddress]
     /// On a server: its Node's InternalIP, which its own packets carry.
     package var internalIP: IPAddress?
-    /// On a server: the InternalIPs of the others, in the order in which they should stand in for it.
+    /// On a server or an ordinary Node: the InternalIPs of the other controllers, in the order in which they should stand in for it.
     package var fallbacks: [IPAddress] = []
     /// On a server: the other addresses at which its apiserver is an endpoint. Behind a one-to-one NAT, no interface has them.
     package var aliases: [IPAddress] = []
@@ -24,6 +24,9 @@ package struct NodeAssignment: Sendable, Equatable {
     package var podRanges: [CIDR] = []
     /// On a worker: whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
+
+    /// Whether the address is a host's. On a client, that makes the machine an ordinary Node, and the address its InternalIP.
+    package var isHost: Bool { self.hosts.contains(self.address) }
 
     package init(address: IPAddress, ranges: [CIDR], hosts: [IPAddress]) {
         (self.address, self.ranges, self.hosts) = (address, ranges, hosts)

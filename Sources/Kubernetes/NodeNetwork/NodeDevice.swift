@@ -80,6 +80,7 @@ package final class NodeDevice: Sendable {
 
     package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
 
+    package var lanAddresses: [Locator.Local] { self.state.withLock { $0.applied?.plan }?.lanAddresses ?? [] }
     package var isUp: Bool { self.state.withLock { $0.applied != nil } }
 
     /// Why some packets for other Nodes do not enter the device; nil if all do, or if there is no assignment.
@@ -194,7 +195,10 @@ package final class NodeDevice: Sendable {
         } else if isNews {
             self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
         }
-        if isNews || after.applied?.plan.ownIPv4Addresses != before.applied?.plan.ownIPv4Addresses { onChange() }
+        let plans: (old: NodePlan?, new: NodePlan?) = (before.applied?.plan, after.applied?.plan)
+        if isNews || plans.new?.ownIPv4Addresses != plans.old?.ownIPv4Addresses || plans.new?.uplinks != plans.old?.uplinks {
+            onChange()
+        }
     }
 
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
@@ -212,7 +216,7 @@ package final class NodeDevice: Sendable {
         let (host, index) = (try HostNetworks.read(), try Interface.named(name)?.index)
         var plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
         // A device that works already keeps its address. Its routes give way to the host's networks.
-        if index == nil, let problem = plan.problem { throw KernelError(problem) }
+        if index == nil || plan.isOrdinaryNode, let problem = plan.problem { throw KernelError(problem) }
         plan.ownPorts = self.settings.allowedPorts
         try NodeKernel.survey(for: &plan, device: index)
         let ruleset = NodeRules(plan: plan).ruleset

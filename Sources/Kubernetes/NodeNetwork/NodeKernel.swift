@@ -19,10 +19,12 @@ package struct NodeKernel: Sendable {
     static func enforce(_ plan: NodePlan, on interface: Interface, addresses: [IPAddress]) throws(KernelError) {
         // Replies can come by another path than their requests. Without a fallback, packets must not leak to the default route.
         try interface.bringUp(with: [.reversePathFilter: 2, .ignoreRoutesWithLinkDown: plan.fallback == nil ? 0 : 1])
-        for stale in addresses where stale != plan.assignment.address && stale != plan.uniqueLocalAddress {
+        // A CNI looks for the interface that has the InternalIP, and must go on finding an ordinary Node's own.
+        let wanted: IPAddress? = plan.isOrdinaryNode ? nil : plan.assignment.address
+        for stale in addresses where stale != wanted && stale != plan.uniqueLocalAddress {
             try interface.change(RTM_DELADDR, stale)
         }
-        if !addresses.contains(plan.assignment.address) { try interface.change(RTM_NEWADDR, plan.assignment.address) }
+        if let wanted, !addresses.contains(wanted) { try interface.change(RTM_NEWADDR, wanted) }
         // It fails where IPv6 is disabled, and IPv4 works without it.
         if let address = plan.uniqueLocalAddress, !addresses.contains(address) { try? interface.change(RTM_NEWADDR, address) }
         // The exemptions of the links come before the routes that would capture them.

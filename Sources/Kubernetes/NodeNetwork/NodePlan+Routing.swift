@@ -50,7 +50,7 @@ extension NodePlan {
             // Cilium moves the rule of the local table behind these.
             RoutingRule(priority: self.priorities.exemptions, action: skip, destination: CIDR(self.assignment.address)),
         ]
-        if case .worker(let ports, _) = self.side {
+        if case .worker(let ports, _) = self.side, self.isRemote {
             // The links must not enter the device that they carry, and neither must the DNS queries that they wait for.
             rules += ports.union([Self.dnsPort]).sorted().compactMap { Self.selector($0...$0) }.map {
                 RoutingRule(priority: self.priorities.exemptions, action: skip, destinationPorts: $0)

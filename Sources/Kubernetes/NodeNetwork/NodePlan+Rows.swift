@@ -12,7 +12,7 @@ extension NodePlan {
             if !routed.isEmpty { rows.append(Self.row(range, via: "tunnel", failure == nil ? .ok : .offline, failure)) }
             rows += range.subtracting(routed).map { Self.row($0, via: nil, .refused, self.reason(forExcluding: $0)) }
         }
-        guard self.side != .server else { return rows }
+        guard self.isRemote else { return rows }
         return rows + self.assignment.hosts.filter { !self.isInRanges($0) }.map { self.row(of: $0, failure: misrouted[CIDR($0)]) }
     }
 
@@ -43,7 +43,7 @@ extension NodePlan {
     }
 
     private var lackOfFallback: String? {
-        guard self.fallback == nil, !self.assignment.fallbacks.isEmpty else { return nil }
+        guard self.side == .server, self.fallback == nil, !self.assignment.fallbacks.isEmpty else { return nil }
         return "no other controller is on this machine's subnet, so it reaches no worker while its server is down"
     }
 

@@ -29,9 +29,19 @@ package struct NodePlan: Sendable {
         (self.assignment, self.side, self.intercept, self.host) = (assignment, side, intercept, host)
     }
 
+    /// A Node beside the controllers. Its device has no address, and leads only to the workers.
+    var isOrdinaryNode: Bool { self.side != .server && self.assignment.isHost }
+    /// Whether it reaches the hosts through the device.
+    var isRemote: Bool { self.side != .server && !self.assignment.isHost }
+
     /// Why the machine cannot have its address; nil if it can.
     package var problem: String? {
-        Self.overlap(of: CIDR(self.assignment.address), with: self.host).map { "the node address \($0)" }
+        let address: IPAddress = self.assignment.address
+        guard self.isOrdinaryNode else {
+            return Self.overlap(of: CIDR(address), with: self.host).map { "the node address \($0)" }
+        }
+        return self.isOwnAddress(address)
+            ? nil : "this machine does not have \(address); join with an invitation from gotunnelctl invite --replace --node-ip"
     }
 
     /// Nil if the range is clear of the host's networks.
@@ -43,7 +53,8 @@ package struct NodePlan: Sendable {
 
     /// In a dual-stack cluster, flanneld exits unless its interface has an IPv6 address. No packet is carried for it.
     var uniqueLocalAddress: IPAddress? {
-        self.assignment.isDualStack ? IPAddress(packed: Self.uniqueLocalPrefix + self.assignment.address.bytes) : nil
+        self.assignment.isDualStack && !self.isOrdinaryNode
+            ? IPAddress(packed: Self.uniqueLocalPrefix + self.assignment.address.bytes) : nil
     }
 
     var linkAddresses: Set<IPAddress> { if case .worker(_, let addresses) = self.side { addresses } else { [] } }
@@ -61,7 +72,7 @@ package struct NodePlan: Sendable {
 
     /// The hosts that a worker reaches through the device, besides those in `ranges`.
     var routedHosts: [IPAddress] {
-        guard self.side != .server else { return [] }
+        guard self.isRemote else { return [] }
         return self.assignment.hosts.filter { !self.isHostsOwn($0) && !self.isInRanges($0) }
     }
 
@@ -95,7 +106,7 @@ package struct NodePlan: Sendable {
         return Set(routers.compactMap(self.interface(onLinkWith:))).sorted()
     }
 
-    /// The controller that carries a server's packets while its device has no carrier.
+    /// The controller that carries the packets of a server or an ordinary Node while its device has no carrier.
     var fallback: (gateway: IPAddress, interface: UInt32)? {
         self.assignment.fallbacks.lazy.filter { !self.isOwnAddress($0) }
             .compactMap { gateway in self.interface(onLinkWith: gateway).map { (gateway, $0) } }.first

@@ -29,13 +29,13 @@ struct NodeRules {
         self.nodes = .init("nodes", .ipv4, ranges: plan.ranges)
         self.ruleset.sets = [self.own, self.hosts, self.nodes]
         self.addFilter()
-        self.addMasquerading()
+        if plan.isOrdinaryNode { self.addSourceNAT() } else { self.addMasquerading() }
         self.addLeakGuard()
         if plan.side == .server {
             self.addUntrackedPaths()
             self.addAliases()
         } else {
-            self.addSteering()
+            if plan.isRemote { self.addSteering() }
             self.addNeighbourGuard()
         }
     }
@@ -76,12 +76,18 @@ struct NodeRules {
         self.add(.init("postrouting", .nat, .postrouting, priority: 110, rules))
     }
 
+    /// Before kube-proxy and the CNI. The device has no address, so their masquerading would take that of any other interface.
+    private mutating func addSourceNAT() {
+        let rule: Ruleset.Rule = [.outputInterface(self.device), .sourceNAT(self.plan.assignment.address)]
+        self.add(.init("postrouting", .nat, .postrouting, priority: 90, [rule]))
+    }
+
     /// While a route is missing or hidden, the pods' traffic must not leave unencrypted by the default route.
     private mutating func addLeakGuard() {
         let fallback: String? = self.plan.fallback.flatMap { self.plan.interfaceNames[$0.interface] }
         var rules: [Ruleset.Rule] = [self.device, "lo", fallback].compactMap { $0.map { [.outputInterface($0), .return] } }
         rules.append([.destination(in: self.nodes), .goto("drop_overlays")])
-        if self.plan.side != .server { rules.append([.destination(in: self.hosts), .goto("drop_overlays")]) }
+        if self.plan.isRemote { rules.append([.destination(in: self.hosts), .goto("drop_overlays")]) }
         if let address = self.plan.uniqueLocalAddress {
             rules.insert([.source(in: self.addSet("own", [address], .ipv6)), .goto("drop_overlays")], at: 0)
         }

@@ -23,21 +23,27 @@ struct EnrolmentCommands: AsyncParsableCommand {
             for worker in list.workers {
                 var state: String = "joined \(HumanText.duration(now.seconds(since: worker.since))) ago"
                 if worker.nextToken != nil { state += "; has two tokens: repeat its join" }
-                table.add([worker.name, "worker", worker.token, state + Self.note(ephemeral: worker.ephemeralSeconds)])
+                table.add([
+                    worker.name, "worker", worker.token, state + Self.notes(worker.ephemeralSeconds, worker.dial, worker.nodeIp),
+                ])
             }
             for invitation in list.invitations {
                 let uses = invitation.usesLeft == 1 ? "1 use" : "\(invitation.usesLeft) uses"
                 let state = "\(uses) left, expires in \(HumanText.duration(invitation.expires.seconds(since: now)))"
                 table.add([
                     invitation.names, "\(invitation.role) invitation", invitation.id,
-                    state + Self.note(ephemeral: invitation.ephemeralSeconds),
+                    state + Self.notes(invitation.ephemeralSeconds, invitation.dial, invitation.nodeIp),
                 ])
             }
             show(table, empty: "no enrolled workers and no open invitations")
         }
 
-        private static func note(ephemeral seconds: UInt32?) -> String {
-            seconds.map { "; ephemeral (\(DurationText.format(.seconds($0))))" } ?? ""
+        private static func notes(_ ephemeralSeconds: UInt32?, _ dial: String?, _ nodeIP: String?) -> String {
+            let notes: [String?] = [
+                ephemeralSeconds.map { "; ephemeral (\(DurationText.format(.seconds($0))))" }, dial.map { "; dialled at \($0)" },
+                nodeIP.map { "; ordinary Node \($0)" },
+            ]
+            return notes.compactMap(\.self).joined()
         }
     }
 

@@ -1,4 +1,6 @@
 import Addresses
+import AdminClient
+import AdminModel
 import Identity
 import NIOCore
 import Provisioning
@@ -72,6 +74,7 @@ package struct Examination: Sendable {
         findings += DaemonDiagnosis.services(daemon, failures: await TargetProbe.failures(of: daemon, timeout: self.timeout))
         findings += FleetDiagnosis.findings(
             daemon, unhealthy: await HostProbe.unhealthyExposures(of: daemon, timeout: self.timeout))
+        findings += PathDiagnosis.findings(await self.paths(of: daemon))
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
         findings += await self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
             .findings(cluster: egress)
@@ -86,21 +89,30 @@ package struct Examination: Sendable {
         var policy = (try? settings.proxy.policy(in: self.environment)) ?? .direct
         if policy == .direct, case .url(let url, _) = settings.proxy { policy = .required(url) }
         let learned = GotunnelClient.learnedAddresses(stateDirectory: settings.stateDirectory)
-        let targets = ServerTargets.of(client: settings, status: daemon.client, learned: learned)
+        let targets = settings.isPassive ? [] : ServerTargets.of(client: settings, status: daemon.client, learned: learned)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: targets, policy: policy)
         async let worker = self.worker(settings.kubernetes, daemon)
-        async let node = self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
-            .findings()
+        let paths: [RouteRow] = await self.paths(of: daemon)
+        let usesPort: Bool = settings.isPassive || paths.contains { $0.via == "listener" }
+        async let node = self.node(
+            daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory, usesPort: usesPort
+        ).findings()
 
         var findings = [DaemonDiagnosis.daemon(daemon)]
-        findings += await ServerDiagnosis(servers: servers).findings
+        let probed: [Finding] = await ServerDiagnosis(servers: servers).findings
+        findings += settings.isPassive ? PathDiagnosis.inbound(daemon.client, port: settings.listen.port) : probed
         findings += self.host(daemon, settings.congestionControl, settings.stateDirectory, clientLimit: nil)
         findings += HostDiagnosis.expiry(
             (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())
         findings += DaemonDiagnosis.services(daemon)
-        findings += await worker + node
+        findings += await worker + node + PathDiagnosis.findings(paths)
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
+    }
+
+    private func paths(of daemon: DaemonFacts) async -> [RouteRow] {
+        guard daemon.status != nil else { return [] }
+        return (try? await AdminClient(socket: daemon.socket, timeout: self.timeout).routes())?.filter { $0.kind == .path } ?? []
     }
 
     private func daemon(_ role: Role, _ admin: AdminSettings) async -> DaemonFacts {
@@ -124,10 +136,11 @@ package struct Examination: Sendable {
     }
 
     private func node(
-        _ daemon: DaemonFacts, _ intercept: InterceptSettings?, _ needs: FirewallNeeds, _ stateDirectory: String
+        _ daemon: DaemonFacts, _ intercept: InterceptSettings?, _ needs: FirewallNeeds, _ stateDirectory: String,
+        usesPort: Bool = true
     ) -> NodeExamination {
         NodeExamination(
-            daemon: daemon, intercept: intercept, needs: needs, stateDirectory: stateDirectory,
+            daemon: daemon, intercept: intercept, needs: needs, usesPort: usesPort, stateDirectory: stateDirectory,
             isRoot: self.environment.userID == 0, timeout: self.timeout, scope: self.scope)
     }
 }

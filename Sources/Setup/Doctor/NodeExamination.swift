@@ -10,6 +10,8 @@ struct NodeExamination: Sendable {
     /// Nil without Kubernetes.
     let intercept: InterceptSettings?
     let needs: FirewallNeeds
+    /// False on a worker whose direct links are off. Its firewall may then have the port open or closed.
+    let usesPort: Bool
     let stateDirectory: String
     let isRoot: Bool
     let timeout: Duration
@@ -53,9 +55,12 @@ struct NodeExamination: Sendable {
             return findings
                 + (hasWorkloads ? [Finding(.workloads, .skipped, "only root can enter a pod's network namespace")] : [])
         }
+        var used: FirewallNeeds = self.needs
+        if !self.usesPort { used.port = nil }
         let diagnosis = WorkloadDiagnosis(
-            neighbours: await NeighbourProbe.facts(role: self.daemon.role, needs: self.needs, intercept: self.intercept),
-            needs: self.needs,
+            neighbours: await NeighbourProbe.facts(
+                role: self.daemon.role, needs: used, or: self.needs, intercept: self.intercept),
+            needs: used,
             reachesPods: self.intercept?.includesPods == true || hasNodeNetwork,
             podCIDRs: routes.compactMap { CIDR($0.destination) },
             unrouted: routes.filter { $0.state == .refused }.compactMap { CIDR($0.destination) },

@@ -11,6 +11,7 @@ package final class PacketInbox: Sendable {
     package struct Delivery: Sendable {
         var worker: String
         var mayRelay: Bool
+        var mayUseDevice: Bool = false
     }
 
     /// Two take turns: one is filled while the event loop empties the other.

@@ -38,6 +38,8 @@ struct LinkChoice {
     init(for packet: Packet) { self.packet = packet }
 
     var isReady: Bool { self.best?.path.isReady == true }
+    var isLinked: Bool { self.best?.path.isLinked == true }
+    var link: (any PacketLink)? { self.best?.link }
 
     mutating func offer(_ link: (any PacketLink)?, isDirect: Bool) {
         guard let link, !link.isEnded else { return }

@@ -23,7 +23,7 @@ package final class PacketSwitch {
 
     package enum Decision: Equatable, Sendable {
         case device
-        case worker(String, mayRelay: Bool)
+        case worker(String, mayRelay: Bool, orDevice: Bool = false)
         case server(ServerName, orDevice: Bool)
         case drop(PacketDrop)
     }
@@ -60,9 +60,9 @@ package final class PacketSwitch {
             var choice = LinkChoice(for: run[run.startIndex])
             choice.offer(self.routes.link(toServer: name), isDirect: true)
             if !choice.isReady, mayUseDevice { self.device.write(run) } else { choice.send(run, isLast: isLast) }
-        case .worker(let name, let mayRelay):
+        case .worker(let name, let mayRelay, let mayUseDevice):
             let home: Int = Placement.loop(key: Placement.key(client: name), count: self.inboxes.count)
-            let delivery = PacketInbox.Delivery(worker: name, mayRelay: mayRelay)
+            let delivery = PacketInbox.Delivery(worker: name, mayRelay: mayRelay, mayUseDevice: mayUseDevice)
             guard home == self.index || self.inboxes.isEmpty else {
                 self.inboxes[home].post(run, delivery)
                 return home
@@ -82,6 +82,6 @@ package final class PacketSwitch {
                 choice.offer(self.routes.link(toServer: server), isDirect: false)
             }
         }
-        choice.send(run, isLast: isLast)
+        if !choice.isLinked, delivery.mayUseDevice { self.device.write(run) } else { choice.send(run, isLast: isLast) }
     }
 }

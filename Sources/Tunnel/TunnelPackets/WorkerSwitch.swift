@@ -3,26 +3,61 @@ import TunnelWire
 
 /// Moves a worker's packets between its device and its sessions. Bound to the event loop.
 package final class WorkerSwitch {
+    /// A scan of `node_cidr` must not fill the memory.
+    private static let trafficLimit: Int = 1_024
+
     package var address: NodeAddress?
     /// The sessions whose servers know that address, each with the addresses of its server's machine.
     package var carriers: [(link: any PacketLink, own: [NodeAddress])] = []
+    /// By the other worker's address.
+    package var directLinks: [NodeAddress: any PacketLink] = [:]
+    /// Called for the first packet since `takeTraffic`. Without it, nothing is counted.
+    package var onTraffic: (() -> Void)?
+    /// Sees the packets that go to the device.
+    package var monitor: ((Packet) -> Void)?
+    private var traffic: [NodeAddress: Int] = [:]
     private let device: any PacketSink
 
     package init(device: any PacketSink) { self.device = device }
 
+    /// The packets to and from each address since the last call, except those of the linked servers' machines.
+    package func takeTraffic() -> [NodeAddress: Int] { exchange(&self.traffic, with: [:]) }
+
     package func send(_ packets: [Packet]) {
         packets.forEachRun { first, run, isLast in
-            var choice = LinkChoice(for: first)
-            for (link, own) in self.carriers { choice.offer(link, isDirect: own.contains(first.destination)) }
-            choice.send(run, isLast: isLast)
+            self.count(run.count, for: first.destination)
+            self.choice(for: first).send(run, isLast: isLast)
         }
     }
 
-    package func receive(_ packets: [Packet]) {
+    /// The link that the packet would take now.
+    package func link(for packet: Packet) -> (any PacketLink)? { self.choice(for: packet).link }
+
+    private func choice(for packet: Packet) -> LinkChoice {
+        var choice = LinkChoice(for: packet)
+        choice.offer(self.directLinks[packet.destination], isDirect: true)
+        if choice.isReady { return choice }
+        for (link, own) in self.carriers { choice.offer(link, isDirect: own.contains(packet.destination)) }
+        return choice
+    }
+
+    /// - Parameter worker: the other end of a direct link, which may send only from its own address; nil for a server.
+    package func receive(_ packets: [Packet], from worker: NodeAddress? = nil) {
         packets.forEachRun { first, run, _ in
-            // The machine forwards packets, so any other destination would open its own network to the servers.
-            guard first.destination == self.address else { return PacketMetrics.shared.dropped(.forbidden, run.count) }
+            // The machine forwards packets, so any other destination would open its own network to the sender.
+            guard first.destination == self.address, first.source == worker ?? first.source else {
+                return PacketMetrics.shared.dropped(.forbidden, run.count)
+            }
+            self.count(run.count, for: first.source)
+            if let monitor { run.forEach(monitor) }
             self.device.write(run)
         }
+    }
+
+    private func count(_ packets: Int, for address: NodeAddress) {
+        guard let onTraffic, self.traffic.count < Self.trafficLimit, !self.carriers.contains(where: { $0.own.contains(address) })
+        else { return }
+        if self.traffic.isEmpty { onTraffic() }
+        self.traffic[address, default: 0] += packets
     }
 }

@@ -99,3 +99,8 @@ extension ByteBuffer {
         self.writeBytes(bytes)
     }
 }
+
+extension UInt8 {
+    /// The first is the lowest bit.
+    package init(flags: Bool...) { self = flags.reversed().reduce(0) { $0 << 1 | ($1 ? 1 : 0) } }
+}

@@ -33,6 +33,8 @@ package enum FrameType: UInt8, Sendable {
     case podsQuery = 0x9D
     case pods = 0x9E
     case nodeNetwork = 0xB1
+    case paths = 0xB2
+    case introductions = 0xB3
 
     // The link (unsequenced, stream 0)
     case ack = 0x41
@@ -69,7 +71,7 @@ package enum FrameType: UInt8, Sendable {
         case .datagram: (.stream, Limits.datagram)
         case .goAway, .resumeWindow, .move, .backup: (.session, Limits.streamControl)
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .podsQuery, .pods, .gossip, .cluster,
-            .request, .response, .nodeNetwork, .packet:
+            .request, .response, .nodeNetwork, .paths, .introductions, .packet:
             (.session, Limits.framePayload)
         case .ack, .ping, .pong, .quickAck, .heartbeat: (.session, Limits.unsequenced)
         case .close: (.handshake, Limits.unsequenced)

@@ -98,6 +98,8 @@ package enum HelloCapability {
     package static let reports: UInt64 = 256
     /// The sender takes packets with ``OverlaySegments``, and splits them itself if it has to.
     package static let overlaySegments: UInt64 = 512
+    /// The sender can be an ordinary Node.
+    package static let ordinaryNodes: UInt64 = 1_024
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

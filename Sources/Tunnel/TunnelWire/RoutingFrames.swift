@@ -26,6 +26,10 @@ package struct RouteClaims: WirePayload, Equatable {
     package private(set) var destinations: [String]
     /// Never in the registry.
     package var device: Device?
+    /// Only in the registry, like the following. Nil unless the client takes part in direct links.
+    package var locator: Locator?
+    /// The client's Node is reached without the tunnel.
+    package var isOrdinaryNode: Bool = false
 
     /// Truncates the list to what fits into a registry entry.
     package init(isNode: Bool = false, carriesPackets: Bool = false, destinations: [String] = [], device: Device? = nil) {
@@ -43,19 +47,25 @@ package struct RouteClaims: WirePayload, Equatable {
     package var isEmpty: Bool { !self.isNode && self.destinations.isEmpty }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt8(self.isNode ? 1 : 0) | UInt8(self.carriesPackets ? 2 : 0) | UInt8(self.device == nil ? 0 : 4))
+        buffer.writeInteger(
+            UInt8(flags: self.isNode, self.carriesPackets, self.device != nil, self.locator != nil, self.isOrdinaryNode))
         buffer.writeWireHosts(self.destinations)
-        guard let device else { return }
-        buffer.writeInteger(device.address)
-        buffer.writeWireText(device.problem)
+        if let device {
+            buffer.writeInteger(device.address)
+            buffer.writeWireText(device.problem)
+        }
+        self.locator?.write(into: &buffer)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         let flags = try buffer.readWire(UInt8.self, "route flags")
         self.init(isNode: flags & 1 != 0, carriesPackets: flags & 2 != 0, destinations: try buffer.readWireHosts("routes"))
-        guard flags & 4 != 0 else { return }
-        self.device = Device(
-            address: try buffer.readWire(UInt32.self, "node address"), problem: try buffer.readWireText("problem"))
+        if flags & 4 != 0 {
+            self.device = Device(
+                address: try buffer.readWire(UInt32.self, "node address"), problem: try buffer.readWireText("problem"))
+        }
+        if flags & 8 != 0 { self.locator = try Locator(reading: &buffer) }
+        self.isOrdinaryNode = flags & 16 != 0
     }
 }
 

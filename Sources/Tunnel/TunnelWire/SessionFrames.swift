@@ -76,6 +76,8 @@ package enum ControlMessage: Equatable, Sendable {
     case podsQuery(PodsVersion)
     case pods(PodsUpdate)
     case nodeNetwork(NodeNetworkInfo)
+    case paths(PathReport)
+    case introductions(Introductions)
     /// Only between servers; from a client it is a violation.
     case gossip(Gossip)
 
@@ -98,6 +100,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .podsQuery: self = .podsQuery(try PodsVersion(reading: &payload))
         case .pods: self = .pods(try PodsUpdate(reading: &payload))
         case .nodeNetwork: self = .nodeNetwork(try NodeNetworkInfo(reading: &payload))
+        case .paths: self = .paths(try PathReport(reading: &payload))
+        case .introductions: self = .introductions(try Introductions(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
         case .cluster: throw WireError(.unexpected, "a control link frame inside a session")
         default: return nil
@@ -122,6 +126,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .podsQuery(let message): message.frame()
         case .pods(let message): message.frame()
         case .nodeNetwork(let message): message.frame()
+        case .paths(let message): message.frame()
+        case .introductions(let message): message.frame()
         case .gossip(let message): message.frame()
         }
     }

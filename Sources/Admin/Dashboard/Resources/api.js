@@ -26,7 +26,8 @@
  *
  * @typedef {{server: string, linked: boolean, streams?: number, rtt_seconds?: number}} WorkerLink
  * @typedef {{name: string, state: string, enrolled: boolean, last_seen: ?string, version: ?string, addr: ?string,
- *   bytes_in: number, bytes_out: number, links: WorkerLink[], node?: {addresses: string[], pod_cidrs: string[]}}} Worker
+ *   bytes_in: number, bytes_out: number, links: WorkerLink[], node?: {addresses: string[], pod_cidrs: string[]},
+ *   node_address?: string}} Worker
  * @typedef {{client: string, name: string, port: ?number, bind?: string, protocol?: string, healthy: boolean,
  *   servers: string[], reason?: string}} Exposure
  * @typedef {{destination: string, kind: string, via: ?string, state: string, reason?: string}} Route

@@ -107,7 +107,7 @@ function mappedPort(row) {
 }
 
 /** @type {List<import("./api.js").Route>} */
-const routes = {
+export const routes = {
   title: "Routes",
   resource: "routes",
   hint: "destination, worker, state or reason",

@@ -3,7 +3,7 @@
 import { getList } from "./api.js";
 import { element, muted, section, table, tile } from "./dom.js";
 import { bytes, clock, count, roundTrip } from "./format.js";
-import { badge, events, exposures, lastSeen, link, streams, version } from "./lists.js";
+import { badge, events, exposures, lastSeen, link, routes, streams, version } from "./lists.js";
 
 /** @typedef {import("./api.js").Worker} Worker */
 
@@ -27,6 +27,7 @@ export async function workerPage(status, name) {
   return [
     section([`Worker ${name}`, muted(row.enrolled ? "enrolled" : "has a token or certificate from a file")], tiles(row)),
     section(["Links"], links(row)),
+    ...(row.node_address ? [await part(routes, "Paths", `It has reported no traffic with other workers to ${status.name}.`)] : []),
     await part(exposures, "Exposures", row.links.length > 0 ? "No exposures." : "They are known while it is connected."),
     await part(streams, `Streams on ${status.name}`, "No streams."),
     await part(events, `Recent events on ${status.name}`, "No events."),

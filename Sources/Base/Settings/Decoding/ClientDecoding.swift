@@ -15,8 +15,9 @@ struct ClientDecoder {
     func decode() -> ClientSettings {
         let (admin, adminAddress) = section.adminSettings(context)
         var settings = ClientSettings(
-            name: section.processName(context), token: nil, servers: servers(), stateDirectory: section.stateDirectory(context),
+            name: section.processName(context), token: nil, servers: [], stateDirectory: section.stateDirectory(context),
             admin: admin)
+        decodeServers(into: &settings)
         settings.allowWeakToken = section.value("allow_weak_token", .boolean) ?? false
         let (provider, certificates) = section.tlsSection()
         settings.tlsProvider = provider
@@ -52,6 +53,17 @@ struct ClientDecoder {
     }
 
     // MARK: Servers and authentication
+
+    private func decodeServers(into settings: inout ClientSettings) {
+        settings.isPassive = section.value("passive", .boolean) ?? false
+        settings.listen = section.value("listen", .listenAddress("\(settings.listen)")) ?? settings.listen
+        let key: String? = ["server_addr", "server_addrs"].first(where: section.has)
+        if !settings.isPassive || key != nil { settings.servers = servers() }
+        if settings.isPassive, let key {
+            report.problem(
+                section.line(of: key), section.keyPath(key), "a passive client dials no server", "remove it, or passive")
+        }
+    }
 
     /// `server_addr` or `server_addrs`.
     private func servers() -> [HostPort] {
@@ -100,6 +112,11 @@ struct ClientDecoder {
                 section.line(of: "tls"), section.keyPath("tls"),
                 "a token and a certificate are both given: a client authenticates by one of them",
                 "remove tls or the token")
+        }
+        if settings.isPassive, hasCertificate {
+            report.problem(
+                section.line(of: "passive"), section.keyPath("passive"), "servers dial only enrolled workers, which have a token",
+                "remove passive, or join with an invitation from gotunnelctl invite --dial")
         }
         return token
     }

@@ -60,6 +60,7 @@ extension ClientDecoder {
         node.intercept.includesApiserver = section.value("intercept_apiserver", .boolean) ?? true
         node.kubelet = section.value("kubelet", .address("127.0.0.1:10250")) ?? node.kubelet
         node.nodeNetwork = NodeNetworkSettings(section)
+        node.allowsDirectLinks = section.value("direct_links", .boolean) ?? true
         node.podCIDRs = section.list("pod_cidrs", .cidr)?.map(\.value) ?? []
         section.finish()
         return node

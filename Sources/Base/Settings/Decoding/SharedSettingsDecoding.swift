@@ -45,6 +45,7 @@ extension SharedSettings {
                     "it has more than \(Self.nodePortLimit) entries", "write ranges, such as 9100-9199")
             }
             self.nodePorts = ports
+            self.directLinks = kubernetes.value("direct_links", .boolean)
             kubernetes.finish()
         }
         section.finish()

@@ -8,8 +8,12 @@ package struct ClientSettings: Sendable, Equatable {
     package var token: SecretSource?
     /// Use a token weaker than 256 bits.
     package var allowWeakToken = false
-    /// 1 to 64, in the file's order.
+    /// 1 to 64, in the file's order; none if it is passive.
     package var servers: [HostPort]
+    /// The servers dial this client.
+    package var isPassive: Bool = false
+    /// For servers that dial, and for direct links. It is bound only while one of the two needs it.
+    package var listen = HostPort(unchecked: .address(.any), port: Self.defaultPort)
     /// The TLS server name (SNI) of every link, in place of the name that is dialled.
     package var serverName: String?
     /// How links leave this machine.
@@ -60,6 +64,11 @@ package struct ClientSettings: Sendable, Equatable {
     package var resumeWindow = ResumeWindow()
     /// Bytes of all sessions together. Default 512 MiB.
     package var memoryBudget = 512 << 20
+
+    package static let defaultPort: Int = 17_100
+
+    /// Whether it takes part in direct links, if the cluster has them.
+    package var allowsDirectLinks: Bool { self.kubernetes.map { $0.nodeNetwork.isEnabled && $0.allowsDirectLinks } ?? false }
 
     package init(name: String, token: SecretSource?, servers: [HostPort], stateDirectory: String, admin: AdminSettings) {
         self.name = name

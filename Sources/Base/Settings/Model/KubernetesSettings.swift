@@ -80,6 +80,7 @@ package struct ClientKubernetesSettings: Sendable, Equatable {
     package var kubelet = HostPort(unchecked: .address(.loopback), port: 10_250)
     /// Where this node's pods have their addresses, if the CNI does not use the Node's podCIDR.
     package var podCIDRs: [CIDR] = []
+    package var allowsDirectLinks: Bool = true
     package var nodeNetwork = NodeNetworkSettings()
 
     package init() {}

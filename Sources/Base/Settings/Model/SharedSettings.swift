@@ -11,6 +11,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var allowBind: [IPAddress]?
     /// `kubernetes.allow_ports`; nil without the section `kubernetes`, which versions before 0.4.0 reject.
     package var nodePorts: [PortRange]?
+    /// `kubernetes.direct_links`.
+    package var directLinks: Bool?
 
     package init() {}
 

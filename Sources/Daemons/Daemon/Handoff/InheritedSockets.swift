@@ -18,6 +18,8 @@ package struct SocketRole: RawRepresentable, Hashable, Sendable {
 
     /// The port for clients and peers; `FileDescriptorName=link`.
     package static let link = SocketRole(rawValue: "link")
+    /// A client's port for servers that dial, and for direct links.
+    package static let worker = SocketRole(rawValue: "worker")
     /// The admin API's Unix socket; `FileDescriptorName=admin`.
     package static let admin = SocketRole(rawValue: "admin")
     /// The admin API's TCP address.

@@ -40,6 +40,9 @@ package enum ClientCredentials {
             }
         }
 
+        /// Nil with a certificate.
+        var key: AuthenticationKey? { if case .token(let key) = self.credential { key } else { nil } }
+
         /// From the next dial on.
         func applyToFronts() {
             self.frontCAs.install()
@@ -75,7 +78,7 @@ package enum ClientCredentials {
                 connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds))
             dialer.uplink = localAddress.map { Uplink(address: $0) } ?? settings.uplink
             dialer.serverName = settings.serverName
-            dialer.proxy = self.proxy
+            dialer.proxy = settings.isPassive ? .direct : self.proxy
             return dialer
         }
     }

@@ -74,6 +74,7 @@ final class ServerConnection {
     var nodeInfo: NodeInfo?
     var pods = PodReplica()
     var nodeNetwork: NodeNetworkInfo?
+    var introductions: Introductions?
     var reportedDead: Set<String>?
     /// The last such report sent on this link.
     var healthyElsewhere = HealthyElsewhere([])
@@ -254,6 +255,7 @@ final class ServerConnection {
         self.driver = driver
         self.ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
         (self.announced, self.backupReason, self.nodeNetwork) = (nil, nil, nil)
+        self.introductions = nil
         self.linkIsUp(dialed, "connected to server", at: self.currentEndpoint)
         // Before attaching the link: the server's announcements may have arrived together with its WELCOME.
         self.owner?.connection(self, began: driver)

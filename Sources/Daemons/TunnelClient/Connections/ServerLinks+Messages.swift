@@ -38,7 +38,10 @@ extension ServerLinks {
         case .nodeNetwork(let info):
             connection.nodeNetwork = info
             self.packets?.update(self.connections)
-        case .register, .routes, .podsQuery, .elsewhere, .resumeWindow, .gossip: break
+        case .introductions(let introductions):
+            connection.introductions = introductions
+            self.introductionsChanged()
+        case .register, .routes, .paths, .podsQuery, .elsewhere, .resumeWindow, .gossip: break
         }
     }
 
@@ -74,8 +77,9 @@ extension ServerLinks {
     }
 
     private func learn(_ peers: Peers, from peer: ServerIdentity) {
+        let announcement: ServerAnnouncement = self.settings.isPassive ? self.inboundAnnouncement(peers) : .init(peers)
         let hasChanged = self.directory.learn(
-            ServerAnnouncement(peers), from: peer.name, instance: "\(peer.instance)", at: Timestamp.now().wholeSeconds)
+            announcement, from: peer.name, instance: "\(peer.instance)", at: Timestamp.now().wholeSeconds)
         let linked = Set(self.connections.filter(\.isUp).compactMap { $0.peer?.name })
         let hasForgotten = peers.isComplete && self.directory.forgetServers(unknownTo: peer.name, linked: linked)
         guard hasChanged || hasForgotten else { return }

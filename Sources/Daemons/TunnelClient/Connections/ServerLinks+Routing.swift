@@ -13,8 +13,11 @@ extension ServerLinks {
     func sendClaims(to connection: ServerConnection) {
         guard connection.supportsRouting else { return }
         connection.session?.send(.routes(self.claims))
+        if let report = self.direct?.report { connection.session?.send(.paths(report)) }
         if self.pods != nil { connection.session?.send(.podsQuery(connection.pods.version)) }
     }
+
+    private var dialledAddresses: [HostPort] { self.settings.isPassive ? [] : self.directory.addresses }
 
     private var claims: RouteClaims {
         var claims = self.settings.routeClaims
@@ -36,7 +39,7 @@ extension ServerLinks {
     /// Without any server, the last routes stay: pod traffic must not leak into the worker's own network.
     func podRoutesChanged() {
         let tables = self.connections.compactMap(\.pods.routes)
-        if !tables.isEmpty, !self.isStopped { self.pods?.update(tables: tables, links: self.directory.addresses) }
+        if !tables.isEmpty, !self.isStopped { self.pods?.update(tables: tables, links: self.dialledAddresses) }
     }
 
     /// Keeps the links out of the node network's device.
@@ -45,7 +48,10 @@ extension ServerLinks {
         var links: [HostPort] =
             self.directory.addresses + more + self.plan.endpoints.map(\.target) + self.table.keys.map(\.target)
         if let proxy = self.dialer.proxy.url { links.append(proxy.address) }
-        device.set(.worker(linkPorts: Set(links.map(\.port)), linkAddresses: Set(links.compactMap(\.address))))
+        device.set(
+            .worker(
+                linkPorts: Set(links.map(\.port)).union(self.direct?.ports ?? []), linkAddresses: Set(links.compactMap(\.address))
+            ))
     }
 
     /// Whether the device has to give up its route to the address before a link can be dialled there.
@@ -78,7 +84,7 @@ extension ServerLinks {
         let infos = self.table.values.compactMap(\.nodeInfo)
         let apiserver = Set(infos.flatMap(\.apiserver).compactMap { HostPort($0) }).sorted { $0.description < $1.description }
         let podCIDRs = Set(infos.flatMap(\.podCIDRs).compactMap { CIDR($0) })
-        self.delegate?.nodeChanged(infos.isEmpty ? nil : (apiserver, Array(podCIDRs)), links: self.directory.addresses)
+        self.delegate?.nodeChanged(infos.isEmpty ? nil : (apiserver, Array(podCIDRs)), links: self.dialledAddresses)
     }
 
     func endSessionsOfDeadServers() {

@@ -36,6 +36,10 @@ final class ServerLinks {
     var pods: PodInterception?
     /// Nil without `node_network`.
     var packets: ClientPackets?
+    /// Nil without `node_network`.
+    var direct: DirectLinks?
+    /// On a passive client: the entries whose last dial found no spare connection.
+    var absent: Set<HostPort> = []
     let opener: StreamOpener
     let environment: TransportEnvironment
     let logger: Logger
@@ -84,8 +88,8 @@ final class ServerLinks {
         self.settings = settings
         self.counts = counts
         self.dialer = dialer
-        self.dialer.history = DialHistory(logger: logger)
-        self.file = file
+        self.dialer.history = settings.isPassive ? nil : DialHistory(logger: logger)
+        self.file = settings.isPassive ? nil : file
         self.opener = opener
         self.environment = environment
         self.logger = logger
@@ -99,9 +103,15 @@ final class ServerLinks {
 
     /// Starts dialling. `learned` comes from earlier runs.
     func start(learned: [LearnedServers]) {
-        self.directory.restore(learned)
+        if !self.settings.isPassive { self.directory.restore(learned) }
         self.entriesChanged()
         self.planUpkeep()
+    }
+
+    /// Makes the client passive. Call it before any session is adopted.
+    func takeLinks(from spares: SparePool) {
+        self.dialer.connector = InboundConnector(spares: NIOLoopBound(spares, eventLoop: self.environment.eventLoop))
+        spares.onArrival = { [weak self] in self?.dialled(by: $0) }
     }
 
     private func planUpkeep() {
@@ -124,9 +134,11 @@ final class ServerLinks {
     func apply(_ settings: ClientSettings, dialer: LinkDialer) {
         self.settings = settings
         let history = self.dialer.history
+        let connector: (any LinkConnector)? = self.dialer.connector
         self.dialer = dialer
         self.dialer.history = history
-        self.directory.replaceConfigured(settings.servers)
+        self.dialer.connector = connector
+        if !settings.isPassive { self.directory.replaceConfigured(settings.servers) }
         self.plan.setLinks(settings.links)
         self.entriesChanged()
         if history?.forgetRefusedPassword() == true { self.hurry() }
@@ -272,6 +284,7 @@ final class ServerLinks {
         if connection.nodeInfo != nil { self.nodeInfoChanged() }
         if connection.pods.routes != nil { self.podRoutesChanged() }
         if connection.nodeNetwork != nil { self.packets?.update(self.connections) }
+        if connection.introductions != nil { self.introductionsChanged() }
     }
 
     private func planTimer() {

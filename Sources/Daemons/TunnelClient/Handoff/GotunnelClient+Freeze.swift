@@ -18,6 +18,7 @@ extension GotunnelClient {
         try? await Task.sleep(for: Self.acceptDelay)
         var frozen = try await self.onLoop { $0.freeze() }
         await self.nodeDevice?.release()
+        await self.introductions.close()
         let lost = ConnectionLimit.apply(store.room(besides: listeners.count { !$0.isActivated } + 1), to: &frozen)
         let connections = frozen.connections
         for descriptor in connections { ResetOnClose.set(true, descriptor) }

@@ -1,21 +1,34 @@
 import AdminModel
 import NIOCore
 import NodeNetwork
+import TLSProviders
+import TunnelTransport
 import TunnelWire
 
 extension GotunnelClient {
     /// Returns once the device has its stored address. The task keeps it up to date until it is cancelled.
     func startNodeNetwork() async throws -> Task<Void, Never>? {
         let settings = self.settings.withLock { $0 }
+        let stored: [Introduction]? = self.introductions.load()
         guard let device = self.nodeDevice else {
             NodeDevice.removeLeftovers(stateDirectory: settings.stateDirectory, logger: self.log)
+            self.introductions.save(nil)
             return nil
         }
         // The links' exemption must know their ports before the routes exist.
         let learned = Self.learnedAddresses(stateDirectory: settings.stateDirectory)
-        let bound = try await self.onLoop { worker in
+        let tls: TLSContext = try .dialer(provider: settings.tlsProvider)
+        let bound = try await self.onLoop { [party, introductions, paths] worker in
             let packets = ClientPackets(device)
             worker.links.packets = packets
+            if let port = worker.port {
+                let direct = DirectLinks(
+                    servers: worker.links, packets: packets, port: port, party: party, tls: tls, file: introductions,
+                    metrics: paths)
+                worker.links.direct = direct
+                worker.pinger = PathPinger(servers: worker.links, direct: direct, workerSwitch: packets.workerSwitch)
+                direct.start(with: stored)
+            }
             worker.links.exemptLinks(also: learned)
             packets.update(worker.links.connections)
             return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)
@@ -25,7 +38,10 @@ extension GotunnelClient {
             return nil
         }
         return await device.start(consumers: [(self.eventLoop, handler)]) {
-            bound.eventLoop.execute { bound.value.links.reportDevice() }
+            bound.eventLoop.execute {
+                bound.value.links.reportDevice()
+                bound.value.links.direct?.networksChanged()
+            }
         }
     }
 

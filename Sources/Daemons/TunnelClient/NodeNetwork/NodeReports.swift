@@ -29,6 +29,10 @@ enum NodeReports {
         assignment.podRanges = Self.ranges(details.flatMap(\.podRanges))
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
         assignment.isDualStack = details.contains(where: \.isDualStack) || !knowsPods && current?.isDualStack == true
+        if assignment.isHost {
+            let controllers: [IPAddress] = agreeing.flatMap(\.own).map(IPAddress.init(ipv4:))
+            assignment.fallbacks = controllers.filter { host in !assignment.ranges.contains { $0.contains(host) } }
+        }
         return assignment
     }
 

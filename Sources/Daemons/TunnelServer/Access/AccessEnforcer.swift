@@ -1,4 +1,5 @@
 import ClusterAPI
+import Daemon
 import Enrolment
 import Identity
 import Logging
@@ -74,6 +75,7 @@ final class AccessEnforcer: Sendable {
     private func recordsChanged(_ changes: RecordChanges) {
         var records = self.shared.enrolment.records
         let hasNewSettings = changes[StoredSettings.headKey].map { $0 != records[StoredSettings.headKey] } ?? false
+        let hadDirectLinks: Bool = records.hasDirectLinksByDefault
         records.apply(changes)
         // Before the workers' keys, which a new server gets in the same update.
         if hasNewSettings {
@@ -82,11 +84,12 @@ final class AccessEnforcer: Sendable {
             self.shared.clusterSettings.current.announce(self.shared.logger)
         }
         self.shared.enrolment.replace(with: records)
-        if hasNewSettings || changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
+        let workers = changes.keys.compactMap(RecordKind.worker.name)
+        if hasNewSettings || !workers.isEmpty || changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
             self.shared.routing.nodes?.changes.continuation.yield()
         }
-        let workers = changes.keys.compactMap(RecordKind.worker.name)
-        if hasNewSettings || !workers.isEmpty { self.review(hasNewSettings ? nil : workers) }
+        let concernsAll: Bool = hasNewSettings || records.hasDirectLinksByDefault != hadDirectLinks
+        if concernsAll || !workers.isEmpty { self.review(concernsAll ? nil : workers) }
     }
 
     private func replaceRules() {
@@ -109,6 +112,7 @@ final class AccessEnforcer: Sendable {
         let (updates, filter) = self.filter.withLock { ($0.review(clients, access), $0.restricted(to: clients)) }
         for update in updates { self.shared.directory.apply(update) }
         self.loops.post { $0.review(clients, filter) }
+        self.shared.routing.nodes?.introducer.invalidate(clients)
     }
 
     /// The signatures are checked off the event loops.

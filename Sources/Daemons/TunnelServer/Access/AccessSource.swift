@@ -1,3 +1,5 @@
+import Daemon
+
 /// The current inputs of `ClientAccess`. Shared by all threads.
 struct AccessSource: Sendable {
     let rules: Live<ServerRules>

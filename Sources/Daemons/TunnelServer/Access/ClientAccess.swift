@@ -68,7 +68,10 @@ struct ClientAccess {
         guard self.rules.policy.mayConnect(client: client).isAllowed else { return nil }
         // Without a policy of its own, a server has nothing to object to.
         guard !self.rules.claims.isEmpty else { return claims }
-        return self.rules.claims.review(claims, of: client, isBoundToName: true).allowed
+        var allowed: RouteClaims = self.rules.claims.review(claims, of: client, isBoundToName: true).allowed
+        allowed.locator = claims.locator
+        allowed.isOrdinaryNode = claims.isOrdinaryNode
+        return allowed
     }
 
     private static func revoked(_ name: String) -> Denial {

@@ -88,7 +88,15 @@ struct ServerAdmin: AdminSource {
         }
         return RouteRows.of(self.shared.routing, direct: self.shared.rules.current.direct) + refused.joined()
             + (self.shared.podInterception?.rows ?? []) + (self.shared.routing.pods?.refusedRows ?? [])
-            + ServerNodeNetwork.rows(self.shared)
+            + ServerNodeNetwork.rows(self.shared) + (try await self.paths())
+    }
+
+    private func paths() async throws -> [RouteRow] {
+        let dialled: [RouteRow] = try await self.server.dialer.eventLoop.submit { self.server.dialer.value.rows }.get()
+        let reported: [[RouteRow]] = await self.loops.map { loop in
+            loop.sessions.unordered.filter(\.driver.isAttached).flatMap { $0.routing.paths?.rows ?? [] }
+        }
+        return dialled + reported.joined().sorted { $0.destination < $1.destination }
     }
 
     func openTest(target text: String) async throws -> ActionResult {
@@ -147,7 +155,9 @@ struct ServerAdmin: AdminSource {
         SettingsAdmin(writer: self.server.enrolment.writer, shared: self.shared)
     }
 
-    func enrolment() -> any AdminEnrolment { EnrolmentAdmin(service: self.server.enrolment, shared: self.shared) }
+    func enrolment() -> any AdminEnrolment {
+        EnrolmentAdmin(service: self.server.enrolment, shared: self.shared, dialer: self.server.dialer)
+    }
 
     func drain(wait: Bool) async throws -> ActionResult {
         if wait {

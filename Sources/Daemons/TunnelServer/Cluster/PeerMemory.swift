@@ -1,5 +1,6 @@
 import ClusterAPI
 import ClusterRuntime
+import Daemon
 import Logging
 import Settings
 import Synchronization

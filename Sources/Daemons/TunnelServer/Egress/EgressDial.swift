@@ -1,4 +1,5 @@
 import Addresses
+import Daemon
 import NIOCore
 import Settings
 import Support

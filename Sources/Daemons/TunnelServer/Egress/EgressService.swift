@@ -1,4 +1,5 @@
 import Addresses
+import Daemon
 import Logging
 import NIOCore
 import Observability

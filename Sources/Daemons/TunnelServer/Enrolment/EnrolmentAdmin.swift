@@ -2,6 +2,7 @@ import AdminModel
 import ClusterAPI
 import Enrolment
 import Identity
+import NIOCore
 import Settings
 import Support
 import TunnelWire
@@ -10,6 +11,7 @@ import TunnelWire
 struct EnrolmentAdmin: AdminEnrolment {
     let service: EnrolmentService
     let shared: SharedState
+    let dialer: NIOLoopBound<WorkerDialer>
 
     func list() -> EnrolmentList {
         let (records, now) = (self.shared.enrolment.records, Timestamp.now())
@@ -32,9 +34,10 @@ struct EnrolmentAdmin: AdminEnrolment {
         var draft = InvitationRecord(terms: terms, key: key, usesLeft: uses, replaces: request.replace ?? false)
         if terms.role == .controller { draft.issuer = try self.issuer(of: key) }
         draft.ephemeralSeconds = try self.ephemeralSeconds(of: request)
+        draft.place = try self.place(of: request, terms)
         let record = draft
         let addresses = ((terms.role == .controller ? self.shared.peerAddresses : []) + self.shared.clientAddresses).distinct
-        guard !addresses.isEmpty else {
+        guard !addresses.isEmpty || record.place.dial != nil else {
             throw AdminError(
                 409, "this server does not know the address that other machines dial: set server.advertise and reload")
         }
@@ -74,7 +77,9 @@ struct EnrolmentAdmin: AdminEnrolment {
         var invitation = Invitation(
             terms: record.terms, key: record.key, cluster: self.shared.proof.party.cluster,
             isKubernetes: self.shared.settings.current.kubernetes != nil,
-            hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork == true, addresses: addresses)
+            hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork == true,
+            addresses: record.place.dial == nil ? addresses : [])
+        invitation.place = record.place
         invitation.hasNodeNetwork = self.shared.routing.nodes != nil
         invitation.lacksEgress = invitation.hasNodeNetwork && self.shared.settings.current.egress == nil
         return InviteResult(string: invitation.text, invitation: InvitationRow(record))

@@ -11,6 +11,8 @@ extension InvitationRow {
             id: record.key.tokenID, role: record.terms.role.rawValue, names: record.terms.names.description,
             usesLeft: Int(record.usesLeft), expires: record.terms.expires)
         self.ephemeralSeconds = record.ephemeralSeconds
+        self.dial = record.place.dial?.description
+        self.nodeIp = record.place.nodeIP?.description
     }
 }
 
@@ -19,6 +21,8 @@ extension EnrolmentList.Worker {
         self.init(name: name, token: record.key.tokenID, since: record.since)
         self.nextToken = record.nextKey?.tokenID
         self.ephemeralSeconds = record.ephemeralSeconds
+        self.dial = record.place.dial?.description
+        self.nodeIp = record.place.nodeIP?.description
     }
 }
 
@@ -28,6 +32,8 @@ extension EnrolmentBackup.Worker {
         self.nextToken = record.nextKey?.tokenID
         self.nextKey = record.nextKey.map { Data($0.reveal()) }
         self.ephemeralSeconds = record.ephemeralSeconds
+        self.dial = record.place.dial?.description
+        self.nodeIp = record.place.nodeIP?.description
     }
 }
 
@@ -37,6 +43,8 @@ extension MachineRecord {
         guard let key = Self.key(worker.token, worker.key), (0..<1 << 48).contains(worker.since.milliseconds) else { return nil }
         self.init(key: key, since: worker.since)
         self.ephemeralSeconds = worker.ephemeralSeconds
+        guard let place = try? WorkerPlace(parsingDial: worker.dial, nodeIP: worker.nodeIp) else { return nil }
+        self.place = place
         guard let id = worker.nextToken else { return }
         guard let next = Self.key(id, worker.nextKey ?? Data()) else { return nil }
         self.nextKey = next

@@ -76,6 +76,10 @@ final class EnrolmentService: EnrolmentHost {
         if isWorker, case .refused(let reason) = self.shared.rules.current.policy.mayConnect(client: name) {
             throw EnrolmentError(.refused, reason)
         }
+        if invitation.place.nodeIP != nil, peer.hello.capabilities & HelloCapability.ordinaryNodes == 0 {
+            throw EnrolmentError(
+                .refused, "\(name) runs a version before 0.4.0, which would change its InternalIP: upgrade it first")
+        }
         // First, so that a failure here does not use up the invitation.
         let controller = isWorker ? nil : try await self.controllerDetails(for: invitation, peer.hello)
         let answer = JoinAnswer(

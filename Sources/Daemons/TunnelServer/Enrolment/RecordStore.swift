@@ -10,6 +10,7 @@ final class RecordStore: Sendable {
     /// Yields after each commit of the cluster.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let state: Mutex<Records>
+    private let observer = Mutex<(@Sendable (Records) -> Void)?>(nil)
 
     init(_ records: Records) { self.state = Mutex(records) }
 
@@ -27,5 +28,16 @@ final class RecordStore: Sendable {
         }
     }
 
-    func replace(with records: Records) { self.state.withLock { $0 = records } }
+    func replace(with records: Records) {
+        self.state.withLock { $0 = records }
+        self.observer.withLock { $0?(self.records) }
+    }
+
+    /// `handler` gets the present records, and then each later version in order.
+    func observe(_ handler: @escaping @Sendable (Records) -> Void) {
+        self.observer.withLock {
+            $0 = handler
+            handler(self.records)
+        }
+    }
 }

@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import ClusterAPI
+import Daemon
 import Enrolment
 import Identity
 import Logging

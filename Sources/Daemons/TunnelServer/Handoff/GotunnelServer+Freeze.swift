@@ -25,6 +25,7 @@ extension GotunnelServer {
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.interception.freeze() + self.freezeEgress()
         await self.cluster.pause(within: PeerSession.restartWindow)
+        self.dialer.post { $0.stop() }
         if let link = await self.listener.freeze() { listeners.append(link) }
         listeners += await self.loops.map { $0.ports.freeze() }.flatMap { $0 }
         // Ports inherited for clients that have not come back since the last handoff.

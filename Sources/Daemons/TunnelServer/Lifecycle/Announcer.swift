@@ -1,4 +1,5 @@
 import ClusterAPI
+import Daemon
 import Settings
 import Synchronization
 import TunnelWire

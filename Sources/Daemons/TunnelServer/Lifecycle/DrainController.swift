@@ -1,5 +1,6 @@
 import AdminModel
 import ClusterAPI
+import Daemon
 import Logging
 import Settings
 import Support

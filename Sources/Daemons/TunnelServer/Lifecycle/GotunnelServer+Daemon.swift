@@ -59,6 +59,7 @@ extension GotunnelServer: DaemonService {
         shared.routing.pods?.observe(metrics.registry)
         shared.podInterception?.observe(metrics.registry)
         shared.nodeDevice?.observe(metrics.registry)
+        shared.routing.nodes?.introducer.observe(metrics.registry)
         shared.services.observe(metrics.registry)
         self.fleet.observe(metrics.registry)
         let differences = GaugeFamily(

@@ -18,6 +18,7 @@ package final class GotunnelServer: Service {
     let loops: PerLoop<ServerLoop>
     let cluster: ServerCluster
     let listener: LinkListener
+    let dialer: NIOLoopBound<WorkerDialer>
     let egress: EgressListeners
     let interception: ServerInterception
     let drainController: DrainController
@@ -119,6 +120,12 @@ package final class GotunnelServer: Service {
             logger: shared.logger)
         (self.fleet, self.pinger) = (FleetMonitor(shared, loops: loops, writer: self.enrolment.writer), pinger)
         self.listener = LinkListener(links, settings: shared.settings)
+        let first: NIOLoopBound<ServerLoop> = loops.all[0]
+        self.dialer = try await first.eventLoop.submit {
+            let dialer = WorkerDialer(
+                name: shared.name, links: links, environment: first.value.environment, logger: shared.logger)
+            return NIOLoopBound(dialer, eventLoop: first.eventLoop)
+        }.get()
         self.interception = ServerInterception(shared: shared, loops: loops)
         (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)
     }
@@ -166,6 +173,7 @@ package final class GotunnelServer: Service {
             logger.error("egress is not listening; fix the cause and restart the server", metadata: ["reason": "\(error)"])
         }
         try await self.listener.start(at: settings.address, inherited: inherited?.sockets, group: self.group)
+        self.shared.enrolment.observe { [dialer] records in dialer.post { $0.update(records) } }
         logger.notice(
             "server is listening",
             metadata: ["name": "\(settings.name)", "addr": "\(settings.address)", "version": "\(Version.current)"])
@@ -189,6 +197,7 @@ package final class GotunnelServer: Service {
 
     private func stop() async {
         await self.cluster.stop()
+        self.dialer.post { $0.stop() }
         await self.listener.stop()
         await self.egress.stop()
         await self.loops.map { $0.stop() }

@@ -23,6 +23,7 @@ final class NodeDirectory: Sendable {
 
     /// Yields when the table may have to change.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    let introducer = Introducer()
     private let table = Mutex(NodeTable())
     private let state = Mutex(State())
 
@@ -32,11 +33,14 @@ final class NodeDirectory: Sendable {
 
     var current: NodeTable { self.table.withLock { $0 } }
 
-    /// What a worker is told. If it has no address, one is requested.
-    func info(for worker: String, earlier: NodeAddress?) -> NodeNetworkInfo {
+    /// What a worker is told. If it has no address and is no ordinary Node, one is requested.
+    func info(for worker: String, earlier: NodeAddress?, isOrdinary: Bool = false) -> NodeNetworkInfo {
         var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
         let (readiness, refusal, isNew): (Readiness, String?, Bool) = self.state.withLock { state in
-            (state.readiness, state.refusals[worker], address == nil && state.wanted.updateValue(earlier, forKey: worker) == nil)
+            (
+                state.readiness, state.refusals[worker],
+                address == nil && !isOrdinary && state.wanted.updateValue(earlier, forKey: worker) == nil
+            )
         }
         if isNew { self.changes.continuation.yield() }
         switch readiness {
@@ -60,9 +64,14 @@ final class NodeDirectory: Sendable {
 
     func apply(_ change: NodeTableChanges.Change) {
         switch change {
-        case .workers(let workers): self.table.withLock { $0.update(workers: workers) }
-        // The old one is released outside the lock.
-        case .table(var other): self.table.withLock { swap(&$0, &other) }
+        case .workers(let workers):
+            self.table.withLock { $0.update(workers: workers) }
+            self.introducer.invalidate(Array(workers.keys))
+            self.introducer.update { for case let address? in workers.values { $0.invalidate(.address(address)) } }
+        case .table(var other):
+            // The old one is released outside the lock.
+            self.table.withLock { swap(&$0, &other) }
+            self.introducer.invalidate(nil)
         }
     }
 

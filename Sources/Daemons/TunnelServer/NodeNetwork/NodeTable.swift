@@ -15,6 +15,8 @@ struct NodeTable: Sendable {
         case server(ServerName, isOnLAN: Bool)
         /// An untunnelled Node without a server.
         case host
+        /// The same, with a client.
+        case ordinary(String)
     }
 
     typealias Origin = PacketSwitch.Origin
@@ -25,6 +27,8 @@ struct NodeTable: Sendable {
         var name: ServerName
         var range: CIDR
         var addresses: [AddressHolder: NodeAddressRecord]
+        /// The InternalIPs that the operator has stated for ordinary Nodes, by the name of their client.
+        var ordinary: [String: IPAddress] = [:]
         /// The other servers that carry packets now, with their InternalIP if they have one.
         var peers: [ServerName: IPAddress?] = [:]
         /// Nil until they are loaded.
@@ -116,6 +120,10 @@ struct NodeTable: Sendable {
         }
         add(input.internalIP, .own)
         for (name, address) in input.peers { add(address, .server(name, isOnLAN: true)) }
+        for (name, address) in input.ordinary.sorted(by: { $0.key < $1.key }) {
+            add(address, .ordinary(name))
+            if let number = address.ipv4, self.owners[number] == .ordinary(name) { self.workers[name] = number }
+        }
         let untunnelled = (input.nodes ?? []).filter(input.isHost)
         for node in untunnelled { add(node.internalIPv4, .host) }
         // The agents of k3s and RKE2 dial the apiservers' endpoints, which need not be InternalIPs.
@@ -131,12 +139,21 @@ struct NodeTable: Sendable {
         }
     }
 
+    func worker(at address: NodeAddress) -> String? {
+        switch self.owners[address] {
+        case .worker(let name)?, .ordinary(let name)?: name
+        default: nil
+        }
+    }
+
     func route(_ packet: Packet, from origin: Origin) -> Decision {
         if case .worker(let address) = origin, packet.source != address { return .drop(.forbidden) }
         // This server may know of a revocation that the peer does not.
         if origin == .peer, self.owners[packet.source] == nil { return .drop(.forbidden) }
         switch (self.owners[packet.destination], origin) {
         case (.worker(let name)?, _): return .worker(name, mayRelay: origin != .peer)
+        case (.ordinary(let name)?, .worker), (.ordinary(let name)?, .peer):
+            return .worker(name, mayRelay: origin != .peer, orDevice: true)
         case (.own?, .worker), (.own?, .peer), (.host?, .worker): return .device
         case (.server(let name, let isOnLAN)?, .worker): return .server(name, orDevice: isOnLAN)
         case (.server(let name, isOnLAN: false)?, .device): return .server(name, orDevice: false)

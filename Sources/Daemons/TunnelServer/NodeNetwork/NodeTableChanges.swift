@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import Enrolment
 import TunnelWire
@@ -11,6 +12,7 @@ struct NodeTableChanges {
 
     private var records = Records()
     private var addresses: [AddressHolder: NodeAddressRecord] = [:]
+    private var ordinary: [String: IPAddress] = [:]
     /// The last input, without what grows with the number of workers.
     private var basis: NodeTable.Input?
 
@@ -18,18 +20,23 @@ struct NodeTableChanges {
     mutating func next(_ input: NodeTable.Input, _ records: Records) -> Change {
         var workers: [String: NodeAddress?] = [:]
         for (key, value) in records.changes(since: exchange(&self.records, with: records)) {
+            if let name = RecordKind.worker.name(in: key) { self.ordinary[name] = MachineRecord(value)?.place.nodeIP }
             guard let holder = RecordKind.node.name(in: key).map(AddressHolder.init) else { continue }
             let new = NodeAddressRecord(value)
             let old: NodeAddressRecord? = exchange(&self.addresses[holder], with: new)
-            if case .worker(let name) = holder, [old, new].compactMap({ $0?.address }).allSatisfy(input.range.contains) {
+            if case .worker(let name) = holder, self.ordinary[name] == nil,
+                [old, new].compactMap({ $0?.address }).allSatisfy(input.range.contains)
+            {
                 workers.updateValue(new?.released == nil ? new?.address.ipv4 : nil, forKey: name)
             } else {
                 self.basis = nil
             }
         }
         var full: NodeTable.Input = input
+        full.ordinary = self.ordinary
         full.addresses = self.addresses
         var basis: NodeTable.Input = input
+        basis.ordinary = self.ordinary
         basis.tunnelled = []
         basis.nodes = full.nodes?.filter(full.isHost).sorted { $0.name < $1.name }
         basis.isDualStack = full.nodes?.contains { $0.podCIDRs.contains(where: \.network.isIPv6) } == true

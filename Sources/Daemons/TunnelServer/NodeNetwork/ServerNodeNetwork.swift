@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import Enrolment
+import Identity
 import Kubernetes
 import NIOCore
 import Netlink
@@ -40,9 +41,11 @@ struct ServerNodeNetwork: Sendable {
         self.refresh(nodes, device, &changes, range: range, refusals: [:])
         let keeper = await device.start(consumers: consumers) { nodes.changes.continuation.yield() }
         nodes.changes.continuation.yield()
+        let introductions = Task { await self.introduce(by: nodes.introducer) }
         return Task { [changes] in
             var changes: NodeTableChanges = changes
             defer { keeper.cancel() }
+            defer { introductions.cancel() }
             for await _ in nodes.changes.stream {
                 let refusals = await self.assignAddresses(nodes, device, range: range)
                 self.refresh(nodes, device, &changes, range: range, refusals: refusals ?? [:])
@@ -52,6 +55,21 @@ struct ServerNodeNetwork: Sendable {
                 try? await Task.sleep(for: refusals?.isEmpty == true ? .microseconds(10_000 + 100 * count) : Self.retryInterval)
             }
         }
+    }
+
+    private func introduce(by introducer: Introducer) async {
+        await introducer.run { workers in
+            await self.loops.map { loop in for name in workers { loop.sessions.session(named: name)?.routing.answerPaths() } }
+        }
+    }
+
+    /// Returns false if it has to be repeated.
+    private func storeDirectLinksDefault() async -> Bool {
+        let marker = DirectLinksMarker(directory: self.shared.settings.current.stateDirectory)
+        guard marker.exists else { return true }
+        guard (try? await self.writer.commit { $0.enableDirectLinksByDefault() }) != nil else { return false }
+        marker.remove()
+        return true
     }
 
     /// Returns why some workers got none; nil if this server failed to get its own.
@@ -72,6 +90,7 @@ struct ServerNodeNetwork: Sendable {
                 return nil
             }
         }
+        guard await self.storeDirectLinksDefault() else { return nil }
         var refusals: [String: String] = [:]
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
         // Those that had an address come first, or a new worker might get it.
@@ -207,6 +226,12 @@ struct ServerNodeNetwork: Sendable {
                     } else if let other = reported[name], other.ipv4 != number {
                         row.reason = "its Node has the InternalIP \(other); start its kubelet with --node-ip=\(row.destination)"
                     }
+                case .ordinary(let name):
+                    row.via = "ordinary Node \(name)"
+                    row.reason =
+                        shared.routing.packetCarriers(of: name).isEmpty
+                        ? "the client of \(name) is not linked, so packets for it take the LAN"
+                        : shared.routing.nodes?.problem(of: name).map { "on \(name): \($0)" }
                 default: return nil
                 }
                 return row

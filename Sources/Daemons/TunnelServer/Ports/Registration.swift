@@ -1,4 +1,5 @@
 import ClusterAPI
+import Daemon
 import Identity
 import Logging
 import NIOCore

@@ -1,5 +1,6 @@
 import ClusterAPI
 import ClusterRuntime
+import Daemon
 import Identity
 import NIOCore
 import TunnelSession

@@ -60,8 +60,13 @@ final class RoutingTable: Sendable {
     func set(_ claims: RouteClaims?, of client: String, at server: ServerName) {
         let isNew = self.state.withLock { state in
             state.claims.set(claims, of: client, at: server)
+            guard claims?.isOrdinaryNode != true else {
+                state.tunnelled.remove(client)
+                return false
+            }
             return self.watcher != nil && claims?.isNode == true && state.tunnelled.insert(client).inserted
         }
+        self.nodes?.introducer.update { $0.set(claims, of: client, at: server) }
         if isNew {
             self.logger.notice("node is reached through its client from now on", metadata: ["client": "\(client)"])
             self.state.withLock { $0.onTunnelled }(client)

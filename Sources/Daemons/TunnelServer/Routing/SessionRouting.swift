@@ -1,4 +1,6 @@
 import Addresses
+import Daemon
+import Enrolment
 import Identity
 import Settings
 import TunnelTransport
@@ -8,11 +10,16 @@ import TunnelWire
 final class SessionRouting {
     private let client: String
     private let driver: SessionDriver
-    private let rules: Live<ServerRules>
-    private let table: RoutingTable
+    private let access: AccessSource
     private let directory: ClusterDirectory
     /// Whether the client's credential is bound to names. A change takes effect with `applyRules`.
     var isBoundToName: Bool
+    /// From the client's enrolment; nil with any other credential. Likewise.
+    var place: WorkerPlace?
+    /// The address of the client's link. Likewise.
+    var source: String = ""
+    /// Nil until the client has sent PATHS on its present link.
+    private(set) var paths: SessionPaths?
     private var claimed = RouteClaims()
     /// The claims of a backup have no effect.
     var holdsName = false {
@@ -41,16 +48,17 @@ final class SessionRouting {
     }
 
     init(
-        client: String, isBoundToName: Bool, driver: SessionDriver, rules: Live<ServerRules>, table: RoutingTable,
-        directory: ClusterDirectory
+        client: String, isBoundToName: Bool, driver: SessionDriver, access: AccessSource, directory: ClusterDirectory
     ) {
         self.client = client
         self.isBoundToName = isBoundToName
         self.driver = driver
-        self.rules = rules
-        self.table = table
+        self.access = access
         self.directory = directory
     }
+
+    private var rules: Live<ServerRules> { self.access.rules }
+    private var table: RoutingTable { self.access.routing }
 
     /// A client sends ROUTES on each new link. Either end may be a new process by then, so everything is announced again.
     func received(_ claims: RouteClaims, answering clusterInfo: ClusterInfo) {
@@ -59,8 +67,18 @@ final class SessionRouting {
         self.announce(clusterInfo)
     }
 
+    func received(_ report: PathReport) {
+        guard let nodes = self.table.nodes else { return }
+        self.paths = self.paths ?? SessionPaths(report, of: self.client, access: self.access, nodes: nodes)
+        self.paths?.report = report
+        self.applyRules()
+    }
+
+    func answerPaths() { self.paths?.answer(on: self.driver, isEnrolled: self.place != nil) }
+
     func resumed(by peer: AuthenticatedPeer) {
         // It may have been downgraded in place.
+        self.paths.take()?.isActive = false
         (self.isListening, self.healthyElsewhere, self.isLinked) = (false, [], true)
         self.claim(peer.hello.supportsRouting ? self.claimed : RouteClaims())
     }
@@ -75,6 +93,9 @@ final class SessionRouting {
         var (allowed, refused) = self.review()
         self.reviewNodeNetwork(isAllowed: allowed.carriesPackets)
         allowed.carriesPackets = self.nodeAddress != nil && self.isLinked
+        self.paths?.isActive = self.nodeAddress != nil
+        allowed.locator = self.place.flatMap { self.paths?.locator(seenAt: self.source, place: $0) }
+        allowed.isOrdinaryNode = allowed.isNode && self.place?.nodeIP != nil
         self.deviceProblem = allowed.carriesPackets ? self.claimed.device?.problem ?? "" : ""
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
         self.refused = refused
@@ -98,7 +119,7 @@ final class SessionRouting {
         if !isAllowed {
             info.problem = self.holdsName ? "a shared token does not prove a node's name" : "another installation has this name"
         } else if let nodes = self.table.nodes {
-            info = nodes.info(for: self.client, earlier: self.claimed.device?.address)
+            info = nodes.info(for: self.client, earlier: self.claimed.device?.address, isOrdinary: self.place?.nodeIP != nil)
         }
         self.nodeAddress = info.address
         guard self.isListening, info != self.lastNetwork else { return }

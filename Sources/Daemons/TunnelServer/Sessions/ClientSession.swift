@@ -1,4 +1,5 @@
 import ClusterAPI
+import Daemon
 import Identity
 import Logging
 import NIOCore
@@ -85,8 +86,8 @@ final class ClientSession: SessionDelegate {
         self.sampled = WorkerHistory.Traffic(received: driver.received, sent: driver.snapshot().bytesSent)
         self.dependencies = dependencies
         self.routing = SessionRouting(
-            client: client.name, isBoundToName: isBoundToName, driver: driver, rules: dependencies.rules,
-            table: dependencies.routing, directory: dependencies.directory)
+            client: client.name, isBoundToName: isBoundToName, driver: driver, access: dependencies.access,
+            directory: dependencies.directory)
         driver.delegate = self
         driver.onPackets = { [weak routing = self.routing, forward = dependencies.forward] packets in
             if let address = routing?.nodeAddress { forward(packets, address) }
@@ -118,6 +119,7 @@ final class ClientSession: SessionDelegate {
             dependencies)
         self.tokenID = frozen.tokenID
         self.credential = try? dependencies.access.current.admit(frozen.name, tokenID: frozen.tokenID, key: nil).get()
+        self.notePlace()
         self.awaitedUntil = driver.environment.now + Self.resumeTimeout
         self.routing.claim(RouteClaims(isNode: frozen.isNode ?? false, destinations: frozen.routes ?? []))
         self.register = frozen.version.map { Register(version: $0, exposures: frozen.exposures.map(\.declaration)) }
@@ -184,6 +186,7 @@ final class ClientSession: SessionDelegate {
     private func linked(by peer: AuthenticatedPeer, _ credential: ClientCredential) {
         (self.address, self.software) = (peer.address, peer.hello.software)
         self.linkedSince = peer.since
+        self.routing.source = peer.address
         (self.tokenID, self.key, self.certificate) = (peer.token?.id, peer.token?.key, peer.certificate)
         self.use(credential)
     }
@@ -191,7 +194,17 @@ final class ClientSession: SessionDelegate {
     private func use(_ credential: ClientCredential) {
         self.credential = credential
         self.routing.isBoundToName = credential != .shared
+        self.notePlace()
         self.registration?.setCredential(credential)
+    }
+
+    private func notePlace() {
+        guard case .enrolled? = self.credential else {
+            self.routing.place = nil
+            return
+        }
+        // A session outlives its revoked record by a moment, in which an ordinary Node must not count as tunnelled.
+        self.routing.place = self.dependencies.access.enrolment.worker(self.name)?.place ?? self.routing.place
     }
 
     /// Ends the session if it would no longer be admitted, and returns whether it goes on.
@@ -333,6 +346,7 @@ final class ClientSession: SessionDelegate {
         if case .register(let register) = message { self.received(register) }
         if case .goAway = message { self.onDrain(self) }
         if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.clusterInfo) }
+        if case .paths(let report) = message { self.routing.received(report) }
         if case .podsQuery(let version) = message { self.routing.received(version) }
         if case .elsewhere(let services) = message { self.routing.healthyElsewhere = Set(services.names) }
     }

@@ -8,7 +8,7 @@ struct Ping: AsyncParsableCommand {
         abstract: "Measure the round trip to a worker, or from one to its servers.",
         discussion: "Sends three probes on each path through the tunnel. Exits 69 if none is answered.")
 
-    @Argument(help: "On a controller: the worker's name.", completion: .workers)
+    @Argument(help: "The worker's name. From another worker, it needs the node network.", completion: .workers)
     var worker: String?
 
     @OptionGroup var connection: Connection
@@ -23,7 +23,8 @@ struct Ping: AsyncParsableCommand {
             all += probes
             for probe in probes where !output.json {
                 let line = "\(probe.path.joined(separator: " > ")): \(probe.reason ?? HumanText.roundTrip(probe.rttSeconds))"
-                Console.write(PrintableText.clean(line, limit: 1_000) + "\n")
+                let note: String = probe.relayReason.map { " (not direct: \($0))" } ?? ""
+                Console.write(PrintableText.clean(line + note, limit: 1_000) + "\n")
             }
         }
         if output.json { try Console.write(json: all) }

@@ -1,4 +1,5 @@
 import Addresses
+import AdminClient
 import Enrolment
 import Identity
 import Provisioning
@@ -21,10 +22,21 @@ extension Installation {
         return (GotunnelClient.learnedAddresses(stateDirectory: stateDirectory) + serverAddresses + pending).map(\.peerAddress)
     }
 
-    /// - Parameter proxy: by default the configured one.
+    /// For a worker that is set up.
     func enrolmentClient(proxy: ProxySettings? = nil) throws -> EnrolmentClient {
-        let settings: ProxySettings = role == .client ? proxy ?? self.proxy : .direct
+        try enrolmentClient(proxy: proxy, listen: passiveAddress)
+    }
+
+    /// - Parameters:
+    ///   - proxy: nil for the configured one.
+    ///   - listen: nil unless the controllers dial this worker.
+    func enrolmentClient(proxy: ProxySettings?, listen: HostPort?) throws -> EnrolmentClient {
+        let settings: ProxySettings = role == .client && listen == nil ? proxy ?? self.proxy : .direct
         var client = EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: ConfigSource.configEnvironment))
+        if let listen {
+            let admin = AdminClient(socket: machine.adminSocket(of: .client), timeout: .seconds(60))
+            client.inbound = { SpareConnector(listen: listen, key: $0, admin: admin) }
+        }
         let environment = ConfigSource.configEnvironment(of: configurationPath)
         var authorities = websocketCAFile
         do {

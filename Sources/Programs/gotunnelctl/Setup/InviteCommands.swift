@@ -13,6 +13,8 @@ struct Invite: AsyncParsableCommand {
 
               gotunnelctl invite w1
               gotunnelctl invite 'edge-*' --uses 50 --ttl 24h
+              gotunnelctl invite w2 --dial 198.51.100.7
+              gotunnelctl invite n1 --node-ip 10.0.0.21
               gotunnelctl invite --controller
             """)
 
@@ -22,6 +24,8 @@ struct Invite: AsyncParsableCommand {
         let names: String
         let uses: Int
         var ephemeralSeconds: UInt32?
+        var dial: String?
+        var nodeIp: String?
         var id: String?
         var expires: Timestamp?
         var invitation: String?
@@ -46,6 +50,12 @@ struct Invite: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Revoke each of its workers once it has been offline this long.", valueName: "duration"))
     var ephemeral: String?
 
+    @Option(help: ArgumentHelp("Make the controllers dial the worker here. The default port is 17100.", valueName: "host[:port]"))
+    var dial: String?
+
+    @Option(help: ArgumentHelp("Invite a Node beside the controllers, which keeps this InternalIP.", valueName: "address"))
+    var nodeIp: String?
+
     @OptionGroup var connection: Connection
     @OptionGroup var options: ReportOptions
 
@@ -61,11 +71,17 @@ struct Invite: AsyncParsableCommand {
             name: name, controller: controller, ttlSeconds: lifetime / .seconds(1), uses: uses, replace: replace,
             dryRun: options.dryRun)
         request.ephemeralSeconds = try ephemeral.map { try Self.duration($0, of: "--ephemeral") / .seconds(1) }
+        request.dial = dial
+        request.nodeIp = nodeIp
         let result = try await connection.client.invite(request)
         summary.ephemeralSeconds = result.invitation.ephemeralSeconds
-        guard ephemeral == nil || summary.ephemeralSeconds != nil else {
+        summary.dial = result.invitation.dial
+        summary.nodeIp = result.invitation.nodeIp
+        // An older server ignores all three.
+        let option: String? = dial != nil ? "--dial" : nodeIp != nil ? "--node-ip" : ephemeral != nil ? "--ephemeral" : nil
+        if let option, summary.dial == nil, summary.nodeIp == nil, summary.ephemeralSeconds == nil {
             if !options.dryRun { _ = try await connection.client.revoke(result.invitation.id) }
-            throw Failure("this server is too old for --ephemeral; run gotunnelctl upgrade", exitCode: 69)
+            throw Failure("this server is too old for \(option); run gotunnelctl upgrade", exitCode: 69)
         }
         if !options.dryRun {
             (summary.id, summary.expires) = (result.invitation.id, result.invitation.expires)
@@ -73,6 +89,7 @@ struct Invite: AsyncParsableCommand {
         }
         if options.json { return try Console.write(json: summary) }
         guard let command = summary.command else { return Console.write("Dry run: the invitation would admit \(terms).\n") }
+        if let address = summary.dial { Console.remark("The controllers dial \(address). Open that TCP port to them.") }
         Console.remark("This admits \(terms). Keep it secret, and run it there as root:")
         Console.write(command + "\n")
     }

@@ -1,3 +1,4 @@
+import Addresses
 import ArgumentParser
 import Enrolment
 import Glibc
@@ -48,7 +49,7 @@ struct Join: MachineCommand {
         if input.allSatisfy({ " \t\r\n".utf8.contains($0) }), try await repeatEarlierJoin() { return }
         let invitation: Invitation = try Self.parse(input)
         let isController = invitation.terms.role == .controller
-        guard isController || addresses.isEmpty else {
+        guard isController || addresses.isEmpty || addresses.hasOnlyListen && invitation.place.dial != nil else {
             throw SetupError(
                 .usage,
                 "the invitation is for a worker, which takes no --advertise, --peer-address or --listen; "
@@ -59,7 +60,12 @@ struct Join: MachineCommand {
             existing, name: name, invited: invitation.terms.names,
             origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText(),
             addresses: invitation.addresses.map(\.text))
-        try await setup(of: existing).join(invitation, request, deadline: .now + timeout, isDryRun: options.report.dryRun)
+        // A new token leaves the listener where it is, which may be behind a port forward.
+        let listen: HostPort? = try invitation.place.dial.map {
+            try ControllerAddresses.listening(addresses.listen ?? existing.passiveAddress?.description, dialledAt: $0)
+        }
+        try await setup(of: existing, listen: listen).join(
+            invitation, request, deadline: .now + timeout, isDryRun: options.report.dryRun)
     }
 
     /// Returns false if this machine has not joined yet.
@@ -83,10 +89,10 @@ struct Join: MachineCommand {
         return false
     }
 
-    private func setup(of existing: Installation) throws -> JoinSetup {
+    private func setup(of existing: Installation, listen: HostPort? = nil) throws -> JoinSetup {
         JoinSetup(
             existing: existing, addresses: existing.role == .server ? try addresses.addresses(for: existing) : nil,
-            request: try networks.request(),
+            listen: listen, request: try networks.request(),
             startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
             exposures: try exposures.requests(for: existing), report: SetupReport(options))
     }

@@ -11,6 +11,8 @@ struct JoinSetup: JoinHost {
     let existing: Installation
     /// Nil for a worker.
     let addresses: ControllerAddresses?
+    /// Nil unless the controllers dial this worker.
+    let listen: HostPort?
     let request: ModeRequest
     let startCommand: String?
     /// Nil unless `--proxy` was given.
@@ -20,11 +22,21 @@ struct JoinSetup: JoinHost {
 
     func join(_ invitation: Invitation, _ request: JoinRequest, deadline: ContinuousClock.Instant, isDryRun: Bool) async throws {
         defer { report.eraseAnnouncement() }
-        try await setUp(Joining(existing, host: self).run(invitation, request, deadline: deadline, isDryRun: isDryRun))
+        if let listen, let dial = invitation.place.dial, request.completed == nil {
+            let forward: String = listen.port == dial.port ? "" : " If no router forwards it there, pass --listen :\(dial.port)."
+            Console.remark(
+                "The controllers dial \(dial), so TCP port \(listen.port) of this machine must be open to them.\(forward)")
+            let settings: ClientSettings? = try? existing.clientSettings(in: ConfigSource.configEnvironment)
+            var needs: FirewallNeeds = settings.map { FirewallNeeds($0) } ?? FirewallNeeds()
+            needs.port = listen.port
+            try await report.run(report.firewallSteps(for: needs, of: existing), on: existing.machine)
+        }
+        try await setUp(
+            Joining(existing, host: self, listen: listen).run(invitation, request, deadline: deadline, isDryRun: isDryRun))
     }
 
     func `repeat`(_ earlier: SetupRecord, secret: String) async throws {
-        try await setUp(Joining(existing, host: self).repeat(earlier, secret: secret))
+        try await setUp(Joining(existing, host: self, listen: listen).repeat(earlier, secret: secret))
     }
 
     var console: any SetupConsole { report }
@@ -39,13 +51,16 @@ struct JoinSetup: JoinHost {
             do { _ = try ProxyPolicy(ConfigSource.configEnvironment) } catch { Console.remark("\(error)") }
         }
         let (client, further) = (
-            try existing.enrolmentClient(proxy: settings), existing.record == nil ? [] : existing.knownAddresses
+            try existing.enrolmentClient(proxy: settings, listen: listen), existing.record == nil ? [] : existing.knownAddresses
         )
         let current: Token? = existing.role == .client ? existing.secret.flatMap { try? Token($0) } : nil
         return { (try await client.join($0, name: $1, credential: $2, keeping: current, further: further), client.usedProxy) }
     }
 
     func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps {
+        if record.nodeIP != nil, !record.kubernetes || record.nodeNetwork == nil {
+            throw SetupError(.usage, "an ordinary Node needs the node network; to remove it, run gotunnelctl leave")
+        }
         guard record.kubernetes else {
             guard let option = request.optionNeedingKubernetes else { return ExtraSteps() }
             if let owner = existing.nodeOwner {
@@ -55,10 +70,10 @@ struct JoinSetup: JoinHost {
             throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
-        let nodeSteps = try NodeNetworkSteps(existing).setUp(record.nodeNetwork)
+        let nodeSteps = try NodeNetworkSteps(existing, record: record).setUp(record.nodeNetwork)
         guard addresses != nil else {
             let settings = try? existing.clientSettings(in: ConfigSource.configEnvironment)
-            let intercepts = settings?.kubernetes?.interceptsApiserver != false
+            let intercepts = record.nodeIP == nil && settings?.kubernetes?.interceptsApiserver != false
             return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost, intercepts: intercepts) + nodeSteps
                 + podSteps
         }
@@ -75,13 +90,15 @@ struct JoinSetup: JoinHost {
                 name: name, credential: Token(token), addresses: worker.knownAddresses) ? .done : .unchanged
         }
         report.summary.advice = joined.advice
-        let nodes = NodeNetworkSteps(existing)
+        let nodes = NodeNetworkSteps(existing, record: joined.record)
         var paragraphs = [try await report.setUp(plan, with: joined.extra, over: joined.existing, startCommand: startCommand)]
         paragraphs += joined.remarks(after: plan)
         paragraphs += try await expose(isRunning: report.summary.running == true)
         if let addresses, existing.record == nil { report.warn(about: addresses) }
         if let next = await report.describe(nodes) {
             paragraphs += next
+        } else if joined.record.nodeIP != nil {
+            paragraphs.append("Then repeat this command, which checks its routes to the workers.")
         } else if addresses == nil, joined.record.nodeNetwork != nil {
             paragraphs.append("Then repeat this command, which gives the kubelet its node address.")
         } else if addresses == nil, joined.record.kubernetes, !existing.machine.isKubernetesNode {

@@ -1,4 +1,6 @@
 import Addresses
+import AdminClient
+import AdminModel
 import ArgumentParser
 import Daemon
 import Enrolment
@@ -10,7 +12,7 @@ import TunnelTransport
 /// `gotunnelctl readdress`.
 struct Readdress: MachineCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Change a controller's address, or tell a worker where its controller is now.",
+        abstract: "Change the address at which a controller or a worker is dialled.",
         discussion: """
             On a controller, the other controllers and the linked workers follow by themselves:
 
@@ -19,19 +21,28 @@ struct Readdress: MachineCommand {
             On a worker that knows no controller's present address. It keeps its name and token:
 
               gotunnelctl readdress --server 203.0.113.21
+            On a controller, for a worker that the controllers dial:
+              gotunnelctl readdress w1 --dial 198.51.100.8
             """)
+
+    @Argument(help: "With --dial: the worker's name.", completion: .workers)
+    var name: String?
+
+    @Option(help: ArgumentHelp("On a controller: where that worker is now.", valueName: "host[:port]"))
+    var dial: String?
 
     @OptionGroup(title: "Controller options") var addresses: AddressOptions
 
     @Option(help: ArgumentHelp("On a worker: a controller's address or wss:// URL; repeatable.", valueName: "host[:port]"))
     var server: [String] = []
 
-    @Flag(help: "On a worker: write the address even if no controller of this cluster answers there yet.")
+    @Flag(help: "With --server or --dial: store the address even if nobody of this cluster answers there yet.")
     var force: Bool = false
 
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
+        if name != nil || dial != nil { return try await readdressDialledWorker() }
         guard server.isEmpty != addresses.isEmpty else {
             throw SetupError(.usage, "pass --advertise ADDRESS on a controller, or --server ADDRESS on a worker")
         }
@@ -51,6 +62,18 @@ struct Readdress: MachineCommand {
         try report.finish(server.isEmpty ? [state, advice] : [state])
     }
 
+    private func readdressDialledWorker() async throws {
+        guard let name, let dial, server.isEmpty, addresses.isEmpty else {
+            throw SetupError(.usage, "for a worker that the controllers dial, run gotunnelctl readdress NAME --dial ADDRESS")
+        }
+        let socket: String =
+            options.root == nil
+            ? Connection.defaultSocket(preferring: .server) : try await options.inspect(.server).machine.adminSocket(of: .server)
+        let request = ReaddressRequest(name: name, dial: dial, force: force, dryRun: options.report.dryRun)
+        let result: ActionResult = try await AdminClient(socket: socket).readdress(request)
+        if options.report.json { try Console.write(json: result) } else { report(result) }
+    }
+
     private func controller(
         _ existing: Installation, _ record: SetupRecord, _ secret: String, _ report: SetupReport
     ) throws -> SetupPlan {
@@ -67,6 +90,12 @@ struct Readdress: MachineCommand {
     }
 
     private func worker(_ existing: Installation, _ earlier: SetupRecord, _ secret: String) async throws -> SetupPlan {
+        guard existing.passiveAddress == nil else {
+            throw SetupError(
+                .usage,
+                "the controllers dial this worker; if it has moved, run gotunnelctl readdress \(earlier.name) --dial ADDRESS on one"
+            )
+        }
         // An interrupted replacement of the token is left for join to finish.
         var existing: Installation = existing
         existing.pendingJoin = nil

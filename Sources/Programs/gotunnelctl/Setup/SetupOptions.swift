@@ -69,14 +69,18 @@ struct AddressOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Where other controllers reach it; by default the first --advertise, or its host.", valueName: "host[:port]"))
+            "Where other controllers reach it; by default the first --advertise. The default port is that of --listen.",
+            valueName: "host[:port]"))
     var peerAddress: String?
 
     @Option(
-        help: ArgumentHelp("Where it listens; by default all addresses, at the peer address's port.", valueName: "host[:port]"))
+        help: ArgumentHelp(
+            "Where it listens; by default all addresses, at the peer address's port. Also for a worker that is dialled.",
+            valueName: "host[:port]"))
     var listen: String?
 
-    var isEmpty: Bool { advertise.isEmpty && peerAddress == nil && listen == nil }
+    var hasOnlyListen: Bool { advertise.isEmpty && peerAddress == nil }
+    var isEmpty: Bool { hasOnlyListen && listen == nil }
 
     func addresses(for existing: Installation) throws -> ControllerAddresses {
         guard !advertise.contains(Self.placeholder) else {

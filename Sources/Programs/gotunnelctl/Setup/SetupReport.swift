@@ -125,17 +125,22 @@ final class SetupReport: SetupConsole {
 }
 
 extension SetupReport {
+    /// Warns of the rules that no step can change.
+    func firewallSteps(for needs: FirewallNeeds, of existing: Installation) async -> [Step] {
+        let steps: [Step] = await HostFirewalls.steps(for: needs, of: existing)
+        guard steps.isEmpty, geteuid() == 0 else { return steps }
+        let blocks = await PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface)
+        warnBeforehand(blocks.map { "The firewall's \($0.message); \($0.remedy)." })
+        return []
+    }
+
     /// Runs the plan of `init` or `join`.
     /// - Returns: the paragraph that says how the daemon is doing, or how to start it.
     func setUp(
         _ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation, startCommand: String?
     ) async throws -> String {
-        let firewall = await HostFirewalls.steps(for: plan.firewallNeeds, of: existing)
         warnBeforehand(extra.warnings)
-        if firewall.isEmpty, geteuid() == 0 {
-            let blocks = await PlainFirewall.blocks(of: plan.firewallNeeds, uplink: HostNetworks.defaultInterface)
-            warnBeforehand(blocks.map { "The firewall's \($0.message); \($0.remedy)." })
-        }
+        let firewall: [Step] = await firewallSteps(for: plan.firewallNeeds, of: existing)
         try await run(plan.steps(with: extra + ExtraSteps(before: firewall)), on: existing.machine)
         summary.role = existing.role.machine
         summary.name = plan.record.name

@@ -55,7 +55,10 @@ enum NodeNetworkDiagnosis {
     }
 
     private static func kubelet(_ facts: NodeNetworkFacts, _ address: IPAddress) -> [Finding] {
-        guard let kubelet = facts.kubelet, kubelet.nodeIP != address else { return [] }
+        // An ordinary Node's address is outside the workers' ranges, and its kubelet finds that by itself.
+        let ranges: [CIDR] = facts.routes.compactMap { CIDR($0.destination) }
+        let isOrdinary: Bool = !ranges.isEmpty && !ranges.contains { $0.contains(address) }
+        guard !isOrdinary, let kubelet = facts.kubelet, kubelet.nodeIP != address else { return [] }
         let flag: String = kubelet.nodeIP.map { "with --node-ip=\($0)" } ?? "without --node-ip"
         return [
             Finding(

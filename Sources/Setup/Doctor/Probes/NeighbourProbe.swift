@@ -6,11 +6,16 @@ import Settings
 
 /// Looks at the host's firewalls, routing rules, sysctls and CNI. It needs root.
 enum NeighbourProbe {
-    static func facts(role: Role, needs: FirewallNeeds, intercept: InterceptSettings?) async -> NeighbourFacts {
+    /// - Parameter wider: rules for these are as good.
+    static func facts(
+        role: Role, needs: FirewallNeeds, or wider: FirewallNeeds, intercept: InterceptSettings?
+    ) async -> NeighbourFacts {
         var facts = NeighbourFacts()
         for firewall in HostFirewalls.all(for: role) where needs != FirewallNeeds() {
             guard await firewall.isActive() else { continue }
-            facts.firewalls.append(.init(name: firewall.name, isPrepared: (try? await firewall.accepts(needs)) == true))
+            var isPrepared: Bool = (try? await firewall.accepts(wider)) == true
+            if !isPrepared, needs != wider { isPrepared = (try? await firewall.accepts(needs)) == true }
+            facts.firewalls.append(.init(name: firewall.name, isPrepared: isPrepared))
         }
         if facts.firewalls.isEmpty { facts.blocks = await PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface) }
         guard let intercept, intercept.isEnabled || needs.nodeNetwork != nil else { return facts }

@@ -22,8 +22,8 @@ struct ClusterReview {
                 && node.internalIPv4.map(self.nodeCIDR.contains) == false
         }.compactMap(\.metadata.name)
         guard !names.isEmpty else { return nil }
-        return "These Nodes have no node address: \(Self.list(names)). Unless it joins as a worker, each needs a route to "
-            + "\(self.nodeCIDR) through the controllers; see \"Ordinary Nodes\" in docs/node-network.md."
+        return "These Nodes have no node address: \(Self.list(names)). To reach the workers, each has to join: "
+            + "run gotunnelctl invite NAME --node-ip INTERNAL-IP, or see \"Ordinary Nodes\" in docs/node-network.md."
     }
 
     /// Nil if the CNI's setting, which is yet to be applied, corrects it.

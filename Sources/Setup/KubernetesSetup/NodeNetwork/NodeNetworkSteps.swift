@@ -39,15 +39,19 @@ package struct NodeNetworkSteps: Sendable {
     private static let refusalTimeout = Duration.seconds(3)
 
     private let existing: Installation
-    /// Nil on a controller, whose Node keeps its address.
+    /// Nil on a controller and on an ordinary Node, which keep their addresses.
     private let kubelet: KubeletAddress?
     private let earlierKubelet: RunningKubelet?
+    /// Of an ordinary Node.
+    private let nodeIP: IPAddress?
 
     private var machine: Machine { self.existing.machine }
 
-    package init(_ existing: Installation) {
+    /// - Parameter record: the one that is being set up; by default the existing one.
+    package init(_ existing: Installation, record: SetupRecord? = nil) {
+        self.nodeIP = (record ?? existing.record)?.nodeIP.flatMap { IPAddress($0) }
         self.existing = existing
-        self.kubelet = existing.role == .client ? KubeletAddress(machine: existing.machine) : nil
+        self.kubelet = existing.role == .client && self.nodeIP == nil ? KubeletAddress(machine: existing.machine) : nil
         self.earlierKubelet = self.kubelet?.running
     }
 
@@ -59,7 +63,12 @@ package struct NodeNetworkSteps: Sendable {
         {
             throw SetupError(.configuration, "the node network \(overlap) with --node-cidr")
         }
-        let wait = Step.task("wait until \(NodeNetworkSettings.interface) has its address") {
+        if let nodeIP, !HostNetworks.isOwn(nodeIP) {
+            throw SetupError(
+                .configuration,
+                "this machine does not have the address \(nodeIP); get an invitation with its InternalIP as --node-ip")
+        }
+        let wait = Step.task("wait until \(NodeNetworkSettings.interface) has its \(self.nodeIP == nil ? "address" : "routes")") {
             _ = try await self.address()
             return .verified
         }
@@ -108,6 +117,7 @@ package struct NodeNetworkSteps: Sendable {
         guard let routes = try? await self.routes(), case .up(let address) = routes.state else { return nil }
         var report = Report(
             address: address, paragraphs: [], warnings: routes.sideEffects.map { PrintableText.clean($0, limit: 400) })
+        if self.nodeIP != nil { report.paragraphs = ["It reaches the workers from \(address). Its kubelet was not changed."] }
         guard let kubelet else { return report }
         if kubelet.file == nil {
             report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: routes.apiserver)]

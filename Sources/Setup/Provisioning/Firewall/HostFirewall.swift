@@ -3,7 +3,7 @@ import Settings
 
 /// What a daemon needs a host firewall to accept.
 package struct FirewallNeeds: Sendable, Equatable {
-    /// A server's link port.
+    /// A server's link port, or that of `client.listen`.
     package var port: Int?
     /// Of intercepted packets, which pass the input chain with a destination that is not the host's.
     package var mark: UInt32?
@@ -29,6 +29,7 @@ package struct FirewallNeeds: Sendable, Equatable {
 
     package init(_ settings: ClientSettings) {
         self.init(
+            listen: settings.isPassive || settings.allowsDirectLinks ? settings.listen : nil,
             intercepting: settings.kubernetes?.intercept,
             nodeNetwork: settings.kubernetes?.nodeNetwork.isEnabled == true ? .client : nil)
     }

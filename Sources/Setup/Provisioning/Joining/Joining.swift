@@ -20,8 +20,11 @@ package protocol JoinHost {
 package struct Joining {
     private let existing: Installation
     private let host: any JoinHost
+    private let listen: HostPort?
 
-    package init(_ existing: Installation, host: any JoinHost) {
+    /// - Parameter listen: nil unless the controllers dial this worker.
+    package init(_ existing: Installation, host: any JoinHost, listen: HostPort? = nil) {
+        self.listen = listen
         self.existing = existing
         self.host = host
     }
@@ -29,6 +32,7 @@ package struct Joining {
     /// Repeats an earlier join, without asking the servers.
     package func `repeat`(_ earlier: SetupRecord, secret: String) async throws -> Joined {
         var record = earlier
+        if earlier.listen != nil, let listen, listen != existing.passiveAddress { record.listen = "\(listen)" }
         record.mode = try await host.mode(invitation: nil)
         return Joined(existing, record, secret: secret, extra: try await host.kubernetesSteps(record, kubeconfig: nil))
     }
@@ -40,6 +44,7 @@ package struct Joining {
         if let (record, secret) = request.completed { return try await self.repeat(record, secret: secret) }
         // Checks and questions come before the invitation is used up, so they have to assume an answer.
         var assumed = record(request, addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes)
+        assumed.nodeIP = invitation.place.nodeIP?.description
         assumed.mode = try await host.mode(invitation: existing.nodeOwner == nil ? invitation : nil)
         var extra = try await host.kubernetesSteps(assumed, kubeconfig: "")
         var executor = Executor(machine: existing.machine, isDryRun: isDryRun, console: host.console)
@@ -51,7 +56,8 @@ package struct Joining {
                 existing, assumed, secret: existing.role == .client ? request.token : existing.secret ?? "", extra: extra)
         }
         let (answer, proxy) = try await ask(invitation, request, deadline: deadline)
-        let record = record(request, answer, mode: assumed.mode)
+        var record = record(request, answer, mode: assumed.mode)
+        record.nodeIP = assumed.nodeIP
         extra = try await host.kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
         if assumed.kubernetes { extra.first = [] }
         var joined = Joined(request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, extra: extra)
@@ -67,9 +73,10 @@ package struct Joining {
     private func summary(_ request: JoinRequest) -> String { "join as the \(existing.role.machine) \(request.name)" }
 
     private func record(_ request: JoinRequest, addresses: [String], kubernetes: Bool) -> SetupRecord {
-        let valid = addresses.compactMap { HostPort.server($0)?.description }
+        let valid = (listen == nil ? addresses : []).compactMap { HostPort.server($0)?.description }
         var record = SetupRecord(
             name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes && existing.nodeOwner == nil)
+        record.listen = listen?.description
         record.hostName = existing.role == .client ? existing.machine.hostName : nil
         return record
     }

@@ -78,10 +78,23 @@ enum ConfigurationText {
         let password = hasProxyPassword ? "\n  proxy_password_file: \(credential(machine.proxyPasswordName))" : ""
         let proxy = record.proxy.map { "\n  proxy: \(quoted($0))\(password)" } ?? ""
         let ca = record.hasWebSocketCA == true ? "\n  websocket_ca_file: \(credential(machine.websocketCAName))" : ""
-        let networks = [record.podNetwork.map { _ in "pod_network: true" }, record.nodeNetwork.map { _ in "node_network: true" }]
+        let networks: [String?] = [
+            record.podNetwork.map { _ in "pod_network: true" }, record.nodeNetwork.map { _ in "node_network: true" },
+            record.nodeIP.map { _ in "intercept_apiserver: false" },
+        ]
+        let purpose: String =
+            record.nodeIP == nil
+            ? "a Node: carry its apiserver traffic, and let the apiserver reach its kubelet and pods"
+            : "a Node beside the controllers: carry only its traffic with the workers"
+        let servers: [String] =
+            record.listen.map { ["# The controllers dial this worker.", "passive: true", "listen: \(quoted($0))"] }
+            ?? [
+                "# The controllers to dial first. Those that join later are found automatically.",
+                "server_addrs: \(list(record.addresses))",
+            ]
         let kubernetes = """
 
-              # This machine is a Node: carry its apiserver traffic, and let the apiserver reach its kubelet and pods.
+              # This machine is \(purpose).
               kubernetes: {\(networks.compactMap(\.self).joined(separator: ", "))}
 
             """
@@ -91,8 +104,7 @@ enum ConfigurationText {
               # The token is valid for this name only.
               name: \(quoted(record.name))
               token_file: \(credential(machine.secretName(of: .client)))
-              # The controllers to dial first. Those that join later are found automatically.
-              server_addrs: \(list(record.addresses))\(proxy)\(ca)
+              \(servers.joined(separator: "\n  "))\(proxy)\(ca)
             \(directories(.client, machine))
             \(record.kubernetes ? kubernetes : "")
               # A forward listens on this machine and connects to a service of the controllers.
@@ -108,7 +120,7 @@ enum ConfigurationText {
     }
 
     static let lowPortDropIn = """
-        # Written by gotunnelctl. It lets the server listen on a port below 1024.
+        # Written by gotunnelctl. It lets the daemon listen on a port below 1024.
         [Service]
         AmbientCapabilities=CAP_NET_BIND_SERVICE
         CapabilityBoundingSet=CAP_NET_BIND_SERVICE

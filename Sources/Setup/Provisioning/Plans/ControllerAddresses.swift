@@ -73,7 +73,10 @@ package struct ControllerAddresses: Sendable, Equatable {
         let direct = advertised.filter { $0.webSocketPath == nil }
         // Controllers do not link through a WebSocket front, which often runs on the controller itself.
         let fallback = direct.first?.description ?? "\(first.host)"
-        self.peer = try Self.reachable(peer ?? fallback, option: "--peer-address", port: direct.first?.port ?? Self.defaultPort)
+        // The advertised port may be a router's, which forwards it to that of --listen.
+        let outerPort: Int = direct.first?.port ?? Self.defaultPort
+        let ownPort: Int = try Self.parse(listen ?? "0.0.0.0", option: "--listen", port: outerPort).port
+        self.peer = try Self.reachable(peer ?? fallback, option: "--peer-address", port: ownPort)
         let usesIPv6 = (direct + [self.peer]).contains { IPAddress($0.host.description)?.isIPv6 == true }
         self.listen = try Self.parse(listen ?? (usesIPv6 ? "::" : "0.0.0.0"), option: "--listen", port: self.peer.port)
     }
@@ -103,6 +106,12 @@ package struct ControllerAddresses: Sendable, Equatable {
             throw SetupError(.usage, "\(option) takes a URL only as wss://HOST[:PORT][/PATH], of at most 253 bytes")
         }
         return url
+    }
+
+    /// Where a worker listens that the controllers dial at `dial`.
+    /// - Parameter text: the value of `--listen`.
+    package static func listening(_ text: String?, dialledAt dial: HostPort) throws(SetupError) -> HostPort {
+        try parse(text ?? (dial.address?.isIPv6 == true ? "::" : "0.0.0.0"), option: "--listen", port: dial.port)
     }
 
     private static func reachable(_ text: String, option: String, port: Int) throws(SetupError) -> HostPort {

@@ -83,6 +83,12 @@ package struct Installation: Sendable {
         editedSettings?.client?.servers ?? record?.addresses.compactMap { HostPort.server($0) } ?? []
     }
 
+    /// Where a worker that the controllers dial listens; nil for any other machine.
+    package var passiveAddress: HostPort? {
+        guard let edited = editedSettings?.client else { return record?.listen.flatMap { HostPort($0) } }
+        return edited.isPassive ? edited.listen : nil
+    }
+
     /// Where the daemon keeps its state.
     package var stateDirectory: String {
         (role == .server ? editedSettings?.server?.stateDirectory : editedSettings?.client?.stateDirectory)

@@ -100,7 +100,7 @@ package struct LeavePlan: Sendable {
         if existing.record?.hasWebSocketCA == true { steps.append(.remove(machine.websocketCA)) }
         steps += EtcdProfile.File.allCases.filter { existing.record?.etcd?.files[$0] != nil }.map { .remove(machine.secret($0)) }
         steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
-        if role == .server { steps.append(.remove(machine.lowPortDropIn)) }
+        if role == .server || existing.record?.listen != nil { steps.append(.remove(machine.lowPortDropIn(of: role))) }
         // The next cluster must not inherit what was offered to this one.
         if let path = ManagedDropIn.path(of: existing.configurationPath), existing.dropIns[path] != nil {
             steps.append(.remove(path))

@@ -27,7 +27,10 @@ package struct ModeRequest: Sendable, Equatable {
     package func mode(for existing: Installation, invitation: Invitation? = nil) throws(SetupError) -> KubernetesMode {
         let earlier: KubernetesMode? = existing.record.flatMap { $0.kubernetes ? $0.mode : nil }
         var mode = KubernetesMode()
-        if Self.isOn(requested: podNetwork, installed: existing.hasPodNetwork, invited: invitation?.hasPodNetwork) {
+        if Self.isOn(
+            requested: podNetwork, installed: existing.hasPodNetwork,
+            invited: invitation.map { $0.hasPodNetwork && $0.place.nodeIP == nil })
+        {
             mode.podNetwork = earlier?.podNetwork ?? .init()
         }
         if Self.isOn(requested: wantsNodeNetwork, installed: existing.hasNodeNetwork, invited: invitation?.hasNodeNetwork) {

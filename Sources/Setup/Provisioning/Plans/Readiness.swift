@@ -22,7 +22,8 @@ enum Readiness {
         case .client(let client):
             guard !client.links.contains(where: { $0.state == .active || $0.state == .standby }) else { return nil }
             let link = client.links.first { $0.reason != nil }
-            return PrintableText.clean(link.map { "no link to \($0.addr)" + detail($0.reason) } ?? "it has no link")
+            return PrintableText.clean(
+                link.map { "no link to \($0.addr)" + detail($0.reason) } ?? client.problems?.first ?? "it has no link")
         }
     }
 

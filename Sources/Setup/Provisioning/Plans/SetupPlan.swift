@@ -14,9 +14,10 @@ package struct SetupPlan: Sendable {
     private let existing: Installation
     private let configuration: ConfigurationChange
     private let secret: String
-    /// Nil for a worker.
+    /// Nil for a worker that is not dialled.
     private var listen: HostPort?
     private var mayBootstrap = false
+    private var enablesDirectLinks: Bool = false
     private var proxyPassword: Secret?
     private var websocketCA: String?
     private var etcdFiles: [EtcdProfile.File: String] = [:]
@@ -46,6 +47,7 @@ package struct SetupPlan: Sendable {
         }
         // Only once: a later run must not let a controller that has lost its state bootstrap a second cluster.
         plan.mayBootstrap = existing.record == nil && !existing.hasClusterState && etcd == nil
+        plan.enablesDirectLinks = mode.nodeNetwork != nil && existing.hasNodeNetwork != true
         return plan
     }
 
@@ -96,6 +98,7 @@ package struct SetupPlan: Sendable {
             explicit: explicit.union(existing.networkKeys(unless: record)))
         var plan = SetupPlan(existing, record: record, configuration: change, secret: token)
         (plan.proxyPassword, plan.websocketCA) = (password, websocketCA)
+        plan.listen = record.listen == existing.record?.listen ? existing.passiveAddress : record.listen.flatMap { HostPort($0) }
         return plan
     }
 
@@ -128,10 +131,13 @@ package struct SetupPlan: Sendable {
         let edited = existing.editedSettings
         var intercept =
             (existing.role == .server ? edited?.server?.kubernetes?.intercept : edited?.client?.kubernetes?.intercept)
-            ?? InterceptSettings(includesApiserver: existing.role == .client && record.kubernetes)
+            ?? InterceptSettings(includesApiserver: existing.role == .client && record.kubernetes && record.nodeIP == nil)
         intercept.includesPods = record.podNetwork != nil
+        // Also while direct links are off, so that the cluster setting alone turns them on.
+        let client: ClientSettings? = try? existing.clientSettings(in: .current(environment: [:]))
+        let direct: HostPort? = record.nodeNetwork == nil || client?.kubernetes?.allowsDirectLinks == false ? nil : client?.listen
         return FirewallNeeds(
-            listen: listen, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
+            listen: listen ?? direct, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
     }
 
     /// Asks the servers to end the token that this one replaces.
@@ -150,15 +156,7 @@ package struct SetupPlan: Sendable {
         ]
         if let websocketCA { steps.append(.file(machine.websocketCA, contents: websocketCA, mode: 0o600, ifDifferent: .replace)) }
         steps += configuration.steps
-        if mayBootstrap {
-            let directory = machine.stateDirectory(of: role)
-            steps += [
-                .directory(directory, mode: 0o700),
-                .file(
-                    "\(directory)/\(BootstrapPermit.fileName)", contents: BootstrapPermit.contents, mode: 0o600,
-                    ifDifferent: .keep),
-            ]
-        }
+        steps += markers
         if let proxyPassword {
             steps.append(
                 .file(machine.proxyPassword, contents: proxyPassword.reveal() + "\n", mode: 0o600, ifDifferent: .replace))
@@ -166,7 +164,9 @@ package struct SetupPlan: Sendable {
             steps.append(.remove(machine.proxyPassword))
         }
         if machine.usesSystemd, let listen, listen.port < 1_024 {
-            steps.append(.file(machine.lowPortDropIn, contents: ConfigurationText.lowPortDropIn, mode: 0o644, ifDifferent: .keep))
+            steps.append(
+                .file(machine.lowPortDropIn(of: role), contents: ConfigurationText.lowPortDropIn, mode: 0o644, ifDifferent: .keep)
+            )
         }
         steps += EtcdProfile.File.allCases.compactMap { file in
             etcdFiles[file].map { .file(machine.secret(file), contents: $0, mode: 0o600, ifDifferent: .replace) }
@@ -176,6 +176,17 @@ package struct SetupPlan: Sendable {
         steps.append(.file(machine.record(of: role), contents: try record.text, mode: 0o644, ifDifferent: .replace))
         if existing.pendingJoin != nil, !replacesToken { steps.append(.remove(machine.pendingJoin(of: role))) }
         return steps + startSteps + (leavesDaemonRunning ? extra.after : [])
+    }
+
+    /// What only the server's first start after this command is to do.
+    private var markers: [Step] {
+        let directory: String = existing.stateDirectory
+        var files: [(path: String, contents: String)] = []
+        if mayBootstrap { files.append(("\(directory)/\(BootstrapPermit.fileName)", BootstrapPermit.contents)) }
+        if enablesDirectLinks { files.append((DirectLinksMarker(directory: directory).path, DirectLinksMarker.contents)) }
+        guard !files.isEmpty else { return [] }
+        return [.directory(directory, mode: 0o700)]
+            + files.map { .file($0.path, contents: $0.contents, mode: 0o600, ifDifferent: .keep) }
     }
 
     /// An old token ends only once the daemon works with the new one. Until then the pending join stays, so that a repeated

@@ -71,6 +71,10 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var policy: String?
     /// True if a worker has `client.websocket_ca_file`.
     package var hasWebSocketCA: Bool?
+    /// The `client.listen` of a worker that the controllers dial.
+    package var listen: String?
+    /// The InternalIP of an ordinary Node.
+    package var nodeIP: String?
     /// Of a worker when it joined, to recognise a cloned disk.
     package var hostName: String?
     /// Of the configuration as it was written, to detect edits.
@@ -111,7 +115,9 @@ extension Machine {
     /// The daemon's credential, in the secrets directory.
     func secretName(of role: Role) -> String { role == .server ? "cluster-secret" : ofClient("worker-token") }
 
-    var lowPortDropIn: String { path("/etc/systemd/system/gotunnel-server.service.d/gotunnelctl-low-port.conf") }
+    func lowPortDropIn(of role: Role) -> String {
+        path("/etc/systemd/system/\(unit(of: role)).service.d/gotunnelctl-low-port.conf")
+    }
 
     /// Holds a join's token from before the request until the machine is set up.
     func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).joining" }

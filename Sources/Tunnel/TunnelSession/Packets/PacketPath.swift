@@ -28,6 +28,7 @@ package struct PacketPath: Comparable, Sendable {
     }
 
     package var isReady: Bool { self.tier < 3 }
+    package var isLinked: Bool { self.tier < 3 * Fitness.unlinked.rawValue }
 
     package static func < (left: PacketPath, right: PacketPath) -> Bool { (left.tier, left.weight) < (right.tier, right.weight) }
 }

@@ -32,7 +32,7 @@ extension Session {
     }
 
     /// Packets are not acknowledged, so only a PING shows whether the path still works.
-    private mutating func probeIfQuiet(now: Instant) {
+    package mutating func probeIfQuiet(now: Instant) {
         guard self.isAttached, !self.isProbing, now - self.heartbeat.lastHeard >= self.answerTimeout else { return }
         self.packets.probedAt = now
         self.heartbeat.probe()

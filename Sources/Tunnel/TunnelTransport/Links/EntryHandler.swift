@@ -14,6 +14,9 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
     /// Fired when the gate gives this connection's slot to another.
     private struct Evicted {}
 
+    /// Fired when an earlier handler has authenticated the connection, and keeps it.
+    struct Released {}
+
     private let server: LinkServer
     private var deadline: HandshakeDeadline?
     private var pass: HandshakePass?
@@ -100,12 +103,21 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
         case is HandshakeDeadline.Expired:
             self.fail(context, HandshakeError(.timeout, "no TLS ClientHello within \(self.server.handshakeLimit.text)"))
         case is OriginHandler.SourceChanged where !self.isOver: self.enterGate(context)
+        case is Released: self.leave(context)
         case is Evicted:
             self.fail(
                 context,
                 HandshakeError(.timeout, "no TLS ClientHello yet, and the handshake slot was needed for another connection"))
         default: context.fireUserInboundEventTriggered(event)
         }
+    }
+
+    private func leave(_ context: ChannelHandlerContext) {
+        self.isOver = true
+        self.deadline.take()?.finish()
+        let pipeline: ChannelPipeline.SynchronousOperations = context.pipeline.syncOperations
+        if let reader = try? pipeline.handler(type: ClientHelloReader.self) { pipeline.removeHandler(reader, promise: nil) }
+        pipeline.removeHandler(context: context, promise: nil)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -47,14 +47,17 @@ struct TCPConnector: LinkConnector {
         let channel = bootstrap.reach(host: request.host, port: request.port, on: request.eventLoop, by: .ofServers)
         return channel.flatMapErrorThrowing { error in
             guard let problem = request.uplink.problem(dialling: request.host) else { throw error }
-            var failure = HandshakeError(.disconnected, problem)
-            failure.isConnectFailure = true
-            throw failure
+            throw HandshakeError(connectFailure: problem)
         }
     }
 }
 
 extension HandshakeError {
+    package init(connectFailure reason: String) {
+        self.init(.disconnected, reason)
+        self.isConnectFailure = true
+    }
+
     /// The error of a connector.
     init(connecting error: any Error) {
         if let error = error as? HandshakeError {
@@ -62,8 +65,7 @@ extension HandshakeError {
             return
         }
         let failure = ConnectFailure(error)
-        self.init(.disconnected, failure.reason)
-        self.isConnectFailure = true
+        self.init(connectFailure: failure.reason)
         self.isConnectionRefused = failure.code == .connectionRefused
     }
 }

@@ -24,6 +24,8 @@ package struct LinkDialer {
     package var history: DialHistory?
     /// Adds a protocol between the connection, which may go through a proxy, and the link's TLS.
     package var front: (@Sendable (any LinkConnector) -> any LinkConnector)?
+    /// Takes the place of the connection, the proxy and the front.
+    package var connector: (any LinkConnector)?
     /// The SNI of a client, in place of the host that is dialled.
     package var serverName: String?
     /// The server of the cluster that the link is for. Any other that accepts the connection forwards it.
@@ -113,7 +115,7 @@ package struct LinkDialer {
         _ request: ConnectorRequest, over connector: any LinkConnector, _ setup: DialerHandler.Setup, names: DialerNames,
         completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
     ) {
-        (self.front?(connector) ?? connector).connect(request).assumeIsolated().whenComplete { result in
+        (self.connector ?? self.front?(connector) ?? connector).connect(request).assumeIsolated().whenComplete { result in
             do {
                 let pipeline = try result.get().pipeline.syncOperations
                 let seen = SeenCertificate()

@@ -11,6 +11,21 @@ extension LinkServer {
         host: String, port: Int, inherited: CInt? = nil, group: MultiThreadedEventLoopGroup,
         isTrustedFront: @escaping @Sendable (SocketAddress) -> Bool = { _ in false }
     ) -> EventLoopFuture<any Channel> {
+        self.bind(host: host, port: port, inherited: inherited, on: group) {
+            PrefaceHandler(recordingIn: $0, isTrustedFront: isTrustedFront)
+        }
+    }
+
+    /// Listens on a worker, for the links of other workers and for the servers' spare connections.
+    package func bind(host: String, port: Int, inherited: CInt?, spares: NIOLoopBound<SparePool>) -> EventLoopFuture<any Channel>
+    {
+        self.bind(host: host, port: port, inherited: inherited, on: spares.eventLoop) { _ in spares.value.makeHandler() }
+    }
+
+    private func bind(
+        host: String, port: Int, inherited: CInt?, on group: any EventLoopGroup,
+        firstHandler: @escaping @Sendable (OriginHandler) -> any ChannelHandler
+    ) -> EventLoopFuture<any Channel> {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.backlog, value: 4_096)
@@ -18,8 +33,7 @@ extension LinkServer {
             .childChannelOption(.autoRead, value: false)
             .pausingWhenLowOnDescriptors(counting: self.metrics.acceptPauses) { channel in
                 let origin = OriginHandler()
-                try channel.pipeline.syncOperations.addHandlers(
-                    PrefaceHandler(recordingIn: origin, isTrustedFront: isTrustedFront), origin, EntryHandler(server: self))
+                try channel.pipeline.syncOperations.addHandlers(firstHandler(origin), origin, EntryHandler(server: self))
             }
         return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
     }

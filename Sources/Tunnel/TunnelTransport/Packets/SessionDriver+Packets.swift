@@ -32,6 +32,12 @@ extension SessionDriver {
         self.session.sendPacket(packet, isMemoryLow: self.environment.budget.isLowForDatagrams, now: now, pool: pool)
     }
 
+    /// Sends a PING if nothing has arrived for a while, as sending a packet does.
+    package func probeIfQuiet() {
+        self.session.probeIfQuiet(now: self.environment.now)
+        self.planPump()
+    }
+
     /// - Parameter isDirect: the other end is the packet's destination.
     package func path(for packet: Packet, isDirect: Bool, now: Instant) -> PacketPath {
         PacketPath(

@@ -43,6 +43,8 @@ package struct RequestLink: Sendable {
     package var frontTimeout = Duration.zero
     /// See ``LinkDialer/front``.
     package var front: LinkFront?
+    /// See ``LinkDialer/connector``.
+    package var connector: (any LinkConnector)?
     private let party: LocalParty
     private let credential: DialerCredential
     private let tls: TLSContext
@@ -103,6 +105,7 @@ package struct RequestLink: Sendable {
         (dialer.maxSegment, dialer.proxy, dialer.history) = (self.maxSegment, self.proxy, self.history)
         (dialer.front, dialer.uplink) = (self.front, self.uplink)
         dialer.serverName = self.serverName
+        dialer.connector = self.connector
         var server: Hello?
         func vet(_ hello: Hello) -> Close? {
             server = hello

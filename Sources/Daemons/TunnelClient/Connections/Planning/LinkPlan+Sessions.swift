@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 import Support
 import TunnelSession
@@ -198,6 +199,11 @@ extension LinkPlan {
             guard let due = self.endpointStates[endpoint]?.due, due > now + Self.hurriedWait else { continue }
             self.endpointStates[endpoint]?.due = now + Self.hurriedWait * Double.random(in: 0.2...1, using: &rng)
         }
+    }
+
+    /// The server at this entry is known to be back.
+    mutating func endBackoff(of entry: HostPort, now: Instant) {
+        for endpoint in self.endpoints where endpoint.entry == entry { self.endpointStates[endpoint]?.due = now }
     }
 
     /// Records a failed attempt and backs off.

@@ -4,13 +4,13 @@ import Systemd
 import TunnelTransport
 
 /// Logs failed handshakes, at most once a minute for each kind and address, so that remote hosts cannot flood the log.
-struct HandshakeLog: HandshakeObserver {
+package struct HandshakeLog: HandshakeObserver {
     private let logger: Logger
     private let limiter = OncePer(interval: .seconds(60))
 
-    init(logger: Logger) { self.logger = logger }
+    package init(logger: Logger) { self.logger = logger }
 
-    func handshakeFailed(_ error: HandshakeError, address: String) {
+    package func handshakeFailed(_ error: HandshakeError, address: String) {
         let host = address.lastIndex(of: ":").map { String(address[..<$0]) } ?? address
         guard let suppressed = self.limiter.admit(kind: error.failure.rawValue, source: host) else { return }
         let isRefused = [.authentication, .forbidden].contains(error.failure)

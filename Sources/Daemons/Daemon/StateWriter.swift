@@ -3,7 +3,7 @@ import Logging
 import Synchronization
 
 /// Keeps a file of the state directory up to date on a queue of its own, so that no event loop waits for the disk.
-final class StateWriter: Sendable {
+package final class StateWriter: Sendable {
     private struct State {
         var isDirty = false
         var isScheduled = false
@@ -21,14 +21,14 @@ final class StateWriter: Sendable {
     private let state = Mutex(State())
 
     /// - Parameter subject: what the file holds, for the log.
-    init(_ subject: String, logger: Logger, save: @escaping @Sendable () throws -> Void) {
+    package init(_ subject: String, logger: Logger, save: @escaping @Sendable () throws -> Void) {
         self.subject = subject
         self.logger = logger
         self.save = save
     }
 
     /// The contents have changed.
-    func schedule() {
+    package func schedule() {
         let wasScheduled = self.state.withLock { state in
             defer { (state.isDirty, state.isScheduled) = (true, true) }
             return state.isScheduled
@@ -38,7 +38,7 @@ final class StateWriter: Sendable {
 
     /// Flushes pending changes and stops writing, because the state directory then belongs to the next process. Waits at most 2
     /// s: a hung disk must not block a shutdown.
-    func close() async {
+    package func close() async {
         let (done, finish) = AsyncStream.makeStream(of: Void.self)
         self.queue.async {
             self.writeIfDirty()

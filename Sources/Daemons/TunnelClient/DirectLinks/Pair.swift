@@ -1,0 +1,112 @@
+import Support
+import TunnelTransport
+import TunnelWire
+
+/// What a worker knows of one other worker, and when it dials that one. Sans-IO.
+struct Pair {
+    enum Link: Equatable {
+        case down(due: Instant)
+        case dialling
+        case up
+    }
+
+    /// Each raw value is a metric label value.
+    enum State: String, CaseIterable {
+        case direct
+        /// It is being introduced or dialled.
+        case pending
+        case unreachable
+        case offline
+        case denied
+    }
+
+    private static let longestPause: Duration = .seconds(300)
+    private static let firstPause: Duration = .milliseconds(500)
+
+    /// The last known locator stays in it while the other worker is offline. Nil until a server has answered.
+    private(set) var introduction: Introduction?
+    private(set) var isOnline: Bool = true
+    var link: Link
+    /// Halved every minute.
+    var packets: Int = 0
+    var lastUsed: Instant
+    /// Longer at one end, so that they seldom dial each other at once.
+    private let stagger: Duration
+    private var isDisputed: Bool = false
+    private var failure: String?
+    private var pause: Duration = Self.firstPause
+    private var lostAt: Instant?
+
+    init(dialsFirst: Bool, stored: Introduction? = nil, now: Instant) {
+        self.introduction = stored
+        self.link = .down(due: now)
+        self.lastUsed = now
+        self.lostAt = stored == nil ? nil : now
+        // Either way, the other worker needs a moment to get its own introduction.
+        self.stagger = .milliseconds(dialsFirst ? 150 : 400)
+    }
+
+    var key: [UInt8]? { self.introduction?.key }
+    var isNeighbour: Bool { self.introduction?.isNeighbour == true }
+
+    /// Nil if it is not to be dialled.
+    var due: Instant? {
+        guard case .down(let due) = self.link, self.introduction?.locator != nil else { return nil }
+        return due
+    }
+
+    /// One server's denial suffices, because the others may not have heard of a revocation or a new token yet.
+    /// - Parameter answers: of the servers that list it.
+    mutating func merge(_ answers: [Introduction], now: Instant) {
+        guard var new = answers.first(where: { $0.key == nil }) ?? answers.first(where: { $0.locator != nil }) ?? answers.first
+        else { return }
+        self.isDisputed = new.key != nil && answers.contains { $0.key != new.key }
+        if self.isDisputed { new = Introduction(address: new.address, name: new.name, verdict: .denied(.unknown)) }
+        let old: Introduction? = self.introduction
+        let wasOnline: Bool = exchange(&self.isOnline, with: new.locator != nil)
+        new.isNeighbour = answers.contains(where: \.isNeighbour)
+        // It may only have lost the uplink.
+        if !self.isOnline, new.key != nil, new.name == old?.name {
+            new.locator = old?.locator
+            new.isNeighbour = self.isNeighbour
+        }
+        self.introduction = new
+        if new.key != old?.key || self.isOnline && (!wasOnline || new.locator != old?.locator) { self.retrySoon(now: now) }
+    }
+
+    /// Something has changed that may have made the last dial fail.
+    mutating func retrySoon(now: Instant) {
+        self.pause = Self.firstPause
+        self.lostAt = self.lostAt.map { _ in now }
+        if case .down = self.link { self.link = .down(due: now + self.stagger) }
+    }
+
+    mutating func lost(_ reason: String, now: Instant) {
+        self.failure = "the link was lost: \(reason)"
+        self.lostAt = now
+        self.link = .down(due: now + self.stagger)
+    }
+
+    /// A path that has worked is tried much more often than one that never has.
+    mutating func dialFailed(_ reason: String, now: Instant) {
+        guard self.link == .dialling else { return }
+        let pace: Duration? = self.lostAt.map { RedialPace.pause(afterOutageOf: now - $0, atMost: Self.longestPause) }
+        self.failure = reason
+        self.link = .down(due: now + (pace ?? self.pause))
+        self.pause = min(self.pause * 4, Self.longestPause)
+    }
+
+    /// The problem is nil if the path is direct.
+    var status: (state: State, problem: String?) {
+        switch self.introduction?.verdict {
+        case nil: (.pending, "no server has introduced it yet")
+        case .denied(.clusterSetting)?: (.denied, "direct_links is off in the cluster settings")
+        case .denied(.notEnrolled)?: (.denied, "one of the two has not joined by invitation")
+        case .denied(.unknown)?:
+            (.denied, self.isDisputed ? "the servers disagree about its token" : "a server does not admit it")
+        case .granted? where self.link == .up: (.direct, nil)
+        case .granted? where !self.isOnline: (.offline, "it is offline, has direct_links: false, or runs a version before 0.4.0")
+        case .granted?: self.failure.map { (.unreachable, $0) } ?? (.pending, "dialling")
+        }
+    }
+}

@@ -1,0 +1,75 @@
+import AdminModel
+import NIOCore
+import Support
+import TunnelPackets
+import TunnelTransport
+import TunnelWire
+
+/// `gotunnelctl ping` from one worker to another. An ICMP echo takes the path of any other packet. Bound to the event loop.
+final class PathPinger {
+    private static let timeout: Duration = .seconds(3)
+
+    private let servers: ServerLinks
+    private let direct: DirectLinks
+    private let workerSwitch: WorkerSwitch
+    /// By the echo's mark.
+    private var pending: [UInt32: (_ isAnswered: Bool) -> Void] = [:]
+
+    init(servers: ServerLinks, direct: DirectLinks, workerSwitch: WorkerSwitch) {
+        self.servers = servers
+        self.direct = direct
+        self.workerSwitch = workerSwitch
+    }
+
+    private var eventLoop: any EventLoop { self.servers.environment.eventLoop }
+
+    func ping(_ worker: String) -> EventLoopFuture<PingProbe> {
+        let promise: EventLoopPromise<PingProbe> = self.eventLoop.makePromise()
+        self.resolve(worker, until: .now + Self.timeout, promise)
+        return promise.futureResult
+    }
+
+    private func resolve(_ worker: String, until deadline: Instant, _ promise: EventLoopPromise<PingProbe>) {
+        let address: NodeAddress? = self.direct.table.address(of: worker)
+        if address == nil, self.servers.hasIntroducer, .now < deadline {
+            self.direct.lookUp(worker)
+            return self.direct.signal.wait(since: self.direct.signal.version, timeout: deadline - .now, on: self.eventLoop) {
+                self.resolve(worker, until: deadline, promise)
+            }
+        }
+        if self.direct.table.lookup == worker { self.direct.lookUp(nil) }
+        if let address { return self.send(to: worker, at: address, promise) }
+        promise.fail(
+            self.servers.hasIntroducer
+                ? AdminError.notFound(
+                    "no other worker named \(worker) has a node address; see gotunnelctl workers on a controller")
+                : AdminError(502, "\(worker) has not been introduced, and no server of version 0.4.0 or later is linked"))
+    }
+
+    private func send(to worker: String, at address: NodeAddress, _ promise: EventLoopPromise<PingProbe>) {
+        let mark: UInt32 = .random(in: 0 ... .max)
+        guard let packet = self.workerSwitch.address.flatMap({ Packet.echoRequest(from: $0, to: address, mark: mark) }),
+            let link = self.workerSwitch.link(for: packet)
+        else {
+            return promise.fail(
+                AdminError(502, "no link to a server, and none to \(worker): \(self.direct.problem(of: address) ?? "")"))
+        }
+        let server: String? = self.servers.connections.first { $0.session === link }?.peer?.name
+        var probe = PingProbe(
+            path: [self.servers.settings.name, server, worker].compactMap(\.self), rttSeconds: nil, reason: nil)
+        if server != nil { probe.relayReason = self.direct.problem(of: address) ?? "the direct link does not answer" }
+        let sent: Instant = .now
+        self.pending[mark] = { isAnswered in
+            if isAnswered { probe.rttSeconds = (.now - sent).inSeconds } else { probe.reason = "no answer within 3 s" }
+            promise.succeed(probe)
+        }
+        self.workerSwitch.monitor = { if let mark = $0.echoReplyMark { self.finish(mark, isAnswered: true) } }
+        self.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(Self.timeout)) { self.finish(mark, isAnswered: false) }
+        self.workerSwitch.send([packet])
+    }
+
+    private func finish(_ mark: UInt32, isAnswered: Bool) {
+        self.pending.removeValue(forKey: mark)?(isAnswered)
+        if self.pending.isEmpty { self.workerSwitch.monitor = nil }
+    }
+}

@@ -1,0 +1,18 @@
+import TunnelWire
+
+extension ServerLinks: DirectLinks.Servers {
+    var hasIntroducer: Bool { self.connections.contains { $0.isUp && $0.introductions != nil } }
+
+    /// A session without a link gets the latest when it resumes.
+    func send(_ report: PathReport) {
+        for connection in self.connections where connection.supportsRouting && connection.isUp {
+            connection.session?.send(.paths(report))
+        }
+    }
+
+    func directPortsChanged() { self.exemptLinks() }
+
+    func introductionsChanged() {
+        if !self.isStopped { self.direct?.apply(self.connections.compactMap(\.introductions)) }
+    }
+}

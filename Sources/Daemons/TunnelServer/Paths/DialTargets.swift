@@ -1,0 +1,56 @@
+import Addresses
+import ClusterAPI
+import Enrolment
+import Identity
+import Support
+
+/// The workers that the servers dial, as the cluster's records have them. Pure.
+struct DialTargets {
+    /// A worker has two while an invitation replaces it with a machine at another address.
+    struct Target: Hashable {
+        let worker: String
+        let address: HostPort
+    }
+
+    private var records = Records()
+    /// By the key of the enrolment or invitation that names it; and the reverse.
+    private var targets: [String: Target] = [:]
+    private var sources: [Target: Set<String>] = [:]
+
+    /// Returns the targets whose keys may have changed.
+    mutating func update(_ records: Records) -> Set<Target> {
+        var changed: Set<Target> = []
+        for (key, value) in records.changes(since: exchange(&self.records, with: records)) {
+            if let old = self.targets.removeValue(forKey: key) {
+                self.sources[old]?.remove(key)
+                if self.sources[old]?.isEmpty == true { self.sources[old] = nil }
+                changed.insert(old)
+            }
+            guard let target = Self.target(in: value, at: key) else { continue }
+            self.targets[key] = target
+            self.sources[target, default: []].insert(key)
+            changed.insert(target)
+        }
+        return changed
+    }
+
+    func isEnrolled(_ target: Target) -> Bool { self.targets[RecordKind.worker.key(target.worker)] == target }
+
+    /// What the machine there may have. Empty if it is not to be dialled.
+    func keys(of target: Target, now: Timestamp) -> [AuthenticationKey] {
+        let worker: MachineRecord? = self.isEnrolled(target) ? self.records.worker(target.worker) : nil
+        // A join whose answer was lost is repeated with an invitation that is used up.
+        let invitations: [InvitationRecord] = (self.sources[target] ?? []).compactMap(RecordKind.invitation.name)
+            .compactMap(self.records.invitation).filter { worker != nil || $0.isOpen(at: now) }
+        return [worker?.key, worker?.nextKey].compactMap(\.self)
+            + invitations.sorted { $0.terms.expires > $1.terms.expires }.map(\.key)
+    }
+
+    private static func target(in value: [UInt8]?, at key: String) -> Target? {
+        if let name = RecordKind.worker.name(in: key) {
+            return MachineRecord(value)?.place.dial.map { Target(worker: name, address: $0) }
+        }
+        guard RecordKind.invitation.name(in: key) != nil, let invitation = InvitationRecord(value) else { return nil }
+        return invitation.place.dial.map { Target(worker: "\(invitation.terms.names)", address: $0) }
+    }
+}

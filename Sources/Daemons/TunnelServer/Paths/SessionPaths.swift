@@ -1,0 +1,65 @@
+import Addresses
+import AdminModel
+import Enrolment
+import TunnelTransport
+import TunnelWire
+
+/// One client's PATHS, and the server's answers to it. Bound to the client's event loop.
+final class SessionPaths {
+    private let client: String
+    private let access: AccessSource
+    private let nodes: NodeDirectory
+    private var lastAnswer: Introductions?
+    var report: PathReport {
+        didSet { if self.isActive { self.nodes.introducer.update { $0.asked(by: self.client) } } }
+    }
+    /// Whether the session carries packets. Only then is it answered.
+    var isActive: Bool = false {
+        didSet {
+            guard self.isActive != oldValue else { return }
+            self.nodes.introducer.update { self.isActive ? $0.asked(by: self.client) : $0.forget(self.client) }
+        }
+    }
+
+    init(_ report: PathReport, of client: String, access: AccessSource, nodes: NodeDirectory) {
+        self.report = report
+        self.client = client
+        self.access = access
+        self.nodes = nodes
+    }
+
+    private var isEnabled: Bool { self.access.rules.current.directLinks ?? self.access.enrolment.records.hasDirectLinksByDefault }
+
+    /// For the registry.
+    /// - Parameter source: the address of the client's link.
+    func locator(seenAt source: String, place: WorkerPlace) -> Locator? {
+        guard self.isActive, self.isEnabled, var locator = self.report.locator else { return nil }
+        locator.observed = HostPort(source)?.address?.unmapped.bytes ?? []
+        locator.dialledPort = UInt16(place.dial?.port ?? 0)
+        return locator
+    }
+
+    func answer(on driver: SessionDriver, isEnrolled: Bool) {
+        guard self.isActive, driver.isAttached else { return }
+        let policy = self.access.rules.current.policy
+        // The state is read under the lock, so that a change is either seen or finds this worker among the watchers.
+        let answer: Introductions = self.nodes.introducer.update { table in
+            let cluster = IntroductionTable.Cluster(
+                isEnabled: self.isEnabled, records: self.access.enrolment.records, nodes: self.nodes.current,
+                mayConnect: { policy.mayConnect(client: $0).isAllowed })
+            return table.answer(
+                self.report, of: self.client, key: isEnrolled ? cluster.records.worker(self.client)?.key : nil, in: cluster)
+        }
+        if exchange(&self.lastAnswer, with: answer) != answer { driver.send(.introductions(answer)) }
+    }
+
+    /// What the worker has reported, for `gotunnelctl routes`.
+    var rows: [RouteRow] {
+        let table: NodeTable = self.nodes.current
+        return self.report.paths.compactMap { path in
+            table.worker(at: path.address).map {
+                RouteRow(path: "\(self.client) > \($0)", problem: path.problem.isEmpty ? nil : path.problem)
+            }
+        }
+    }
+}

@@ -1,0 +1,39 @@
+import AdminModel
+import Support
+
+/// The check `paths`. A relayed path works, and between two NATs there is no other, so it is explained and is no warning.
+enum PathDiagnosis {
+    /// - Parameter rows: the daemon's routes of the kind `path`.
+    static func findings(_ rows: [RouteRow]) -> [Finding] {
+        let direct: [String] = rows.filter { $0.via == "direct" }.map(\.destination)
+        let dialled: Int = rows.count { $0.via?.hasPrefix("dial ") == true && $0.state == .ok }
+        var findings: [Finding] = []
+        if dialled > 0 { findings.append(Finding(.paths, .ok, "dials \(counted(dialled, "worker"))")) }
+        if !direct.isEmpty { findings.append(Finding(.paths, .ok, "direct: \(PrintableText.list(direct, limit: 10))")) }
+        return findings + rows.compactMap(Self.problem).limited()
+    }
+
+    /// In place of the probes of the servers, which a passive client cannot dial.
+    static func inbound(_ status: ClientStatus?, port: Int) -> [Finding] {
+        guard let status else { return [] }
+        let linked: [String] = status.links.filter { $0.state != .down }.compactMap(\.server)
+        let remedy: String = "open TCP port \(port) to the controllers, and see gotunnelctl routes there"
+        guard !linked.isEmpty else { return [Finding(.paths, .fault, "no controller dials this worker", remedy: remedy)] }
+        return [Finding(.paths, .ok, "dialled by \(linked.sorted().joined(separator: ", "))")]
+            + status.links.filter { $0.state == .down }.map {
+                Finding(.paths, .warning, about: $0.addr, $0.reason ?? "down", remedy: remedy)
+            }
+    }
+
+    private static func problem(of row: RouteRow) -> Finding? {
+        guard let reason = row.reason else { return nil }
+        return switch row.via {
+        case "servers": Finding(.paths, .ok, about: row.destination, "through the servers: \(reason)")
+        case "listener": Finding(.paths, .warning, about: "client.listen", reason)
+        default:
+            Finding(
+                .paths, .warning, about: row.destination, "cannot \(row.via ?? "dial"): \(reason)",
+                remedy: "open that port; if it has moved, run gotunnelctl readdress \(row.destination) --dial ADDRESS")
+        }
+    }
+}

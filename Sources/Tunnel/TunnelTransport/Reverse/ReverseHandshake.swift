@@ -1,0 +1,134 @@
+import Identity
+import NIOCore
+import TunnelWire
+
+/// What precedes TLS on a connection that a server has made to a worker. Sans-IO; docs/protocol.md has the messages.
+///
+/// It only keeps strangers from getting a client's HELLO and PROOF. The link's own handshake follows, with the usual roles.
+struct ReverseHandshake {
+    enum Event: Equatable {
+        case send([UInt8])
+        /// Both ends know a key. The connection is now a spare.
+        case authenticated(server: ServerName)
+        /// The next byte belongs to the link.
+        case activated
+    }
+
+    private enum State {
+        // At the worker.
+        case awaitingOffer
+        case awaitingProofs(ServerName, context: String)
+        case idle
+        case awaitingConfirmation
+        // At the server.
+        case awaitingChallenge(ServerName)
+        case awaitingProof(ServerName, context: String)
+        case awaitingActivation
+
+        case finished
+    }
+
+    /// No TLS record begins like it.
+    static let signature: [UInt8] = Array("gotunnel-reverse/1".utf8)
+    private static let activation: UInt8 = 1
+    private static let tagLength: Int = 16
+    private static let keyLimit: Int = 16
+
+    private var state: State
+    private var input = ByteBuffer()
+    private let nonce: [UInt8]
+
+    /// - Parameter server: the name of this end; nil at the worker.
+    init(server: ServerName?, nonce: [UInt8]) {
+        self.state = server.map(State.awaitingChallenge) ?? .awaitingOffer
+        self.nonce = nonce
+    }
+
+    /// The server's first message; nil at the worker.
+    var offer: [UInt8]? {
+        guard case .awaitingChallenge(let name) = self.state else { return nil }
+        return Self.signature + self.nonce + [UInt8(name.utf8.count)] + Array(name.utf8)
+    }
+
+    /// What it means if the other end closes the connection now.
+    var meaningOfClose: String {
+        switch self.state {
+        case .awaitingChallenge: "the other end closed the connection, and may not be a gotunnel worker"
+        case .awaitingProof: "the machine there has neither this worker's token nor its invitation"
+        default: "the connection was closed"
+        }
+    }
+
+    /// At the worker, for a spare. Returns what to send.
+    mutating func activate() -> [UInt8] {
+        self.state = .awaitingConfirmation
+        return [Self.activation]
+    }
+
+    mutating func receive(_ bytes: ByteBuffer, keys: [AuthenticationKey]) throws(HandshakeError) -> [Event] {
+        self.input.writeImmutableBuffer(bytes)
+        var events: [Event] = []
+        while self.input.readableBytes > 0, let more = try self.next(Array(keys.prefix(Self.keyLimit))) { events += more }
+        return events
+    }
+
+    /// Nil if the next message is incomplete.
+    private mutating func next(_ keys: [AuthenticationKey]) throws(HandshakeError) -> [Event]? {
+        switch self.state {
+        case .awaitingOffer: return try self.readOffer()
+        case .awaitingChallenge(let name):
+            guard let challenge = self.input.readBytes(length: self.nonce.count) else { return nil }
+            let context: String = Self.context(name, self.nonce + challenge)
+            self.state = .awaitingProof(name, context: context)
+            return [.send([UInt8(keys.count)] + keys.flatMap { $0.tag(for: "server \(context)") })]
+        case .awaitingProofs(let name, let context): return try self.readProofs(of: name, context: context, keys)
+        case .awaitingProof(let name, let context):
+            guard let tag = self.input.readBytes(length: Self.tagLength) else { return nil }
+            guard keys.contains(where: { $0.isValid(tag: tag, for: "worker \(context)") }) else {
+                throw HandshakeError(.authentication, self.meaningOfClose)
+            }
+            self.state = .awaitingActivation
+            return [.authenticated(server: name)]
+        case .awaitingActivation where self.input.readInteger() == Self.activation:
+            self.state = .finished
+            return [.send([Self.activation]), .activated]
+        case .awaitingConfirmation where self.input.readInteger() == Self.activation:
+            self.state = .finished
+            return [.activated]
+        default: throw HandshakeError(.malformed, "unexpected data on a spare connection")
+        }
+    }
+
+    private mutating func readOffer() throws(HandshakeError) -> [Event]? {
+        guard zip(self.input.readableBytesView, Self.signature).allSatisfy(==) else {
+            throw HandshakeError(.malformed, "neither TLS nor a gotunnel server")
+        }
+        var rest: ByteBuffer = self.input
+        guard let head = rest.readBytes(length: Self.signature.count + self.nonce.count),
+            let name = rest.readLengthPrefixedSlice(as: UInt8.self).map(String.init(buffer:))
+        else { return nil }
+        guard WireName.isValid(name) else { throw HandshakeError(.malformed, "the server's name is invalid") }
+        self.input = rest
+        self.state = .awaitingProofs(name, context: Self.context(name, Array(head.suffix(self.nonce.count)) + self.nonce))
+        return [.send(self.nonce)]
+    }
+
+    private mutating func readProofs(
+        of name: ServerName, context: String, _ keys: [AuthenticationKey]
+    ) throws(HandshakeError) -> [Event]? {
+        var rest: ByteBuffer = self.input
+        guard let count = rest.readInteger(as: UInt8.self), rest.readableBytes >= Int(count) * Self.tagLength else { return nil }
+        let tags: [[UInt8]] = (0..<count).compactMap { _ in rest.readBytes(length: Self.tagLength) }
+        let proved: AuthenticationKey? = keys.first { key in
+            tags.prefix(Self.keyLimit).contains { key.isValid(tag: $0, for: "server \(context)") }
+        }
+        guard let proved else { throw HandshakeError(.authentication, "\(name) has dialled for another worker or token") }
+        self.input = rest
+        self.state = .idle
+        return [.send(proved.tag(for: "worker \(context)")), .authenticated(server: name)]
+    }
+
+    private static func context(_ server: ServerName, _ nonces: [UInt8]) -> String {
+        "reverse \(server) \(nonces.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())"
+    }
+}

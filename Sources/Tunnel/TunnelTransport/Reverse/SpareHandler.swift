@@ -1,0 +1,101 @@
+import Glibc
+import Identity
+import NIOCore
+import TunnelWire
+
+/// Drives a `ReverseHandshake` at either end, and leaves the pipeline when the connection becomes a link.
+final class SpareHandler: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    enum Event {
+        case authenticated(server: ServerName, ChannelHandlerContext)
+        /// Final, like the following.
+        case activated(ChannelHandlerContext)
+        case failed(HandshakeError)
+    }
+
+    var onEvent: ((SpareHandler, Event) -> Void)?
+    private let keys: () -> [AuthenticationKey]
+    private var handshake: ReverseHandshake
+    private var context: ChannelHandlerContext?
+    private var timer: Scheduled<Void>?
+    /// At the worker, until the first byte shows whether another worker has dialled instead of a server.
+    private var mayBeDirectLink: Bool
+
+    /// - Parameter server: the name of this end; nil at the worker.
+    init(server: ServerName?, keys: @escaping () -> [AuthenticationKey], onEvent: @escaping (SpareHandler, Event) -> Void) {
+        var rng = SystemRandomNumberGenerator()
+        self.handshake = ReverseHandshake(server: server, nonce: rng.nonce())
+        self.mayBeDirectLink = server == nil
+        self.keys = keys
+        self.onEvent = onEvent
+    }
+
+    func activate(timeout: TimeAmount) { self.send(self.handshake.activate(), timeout: timeout) }
+
+    func close() { self.fail(HandshakeError(.disconnected, "the connection was closed")) }
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        if let offer = self.handshake.offer { self.send(offer, timeout: HandshakeDeadline.standard) }
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.context = nil
+        self.fail(HandshakeError(.disconnected, self.handshake.meaningOfClose))
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let bytes: ByteBuffer = self.unwrapInboundIn(data)
+        if exchange(&self.mayBeDirectLink, with: false), bytes.readableBytesView.first != ReverseHandshake.signature.first {
+            self.onEvent = nil
+            context.fireChannelRead(data)
+            return context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
+        }
+        do {
+            for event in try self.handshake.receive(bytes, keys: self.keys()) { self.handle(event, context) }
+        } catch {
+            context.fireErrorCaught(error)
+            self.fail(error)
+        }
+    }
+
+    private func handle(_ event: ReverseHandshake.Event, _ context: ChannelHandlerContext) {
+        switch event {
+        case .send(let bytes): context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(bytes: bytes)), promise: nil)
+        case .authenticated(let server):
+            self.timer.take()?.cancel()
+            // Keeps a NAT's mapping, and finds a dead spare at about the time when the link beside it times out.
+            Self.setKeepalive(of: context.channel, idle: 2, interval: 1, count: 3)
+            self.onEvent?(self, .authenticated(server: server, context))
+        case .activated:
+            // The kernel's defaults: a link has heartbeats, whose timeout the operator chooses.
+            Self.setKeepalive(of: context.channel, idle: 7_200, interval: 75, count: 9)
+            self.onEvent.take()?(self, .activated(context))
+            context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
+        }
+    }
+
+    private func send(_ bytes: [UInt8], timeout: TimeAmount) {
+        guard let context else { return }
+        self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) {
+            self.fail(HandshakeError(.timeout, "no answer within \(timeout.text)"))
+        }
+        self.handle(.send(bytes), context)
+    }
+
+    private func fail(_ error: HandshakeError) {
+        self.timer.take()?.cancel()
+        guard let onEvent = self.onEvent.take() else { return }
+        self.context?.close(promise: nil)
+        onEvent(self, .failed(error))
+    }
+
+    /// The times are in seconds.
+    private static func setKeepalive(of channel: any Channel, idle: Int, interval: Int, count: Int) {
+        for (option, value) in [(TCP_KEEPIDLE, idle), (TCP_KEEPINTVL, interval), (TCP_KEEPCNT, count)] {
+            try? channel.syncOptions?.setOption(.tcpOption(.init(rawValue: option)), value: value)
+        }
+    }
+}

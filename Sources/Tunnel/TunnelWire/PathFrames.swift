@@ -1,0 +1,137 @@
+import NIOCore
+
+/// PATHS: the workers that a client wants to be introduced to, and how it reaches each. It replaces the client's earlier one.
+package struct PathReport: WirePayload, Equatable {
+    package struct Path: Sendable, Equatable {
+        package let address: NodeAddress
+        /// Why it is not direct; empty if it is.
+        package let problem: String
+
+        package init(address: NodeAddress, problem: String) {
+            self.address = address
+            self.problem = WireText.clean(problem)
+        }
+    }
+
+    package static let frameType: FrameType = .paths
+
+    /// Nil if the client's configuration forbids direct links.
+    package let locator: Locator?
+    package let paths: [Path]
+    /// One more worker, whose address the client does not know.
+    package let lookup: String?
+
+    package init(locator: Locator?, paths: [Path] = [], lookup: String? = nil) {
+        self.locator = locator
+        self.paths = Array(paths.prefix(Limits.paths))
+        self.lookup = lookup
+    }
+
+    package func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(UInt8(flags: self.locator != nil, self.lookup != nil))
+        self.locator?.write(into: &buffer)
+        if let lookup { buffer.writeWireName(lookup) }
+        buffer.writeInteger(UInt16(self.paths.count))
+        for path in self.paths {
+            buffer.writeInteger(path.address)
+            buffer.writeWireText(path.problem)
+        }
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
+        let locator: Locator? = flags & 1 == 0 ? nil : try Locator(reading: &buffer)
+        let lookup: String? = flags & 2 == 0 ? nil : try buffer.readWireName("worker")
+        var paths: [Path] = []
+        for _ in 0..<(try buffer.readWireCount("paths")) {
+            let address: NodeAddress = try buffer.readWire(UInt32.self, "node address")
+            paths.append(Path(address: address, problem: try buffer.readWireText("problem")))
+        }
+        self.init(locator: locator, paths: paths, lookup: lookup)
+    }
+}
+
+/// What a server tells one worker about another.
+package struct Introduction: Sendable, Equatable {
+    package enum Denial: UInt8, Sendable {
+        /// No worker has the address, or the policy does not admit it. Also stands for the reasons of later versions.
+        case unknown = 1
+        case clusterSetting = 2
+        /// One of the two has a hand-written token or a certificate.
+        case notEnrolled = 3
+    }
+
+    package enum Verdict: Sendable, Equatable {
+        /// With the 32 bytes that authenticate this pair.
+        case granted(key: [UInt8])
+        case denied(Denial)
+    }
+
+    package let address: NodeAddress
+    /// Nil if no worker has the address.
+    package let name: String?
+    package var verdict: Verdict
+    /// Nil while it is offline, and if it takes no part in direct links.
+    package var locator: Locator?
+    /// They share a site, and should link before they have anything to send.
+    package var isNeighbour: Bool
+
+    package init(address: NodeAddress, name: String?, verdict: Verdict, locator: Locator? = nil, isNeighbour: Bool = false) {
+        self.address = address
+        self.name = name
+        self.verdict = verdict
+        self.locator = locator
+        self.isNeighbour = isNeighbour
+    }
+
+    package var key: [UInt8]? { if case .granted(let key) = self.verdict { key } else { nil } }
+
+    fileprivate func write(into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(self.address, UInt8(flags: self.name != nil, self.locator != nil, self.isNeighbour))
+        if let name { buffer.writeWireName(name) }
+        self.locator?.write(into: &buffer)
+        switch self.verdict {
+        case .granted(let key): buffer.writeBytes([0] + key)
+        case .denied(let denial): buffer.writeInteger(denial.rawValue)
+        }
+    }
+
+    fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
+        self.address = try buffer.readWire(UInt32.self, "node address")
+        let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
+        self.name = flags & 1 == 0 ? nil : try buffer.readWireName("worker")
+        self.locator = flags & 2 == 0 ? nil : try Locator(reading: &buffer)
+        self.isNeighbour = flags & 4 != 0
+        let code: UInt8 = try buffer.readWire(UInt8.self, "verdict")
+        self.verdict =
+            code == 0 ? .granted(key: try buffer.readWireBytes(32, "key")) : .denied(Denial(rawValue: code) ?? .unknown)
+    }
+}
+
+/// INTRODUCTIONS: a server's answer to PATHS, which it repeats whenever that changes. It replaces the server's earlier one.
+package struct Introductions: WirePayload, Equatable {
+    package static let frameType: FrameType = .introductions
+    /// The workers of its site that a worker is introduced to without asking.
+    package static let neighbourLimit: Int = 32
+
+    /// Whether the cluster allows this client direct links.
+    package let isEnabled: Bool
+    package let workers: [Introduction]
+
+    package init(isEnabled: Bool, workers: [Introduction] = []) {
+        self.isEnabled = isEnabled
+        self.workers = Array(workers.prefix(Limits.paths + Self.neighbourLimit + 1))
+    }
+
+    package func write(into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(UInt8(self.isEnabled ? 1 : 0), UInt16(self.workers.count))
+        for worker in self.workers { worker.write(into: &buffer) }
+    }
+
+    package init(reading buffer: inout ByteBuffer) throws(WireError) {
+        let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
+        var workers: [Introduction] = []
+        for _ in 0..<(try buffer.readWireCount("introductions")) { workers.append(try Introduction(reading: &buffer)) }
+        self.init(isEnabled: flags & 1 != 0, workers: workers)
+    }
+}
