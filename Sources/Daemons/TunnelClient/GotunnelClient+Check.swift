@@ -5,7 +5,9 @@ import Settings
 import TunnelTransport
 
 extension GotunnelClient {
-    package var heldAddresses: [String] { self.settings.withLock { $0.listeners.map(\.address.description) } }
+    package var heldAddresses: [String] {
+        self.settings.withLock { $0.listeners.map(\.address.description) + ($0.allowsDirectLinks ? ["\($0.listen)"] : []) }
+    }
 
     /// Throws if the credentials or the state directory would keep a client from starting. Leaves nothing behind, so it is
     /// safe as a preflight check beside a running client.

@@ -142,6 +142,8 @@ package final class GotunnelClient: Service {
 
     /// Serves until a graceful shutdown begins, or until every server has refused this client.
     package func run() async throws {
+        // First, because the sessions of a handoff wait for it.
+        try await self.onLoop { if $0.links.settings.isPassive { $0.port?.open() } }
         let enforcer = try await self.startInterception()
         let nodeNetwork = try await self.startNodeNetwork()
         defer { nodeNetwork?.cancel() }
@@ -182,7 +184,6 @@ package final class GotunnelClient: Service {
         let continuation = self.ending.continuation
         let worker = self.worker
         let problems = try await worker.eventLoop.flatSubmit {
-            if worker.value.links.settings.isPassive { worker.value.port?.open() }
             worker.value.onRefusal = { continuation.yield($0) }
             return worker.value.forwards.apply(forwards)
         }.get()

@@ -228,8 +228,8 @@ final class DirectLinks: LinkHost {
         let replaced: [DirectSession] = (self.sessions[address] ?? []).filter { $0.side == side || self.table.own > address }
         self.sessions[address, default: []].append(session)
         for old in replaced { self.remove(old, of: address, reason: "a new link has replaced it") }
-        self.table.pairs[address]?.link = .up
-        if pair.link != .up { self.log("direct link is up", address, ["address": "\(remote)"]) }
+        self.table.pairs[address]?.link = .up(since: self.now)
+        if !pair.isUp { self.log("direct link is up", address, ["address": "\(remote)"]) }
         return session.driver
     }
 

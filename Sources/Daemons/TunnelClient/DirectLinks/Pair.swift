@@ -7,7 +7,7 @@ struct Pair {
     enum Link: Equatable {
         case down(due: Instant)
         case dialling
-        case up
+        case up(since: Instant)
     }
 
     /// Each raw value is a metric label value.
@@ -21,6 +21,7 @@ struct Pair {
     }
 
     private static let longestPause: Duration = .seconds(300)
+    private static let stableTime: Duration = .seconds(10)
     private static let firstPause: Duration = .milliseconds(500)
 
     /// The last known locator stays in it while the other worker is offline. Nil until a server has answered.
@@ -47,6 +48,7 @@ struct Pair {
     }
 
     var key: [UInt8]? { self.introduction?.key }
+    var isUp: Bool { if case .up = self.link { true } else { false } }
     var isNeighbour: Bool { self.introduction?.isNeighbour == true }
 
     /// Nil if it is not to be dialled.
@@ -81,10 +83,13 @@ struct Pair {
         if case .down = self.link { self.link = .down(due: now + self.stagger) }
     }
 
+    /// A link that fails right after its handshake, as on a path that drops large packets, has not ended the outage.
     mutating func lost(_ reason: String, now: Instant) {
+        guard case .up(let since) = self.link else { return }
+        let lostAt: Instant = now - since < Self.stableTime ? self.lostAt ?? now : now
         self.failure = "the link was lost: \(reason)"
-        self.lostAt = now
-        self.link = .down(due: now + self.stagger)
+        self.lostAt = lostAt
+        self.link = .down(due: now + max(self.stagger, RedialPace.pause(afterOutageOf: now - lostAt, atMost: Self.longestPause)))
     }
 
     /// A path that has worked is tried much more often than one that never has.
@@ -104,7 +109,7 @@ struct Pair {
         case .denied(.notEnrolled)?: (.denied, "one of the two has not joined by invitation")
         case .denied(.unknown)?:
             (.denied, self.isDisputed ? "the servers disagree about its token" : "a server does not admit it")
-        case .granted? where self.link == .up: (.direct, nil)
+        case .granted? where self.isUp: (.direct, nil)
         case .granted? where !self.isOnline: (.offline, "it is offline, has direct_links: false, or runs a version before 0.4.0")
         case .granted?: self.failure.map { (.unreachable, $0) } ?? (.pending, "dialling")
         }

@@ -151,11 +151,12 @@ package final class WorkerPort: LinkHost {
             let credentials = LinkCredentials(
                 tls: try .acceptor(certificate, trust: nil, provider: self.provider), certificate: certificate.fingerprint,
                 authenticator: Authenticator(tokens: try TokenRing([], for: .directLink, using: &rng)))
+            // Not counted, because the alerts mean clients, and other sites with the same LAN addresses are refused routinely.
             let server = LinkServer(
-                party: Self.party, credentials: credentials, gate: HandshakeGate(limit: 64, perSource: 16, waiting: 256),
+                party: Self.party, credentials: credentials, gate: HandshakeGate(limit: 256),
                 loops: [eventLoop], hosts: [NIOLoopBound(self, eventLoop: eventLoop)],
                 observer: HandshakeLog(logger: self.logger),
-                metrics: self.environment.metrics, enrolment: self.pairKeys)
+                metrics: TransportMetrics(), enrolment: self.pairKeys)
             let socket: InheritedSockets.Entry? = self.inherited?.take(
                 .worker, at: try? SocketAddress(ipAddress: host, port: self.address.port))
             return server.bind(

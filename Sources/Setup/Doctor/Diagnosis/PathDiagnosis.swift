@@ -1,15 +1,18 @@
 import AdminModel
+import Settings
 import Support
 
 /// The check `paths`. A relayed path works, and between two NATs there is no other, so it is explained and is no warning.
 enum PathDiagnosis {
     /// - Parameter rows: the daemon's routes of the kind `path`.
-    static func findings(_ rows: [RouteRow]) -> [Finding] {
+    static func findings(_ rows: [RouteRow], role: Role) -> [Finding] {
         let direct: [String] = rows.filter { $0.via == "direct" }.map(\.destination)
         let dialled: Int = rows.count { $0.via?.hasPrefix("dial ") == true && $0.state == .ok }
         var findings: [Finding] = []
         if dialled > 0 { findings.append(Finding(.paths, .ok, "dials \(counted(dialled, "worker"))")) }
-        if !direct.isEmpty { findings.append(Finding(.paths, .ok, "direct: \(PrintableText.list(direct, limit: 10))")) }
+        // A server has one row for each worker.
+        let summary: String = role == .client ? PrintableText.list(direct, limit: 10) : "from \(counted(direct.count, "worker"))"
+        if !direct.isEmpty { findings.append(Finding(.paths, .ok, "direct: \(summary)")) }
         return findings + rows.compactMap(Self.problem).limited()
     }
 

@@ -7,15 +7,23 @@ package enum HostFirewalls {
     /// Empty without an active firewall. With no needs, the steps remove what earlier ones added.
     package static func steps(for needs: FirewallNeeds, of existing: Installation) async -> [Step] {
         let role: Role = existing.role
-        guard existing.machine.root.isEmpty, existing.nodeOwner == nil else { return [] }
+        guard existing.machine.root.isEmpty else { return [] }
         var steps: [Step] = []
+        // All clients of a machine share one set of rules, which has one port.
+        if let port = needs.port, existing.nodeOwner != nil || existing.otherPassivePort != nil {
+            steps.append(
+                .task("open TCP port \(port)") { .skipped("the firewall's rules are another client's, so open it yourself") })
+        }
+        guard existing.nodeOwner == nil else { return steps }
+        var needs: FirewallNeeds = needs
+        needs.port = existing.otherPassivePort ?? needs.port
         let isRemoval = needs == FirewallNeeds()
         for firewall in Self.all(for: role) {
             guard isRemoval ? await firewall.hasOwnRules() : await firewall.isActive() else { continue }
             let summary =
                 isRemoval
                 ? "remove \(role.daemon)'s rules from \(firewall.name)" : "make \(firewall.name) accept \(needs.summary)"
-            steps.append(.task(summary) { await Self.apply(needs, to: firewall, isRemoval: isRemoval) })
+            steps.append(.task(summary) { [needs] in await Self.apply(needs, to: firewall, isRemoval: isRemoval) })
         }
         return steps
     }
