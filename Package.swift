@@ -8,9 +8,8 @@ let strict: [SwiftSetting] = [
 
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
 let sizeOptimised: Set = [
-    "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
-    "Identity",
-    "KubernetesSetup", "Provisioning", "Settings", "Systemd", "gotunnelctl",
+    "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
+    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "Provisioning", "Settings", "Systemd", "gotunnelctl",
 ]
 
 let fastLinker = "-use-ld=lld"
@@ -160,9 +159,12 @@ let package = Package(
                 "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
         library(
+            "ClusterRecords", in: .cluster,
+            ["Addresses", "ClusterAPI", "Identity", "Settings", "Support", "TunnelWire", "NIOCore"]),
+        library(
             "Enrolment", in: .cluster,
             [
-                "Addresses", "ClusterAPI", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire",
+                "Addresses", "ClusterRecords", "Identity", "Settings", "Support", "TLSProviders", "TunnelTransport", "TunnelWire",
                 "NIOCore",
             ]),
 
@@ -188,8 +190,7 @@ let package = Package(
             "Intercept", in: .kubernetes,
             [
                 "Addresses", "AdminModel", "CNetlink", "Identity", "Netlink", "Observability", "Settings", "TunnelTransport",
-                "TunnelWire",
-                "Logging", "NIOCore", "NIOPosix",
+                "TunnelWire", "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
             "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
@@ -206,49 +207,42 @@ let package = Package(
             "Daemon", in: .daemons,
             [
                 "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Intercept", "Netlink", "Observability",
-                "Settings",
-                "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "Metrics",
-                "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+                "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging",
+                "Metrics", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
             "TunnelClient", in: .daemons,
             [
                 "Addresses", "AdminModel", "Daemon", "Identity", "Intercept", "Netlink", "NodeNetwork", "Observability",
-                "Settings", "Support", "Systemd",
-                "TLSProviders", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
-                "NIOPosix",
-                "ServiceLifecycle",
+                "Settings", "Support", "Systemd", "TLSProviders", "TunnelPackets", "TunnelSession", "TunnelTransport",
+                "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
             ]),
         library(
             "TunnelServer", in: .daemons,
             [
-                "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRuntime", "Daemon",
-                "Enrolment", "Identity", "Intercept", "Netlink", "NodeNetwork", "Kubernetes", "Observability", "Settings",
-                "Support", "Systemd",
-                "TLSProviders", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
-                "NIOHTTP1", "NIOPosix",
-                "NIOSSL", "ServiceLifecycle",
+                "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRecords",
+                "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Intercept", "Kubernetes", "Netlink", "NodeNetwork",
+                "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelPackets", "TunnelSession",
+                "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle",
             ]),
 
         // Setup
         library(
             "Doctor", in: .setup,
             [
-                "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Identity", "Intercept", "Netlink", "NodeNetwork",
-                "Kubernetes",
-                "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport",
-                "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
+                "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Identity", "Intercept", "Kubernetes", "Netlink",
+                "NodeNetwork", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer",
+                "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
             ]),
         library(
             "KubernetesSetup", in: .setup,
             [
-                "Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Netlink", "NodeNetwork", "Kubernetes",
-                "Provisioning", "Settings",
-                "Support", "Yams",
+                "Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Kubernetes", "Netlink", "NodeNetwork",
+                "Provisioning", "Settings", "Support", "Yams",
             ]),
         library(
             "Provisioning", in: .setup,
-            ["Addresses", "AdminClient", "AdminModel", "Enrolment", "Identity", "Settings", "Support"]),
+            ["Addresses", "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Settings", "Support"]),
 
         // Programs
         library(
@@ -259,10 +253,9 @@ let package = Package(
         program(
             "gotunnelctl", in: .programs,
             [
-                "Addresses", "AdminClient", "AdminModel", "AdminServer", "Daemon", "DaemonCommands", "Doctor", "Enrolment",
-                "Identity", "Netlink", "KubernetesSetup", "Provisioning", "Settings", "Support",
-                "TLSProviders", "TunnelClient",
-                "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
+                "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterRecords", "Daemon", "DaemonCommands", "Doctor",
+                "Enrolment", "Identity", "KubernetesSetup", "Netlink", "Provisioning", "Settings", "Support", "TLSProviders",
+                "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
             ]),
 
         // The test harness.
@@ -295,8 +288,7 @@ let package = Package(
             "Microbenchmarks", in: .bench,
             [
                 "AdminModel", "ClusterAPI", "ClusterCore", "Daemon", "Support", "TunnelPackets", "TunnelSession",
-                "TunnelTransport", "TunnelWire",
-                "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections",
+                "TunnelTransport", "TunnelWire", "ArgumentParser", "Benchmark", "NIOCore", "OrderedCollections",
             ]),
 
         // Tests.
@@ -306,13 +298,13 @@ let package = Package(
         tests(
             "DoctorTests",
             ["Addresses", "AdminModel", "Doctor", "Kubernetes", "Provisioning", "Settings", "Support", "TunnelWire"]),
-        tests("EnrolmentTests", ["Addresses", "ClusterAPI", "Enrolment", "Identity", "Support", "TunnelWire"]),
+        tests("EnrolmentTests", ["Addresses", "ClusterAPI", "ClusterRecords", "Enrolment", "Identity", "Support", "TunnelWire"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
             "IntegrationTests",
             [
-                "AdminClient", "AdminModel", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit", "TunnelTransport",
-                "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
+                "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit",
+                "TunnelTransport", "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
         tests(
             "InterceptTests",
@@ -323,7 +315,10 @@ let package = Package(
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings"]),
         tests(
             "ProvisioningTests",
-            ["Addresses", "AdminModel", "Enrolment", "Identity", "Provisioning", "Settings", "Support", "TestKit"]),
+            [
+                "Addresses", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Provisioning", "Settings", "Support",
+                "TestKit",
+            ]),
         tests(
             "ScenariosTests",
             ["Addresses", "AdminModel", "Scenarios", "Settings", "Support", "TestKit", "Workloads", "NIOCore", "NIOPosix"]),
@@ -341,16 +336,15 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Addresses", "Daemon", "NodeNetwork", "Settings", "Support", "TunnelClient",
-                "TunnelSession", "TunnelTransport",
+                "Addresses", "Daemon", "NodeNetwork", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport",
                 "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelServerTests",
             [
-                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRuntime", "Daemon", "Enrolment", "Identity",
-                "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport",
-                "TunnelWire", "Logging", "NIOCore",
+                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime", "Daemon", "Enrolment",
+                "Identity", "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession",
+                "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelPacketsTests",

@@ -45,14 +45,15 @@ let package = Package(
             ["ClusterAPI", "Support", "TunnelWire", nio, .product(name: "DequeModule", package: "swift-collections")]),
         // Of these modules only the decoders are linked in.
         library("Identity", [.product(name: "Crypto", package: "swift-crypto")]),
-        library("Enrolment", ["ClusterAPI", "Identity", "Support", "TunnelWire", nio]),
+        library("ClusterRecords", ["Addresses", "ClusterAPI", "Identity", "Settings", "Support", "TunnelWire", nio]),
+        library("Enrolment", ["ClusterRecords", "Identity", "Support", "TunnelWire", nio]),
         library("AdminModel", ["Support"]),
         library("Kubernetes", ["Addresses", "Settings", "Support", .product(name: "Yams", package: "Yams")]),
         .target(
             name: "ClusterEtcd", dependencies: ["ClusterAPI", "ClusterCore", "TunnelWire", nio],
             swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]),
         library("FuzzEntry", []),
-        library("EnrolmentChecks", ["Enrolment", "Identity"]),
+        library("EnrolmentChecks", ["ClusterRecords", "Enrolment", "Identity"]),
         library("ImportChecks", ["AdminModel"]),
         library("KubernetesChecks", ["Kubernetes"]),
         library("EtcdChecks", ["ClusterCore", "ClusterEtcd", nio]),

@@ -3,7 +3,7 @@ import ClusterAPI
 import Support
 import Testing
 
-@testable import Enrolment
+@testable import ClusterRecords
 
 @Suite struct NodeAddressTests {
     private var records = Records()

@@ -1,6 +1,6 @@
 import Addresses
 import ClusterAPI
-import Enrolment
+import ClusterRecords
 import Identity
 import Support
 import Testing

@@ -1,4 +1,5 @@
 import Addresses
+import ClusterRecords
 import Enrolment
 import Foundation
 import Identity

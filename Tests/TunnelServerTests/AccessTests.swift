@@ -1,6 +1,6 @@
 import ClusterAPI
+import ClusterRecords
 import ClusterRuntime
-import Enrolment
 import Identity
 import Settings
 import Support

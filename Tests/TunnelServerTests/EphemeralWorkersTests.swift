@@ -1,4 +1,4 @@
-import Enrolment
+import ClusterRecords
 import Identity
 import Support
 import Testing

@@ -6,7 +6,7 @@ import Support
 import Testing
 import TunnelWire
 
-@testable import Enrolment
+@testable import ClusterRecords
 @testable import TunnelServer
 
 /// As c2 sees it.

@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 25) {
+        switch Self.choose(input, of: 27) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -45,6 +45,10 @@ package enum MessageChecks {
                 ?? Self.controlMessage(.pods, input)
         case 24:
             Self.roundTrip(NodeNetworkInfo.self, input, texts: { [$0.problem] }) ?? Self.controlMessage(.nodeNetwork, input)
+        case 25: Self.roundTrip(PathReport.self, input, texts: { $0.paths.map(\.problem) }) ?? Self.controlMessage(.paths, input)
+        case 26:
+            Self.roundTrip(Introductions.self, input, names: { $0.workers.compactMap(\.name) })
+                ?? Self.controlMessage(.introductions, input)
         case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }

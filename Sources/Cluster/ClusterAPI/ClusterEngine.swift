@@ -10,6 +10,8 @@ package protocol ClusterEngine: Sendable {
     /// Returns when this server may drain, which one server does at a time. Throws `ClusterError`.
     func requestDrainTurn() async throws
     func view() async -> ClusterView
+    /// The first view that `isDone` accepts, or else the one after `timeout`. It is called after each event of the cluster.
+    func view(within timeout: Duration, until isDone: @escaping @Sendable (ClusterView) -> Bool) async -> ClusterView
     var statistics: ClusterStatistics { get }
 }
 

@@ -6,6 +6,7 @@ import Logging
 import NIOCore
 import Support
 import Systemd
+import TunnelTransport
 import TunnelWire
 
 /// The driver of `ClusterNode`: its control links, connection with etcd, disk and timer. Bound to the control plane's event loop, which carries no
@@ -34,6 +35,8 @@ final class ClusterRuntime {
     private var currentView = ClusterView()
     private var statistics = ClusterStatistics()
     private var reports = ReportExchange()
+    /// Notified when `view` may have changed, after the updates have been delivered.
+    let signal = ChangeSignal()
     private var committed: CommitIndex?
     private var awaitsSettings: Bool?
     private var isStopped = false
@@ -166,6 +169,7 @@ final class ClusterRuntime {
         for name in self.reports.takeRecipients() { self.send(.duty(.report(self.reports.own)), to: name) }
         let isWaiting = (self.links.hasUndialledPeers || self.reports.mayHaveSettings) && self.node.committed == .zero
         if exchange(&self.awaitsSettings, with: isWaiting) != isWaiting { self.onUpdate(.awaitsSettings(isWaiting)) }
+        self.signal.notify()
     }
 
     private func perform(_ action: ClusterAction) {

@@ -97,5 +97,17 @@ package final class ClusterService: ClusterEngine {
         (try? await self.eventLoop.submit { self.runtime.value.view }.get()) ?? ClusterView()
     }
 
+    package func view(within timeout: Duration, until isDone: @escaping @Sendable (ClusterView) -> Bool) async -> ClusterView {
+        let deadline: ContinuousClock.Instant = .now + timeout
+        @Sendable func check(_ runtime: ClusterRuntime, _ continuation: CheckedContinuation<ClusterView, Never>) {
+            let view: ClusterView = runtime.view
+            guard !isDone(view), .now < deadline else { return continuation.resume(returning: view) }
+            runtime.signal.wait(since: runtime.signal.version, timeout: deadline - .now, on: self.eventLoop) {
+                check(runtime, continuation)
+            }
+        }
+        return await withCheckedContinuation { continuation in self.run { check($0, continuation) } }
+    }
+
     package var statistics: ClusterStatistics { self.latest.withLock { $0 } }
 }

@@ -1,4 +1,5 @@
 import Addresses
+import ClusterRecords
 import FoundationEssentials
 import Identity
 import NIOCore

@@ -1,5 +1,5 @@
 import AdminClient
-import Enrolment
+import ClusterRecords
 import Identity
 import Provisioning
 import Settings

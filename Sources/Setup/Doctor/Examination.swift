@@ -74,7 +74,7 @@ package struct Examination: Sendable {
         findings += DaemonDiagnosis.services(daemon, failures: await TargetProbe.failures(of: daemon, timeout: self.timeout))
         findings += FleetDiagnosis.findings(
             daemon, unhealthy: await HostProbe.unhealthyExposures(of: daemon, timeout: self.timeout))
-        findings += PathDiagnosis.findings(await self.paths(of: daemon))
+        findings += PathDiagnosis.findings(await self.paths(of: daemon), role: .server)
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
         findings += await self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
             .findings(cluster: egress)
@@ -106,7 +106,7 @@ package struct Examination: Sendable {
         findings += HostDiagnosis.expiry(
             (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())
         findings += DaemonDiagnosis.services(daemon)
-        findings += await worker + node + PathDiagnosis.findings(paths)
+        findings += await worker + node + PathDiagnosis.findings(paths, role: .client)
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
     }
 

@@ -1,5 +1,6 @@
 import AdminClient
 import AdminModel
+import ClusterRecords
 import Enrolment
 import Foundation
 import Identity

@@ -1,3 +1,4 @@
+import ClusterRecords
 import Enrolment
 import Foundation
 import TestKit

@@ -1,6 +1,6 @@
 import ClusterAPI
+import ClusterRecords
 import Daemon
-import Enrolment
 import Identity
 import Logging
 import NIOCore

@@ -28,12 +28,8 @@ struct Confirmation: Equatable {
 
     /// Waits a few seconds for the servers to put into effect all that this one has.
     static func collect(from engine: any ClusterEngine) async -> Confirmation {
-        let (index, deadline) = (await engine.view().committed, ContinuousClock.now + Self.timeout)
-        while true {
-            let confirmation = Confirmation(of: index, in: await engine.view())
-            guard confirmation.isPending, ContinuousClock.now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil
-            else { return confirmation }
-        }
+        let index: CommitIndex = await engine.view().committed
+        return Confirmation(of: index, in: await engine.view(within: Self.timeout) { !Confirmation(of: index, in: $0).isPending })
     }
 
     /// For the operator. Empty for a single server.

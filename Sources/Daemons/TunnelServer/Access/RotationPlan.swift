@@ -1,5 +1,5 @@
 import ClusterAPI
-import Enrolment
+import ClusterRecords
 import TunnelWire
 
 /// Who gets a new cluster secret: the voters, and no other server. Pure.

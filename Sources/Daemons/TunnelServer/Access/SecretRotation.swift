@@ -1,10 +1,11 @@
 import AdminModel
 import ClusterAPI
+import ClusterRecords
 import Daemon
-import Enrolment
 import Identity
 import Logging
 import NIOCore
+import Settings
 import Synchronization
 import TunnelTransport
 import TunnelWire
@@ -14,7 +15,11 @@ import TunnelWire
 /// A removed server knows the old secret and can read the records, so the new secret is sent only over request links that the two
 /// servers' own keys authenticate. The server that rotates pushes each step to the voters; one that was down fetches the last.
 final class SecretRotation: Sendable {
-    private let shared: SharedState
+    private let settings: Live<ServerSettings>
+    private let cluster: any ClusterEngine
+    private let directory: ClusterDirectory
+    private let logger: Logger
+    private let store: RecordStore
     private let access: AccessEnforcer
     private let writer: RecordWriter
     /// Shared with reloads, which replace the credentials too.
@@ -27,9 +32,20 @@ final class SecretRotation: Sendable {
 
     private static let timeout = Duration.seconds(5)
 
-    init(_ shared: SharedState, access: AccessEnforcer, writer: RecordWriter, turns: ReloadQueue, key: PeerKey?, voter: Voter) {
-        (self.shared, self.access, self.writer) = (shared, access, writer)
-        (self.turns, self.key, self.voter) = (turns, key, voter)
+    init(
+        settings: Live<ServerSettings>, cluster: any ClusterEngine, directory: ClusterDirectory, logger: Logger,
+        store: RecordStore, access: AccessEnforcer, writer: RecordWriter, turns: ReloadQueue, key: PeerKey?, voter: Voter
+    ) {
+        self.settings = settings
+        self.cluster = cluster
+        self.directory = directory
+        self.logger = logger
+        self.store = store
+        self.access = access
+        self.writer = writer
+        self.turns = turns
+        self.key = key
+        self.voter = voter
     }
 
     // MARK: Keys
@@ -37,8 +53,8 @@ final class SecretRotation: Sendable {
     /// What this server has to add to the records; nil if nothing. It never writes the first record, which would end the
     /// compatibility with version 0.1.0.
     var unpublishedKey: ServerKeyRecord? {
-        let records = self.shared.enrolment.records
-        guard let key = self.key, !records.isEmpty, self.shared.directory.leadership?.voters.contains(self.voter) == true else {
+        let records = self.store.records
+        guard let key = self.key, !records.isEmpty, self.directory.leadership?.voters.contains(self.voter) == true else {
             return nil
         }
         let record = ServerKeyRecord(id: self.voter.id, publicKey: key.publicKey)
@@ -47,8 +63,8 @@ final class SecretRotation: Sendable {
 
     /// What authenticates a request link with this voter; nil for any other server.
     func key(sharedWith name: ServerName) -> AuthenticationKey? {
-        guard let record = self.shared.enrolment.records.serverKey(name),
-            self.shared.directory.leadership?.voters.contains(Voter(name: name, id: record.id)) == true
+        guard let record = self.store.records.serverKey(name),
+            self.directory.leadership?.voters.contains(Voter(name: name, id: record.id)) == true
         else { return nil }
         return self.key?.authenticationKey(with: record.publicKey)
     }
@@ -57,8 +73,8 @@ final class SecretRotation: Sendable {
 
     /// The digests that this server has to add to the records.
     var unpublishedRetirements: [String] {
-        let records: Records = self.shared.enrolment.records
-        guard !records.isEmpty, self.shared.directory.leadership?.voters.contains(self.voter) == true else { return [] }
+        let records: Records = self.store.records
+        guard !records.isEmpty, self.directory.leadership?.voters.contains(self.voter) == true else { return [] }
         return self.access.credentials.current.rotated?.retired.filter { records[RecordKind.retired.key($0)] == nil } ?? []
     }
 
@@ -72,12 +88,12 @@ final class SecretRotation: Sendable {
             var rng = SystemRandomNumberGenerator()
             let rotated = RotatedSecrets(
                 isolatedWith: Token.generate(using: &rng), replacing: old.configuredSecrets.filter(isRetired), after: old.rotated)
-            await self.access.use(self.shared.settings.current, try old.using(rotated))
-            self.shared.logger.error(
+            await self.access.use(self.settings.current, try old.using(rotated))
+            self.logger.error(
                 "the cluster secret was retired by a rotation, and is no longer used",
                 metadata: ["mend": "unless a peer hands out the new one, see \"Lost data\" in docs/etcd.md"])
             // If this fails, the next start finds the same record.
-            try rotated.save(directory: self.shared.settings.current.stateDirectory)
+            try rotated.save(directory: self.settings.current.stateDirectory)
             return []
         }
     }
@@ -99,7 +115,7 @@ final class SecretRotation: Sendable {
         let members = Set(plan.recipients.map(\.name) + plan.keyless)
         while try await !self.writer.administer({ $0.forgetControllers(except: members) }) {}
         // The voters need each other's keys, and the removal of whoever is locked out.
-        _ = await Confirmation.collect(from: self.shared.cluster)
+        _ = await Confirmation.collect(from: self.cluster)
         var rng = SystemRandomNumberGenerator()
         let steps = RotationStep.steps(
             replacing: self.access.credentials.current.clusterSecrets, with: Token.generate(using: &rng), generation: generation,
@@ -111,27 +127,24 @@ final class SecretRotation: Sendable {
         }
         let retired: [String] = self.unpublishedRetirements
         if !retired.isEmpty { try await self.writer.administer { $0.retire(secrets: retired) } }
-        self.shared.logger.notice("cluster secret was rotated", metadata: ["generation": "\(generation)"])
+        self.logger.notice("cluster secret was rotated", metadata: ["generation": "\(generation)"])
         return ActionResult(messages: plan.messages(on: self.voter.name))
     }
 
     private func plan(force: Bool) async throws -> RotationPlan {
         let plan = RotationPlan(
-            on: self.voter.name, await self.shared.cluster.view(), self.shared.enrolment.records, force: force)
+            on: self.voter.name, await self.cluster.view(), self.store.records, force: force)
         if let obstacle = plan.obstacle { throw AdminError(409, obstacle) }
         return plan
     }
 
     private func planWithKeys(force: Bool) async throws -> RotationPlan {
-        let deadline = ContinuousClock.now + Self.timeout
-        while true {
-            let plan = try await self.plan(force: force)
-            guard let name = plan.awaited.first else { return plan }
-            guard ContinuousClock.now < deadline else {
-                throw AdminError(503, "\(name) has not published its key: see its log, then repeat the command")
-            }
-            try await Task.sleep(for: .milliseconds(50))
+        _ = await self.cluster.view(within: Self.timeout) { view in
+            RotationPlan(on: self.voter.name, view, self.store.records, force: force).awaited.isEmpty
         }
+        let plan: RotationPlan = try await self.plan(force: force)
+        guard let name = plan.awaited.first else { return plan }
+        throw AdminError(503, "\(name) has not published its key: see its log, then repeat the command")
     }
 
     private func push(_ step: RotationStep, to recipients: [RotationPlan.Recipient]) async throws {
@@ -163,7 +176,7 @@ final class SecretRotation: Sendable {
     /// Stores the step, and returns when the links that it forbids are closed.
     private func adopt(_ step: RotationStep) async throws {
         _ = try await self.turns.run { [self] in
-            let (settings, old) = (self.shared.settings.current, self.access.credentials.current)
+            let (settings, old) = (self.settings.current, self.access.credentials.current)
             // It may have been fetched a moment before it is pushed.
             if step == old.rotated?.current { return [] }
             guard step.isLater(than: old.rotated?.current) else { throw RequestRefusal("a later rotation has begun") }
@@ -171,8 +184,8 @@ final class SecretRotation: Sendable {
             let credentials = try old.using(rotated)
             try rotated.save(directory: settings.stateDirectory)
             await self.access.use(settings, credentials)
-            self.shared.enrolment.changes.continuation.yield()
-            self.shared.logger.notice(
+            self.store.changes.continuation.yield()
+            self.logger.notice(
                 "cluster secret changed", metadata: ["generation": "\(step.generation)", "step": "\(step.step)"])
             return []
         }
@@ -181,7 +194,7 @@ final class SecretRotation: Sendable {
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws -> LinkResponse {
         let name = peer.hello.name
         guard peer.hello.role == .server, let key = peer.token?.key, key == self.key(sharedWith: name),
-            let publicKey = self.shared.enrolment.records.serverKey(name)?.publicKey
+            let publicKey = self.store.records.serverKey(name)?.publicKey
         else { throw RequestRefusal("only a voter may ask this, with its own key") }
         guard request.kind == .getSecrets else {
             guard let step = RotationStep(decoding: Array(request.body.readableBytesView)) else {
@@ -212,7 +225,7 @@ final class SecretRotation: Sendable {
                 try await self.adopt(step)
             } catch {
                 guard self.fetching.withLock({ exchange(&$0.lastRefusal, with: "\(error)") }) != "\(error)" else { return }
-                self.shared.logger.warning(
+                self.logger.warning(
                     "peer has another cluster secret, and does not hand it out",
                     metadata: [
                         "peer": "\(name)", "reason": "\(error)",

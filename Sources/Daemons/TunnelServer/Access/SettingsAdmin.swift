@@ -1,27 +1,35 @@
 import AdminModel
 import ClusterAPI
-import Enrolment
+import ClusterRecords
+import Daemon
+import Logging
 import Settings
 
 /// The operator's side of the cluster settings.
 struct SettingsAdmin: AdminClusterSettings {
     let writer: RecordWriter
-    let shared: SharedState
+    let settings: Live<ServerSettings>
+    let rules: Live<ServerRules>
+    let cluster: any ClusterEngine
+    let directory: ClusterDirectory
+    let routing: RoutingTable
+    let logger: Logger
+    let store: RecordStore
 
     func show() -> SettingsDocument {
-        let records = self.shared.enrolment.records
+        let records = self.store.records
         return SettingsDocument(revision: StoredSettings.revision(in: records), text: StoredSettings(in: records)?.text ?? "")
     }
 
     func preview(_ document: SettingsDocument) throws -> ActionResult {
-        let directory: ClusterDirectory = self.shared.directory
-        let names = Set(self.shared.enrolment.records.names(of: .worker)).union(directory.clientNames)
+        let directory: ClusterDirectory = self.directory
+        let names = Set(self.store.records.names(of: .worker)).union(directory.clientNames)
         let workers: [PolicyChange.Worker] = names.map { name in
             let record: ClientRecord? = directory.ownRecord(of: name) ?? directory.holders(of: name).first?.record
-            return .init(name: name, exposures: record?.exposures ?? [], isNode: self.shared.routing.isTunnelled(name))
+            return .init(name: name, exposures: record?.exposures ?? [], isNode: self.routing.isTunnelled(name))
         }
-        let new = ServerRules(self.shared.settings.current, cluster: try Self.parse(document))
-        return ActionResult(messages: PolicyChange(old: self.shared.rules.current, new: new).warnings(for: workers))
+        let new = ServerRules(self.settings.current, cluster: try Self.parse(document))
+        return ActionResult(messages: PolicyChange(old: self.rules.current, new: new).warnings(for: workers))
     }
 
     private static func parse(_ document: SettingsDocument) throws -> SharedSettings {
@@ -31,14 +39,14 @@ struct SettingsAdmin: AdminClusterSettings {
     func apply(_ document: SettingsDocument) async throws -> ActionResult {
         let settings: SharedSettings = try Self.parse(document)
         // It would admit no clients under settings that it cannot read.
-        if settings.nodePorts != nil, let old = self.shared.directory.serverBefore040 {
+        if settings.nodePorts != nil, let old = self.directory.serverBefore040 {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
         }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
-        let before = self.shared.enrolment.records
+        let before = self.store.records
         while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}
-        self.shared.logger.notice("cluster settings were changed", metadata: ["revision": "\(upload.revision)"])
-        let confirmation = await Confirmation.collect(from: self.shared.cluster)
+        self.logger.notice("cluster settings were changed", metadata: ["revision": "\(upload.revision)"])
+        let confirmation = await Confirmation.collect(from: self.cluster)
         // If this fails, the next change deletes them.
         while (try? await self.writer.commit { $0.deleteSettingsChunks(of: before) }) == false {}
         return ActionResult(
@@ -48,7 +56,7 @@ struct SettingsAdmin: AdminClusterSettings {
 
     /// Says where this server's own file takes away from the new settings, which would otherwise seem to have no effect.
     private func overlaps(with cluster: SharedSettings) -> [String] {
-        let own = self.shared.settings.current
+        let own = self.settings.current
         let services = cluster.services.filter { service in own.services.contains { $0.name == service.name && $0 != service } }
         let (file, stored) = (SharedSettings(policyOf: own), cluster)
         let keys = [

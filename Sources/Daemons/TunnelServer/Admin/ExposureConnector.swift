@@ -1,4 +1,5 @@
 import AdminModel
+import Daemon
 import Glibc
 import Identity
 import Logging
@@ -10,7 +11,11 @@ import TunnelWire
 struct ExposureConnector {
     private typealias Opened = (descriptor: CInt, source: String)
 
-    let shared: SharedState
+    let rules: Live<ServerRules>
+    let directory: ClusterDirectory
+    let logger: Logger
+    let admission: Admission
+    let store: RecordStore
     let loops: PerLoop<ServerLoop>
 
     func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt {
@@ -21,22 +26,22 @@ struct ExposureConnector {
         do {
             let opened = try await self.open(request.exposure, of: request.worker)
             metadata["source"] = "\(opened.source)"
-            self.shared.logger.notice("user connected to an exposure", metadata: metadata)
+            self.logger.notice("user connected to an exposure", metadata: metadata)
             return opened.descriptor
         } catch {
             metadata["reason"] = "\(error)"
-            self.shared.logger.notice("user could not connect to an exposure", metadata: metadata)
+            self.logger.notice("user could not connect to an exposure", metadata: metadata)
             throw error
         }
     }
 
     private func open(_ exposure: String, of worker: String) async throws -> Opened {
-        if let obstacle = self.shared.admission.obstacle {
+        if let obstacle = self.admission.obstacle {
             throw AdminError(503, "this server opens no streams (\(obstacle)); use another controller")
         }
-        try self.shared.expectSession(with: worker)
+        try self.directory.expectSession(with: worker, enrolledIn: self.store)
         // The server that has the session checks its own policy as well.
-        if case .refused(let reason) = self.shared.rules.current.access(to: exposure, port: .none, bind: nil, of: worker) {
+        if case .refused(let reason) = self.rules.current.access(to: exposure, port: .none, bind: nil, of: worker) {
             throw AdminError(403, reason)
         }
         let home = self.loops.home(of: worker)
@@ -77,11 +82,11 @@ struct ExposureConnector {
     }
 }
 
-extension SharedState {
+extension ClusterDirectory {
     /// Throws unless some server has a session with the worker.
-    func expectSession(with worker: String) throws(AdminError) {
-        guard self.directory.ownRecord(of: worker) == nil, self.directory.holders(of: worker).isEmpty else { return }
-        guard self.enrolment.worker(worker) == nil else { throw AdminError(502, "\(worker) is offline; see gotunnelctl workers") }
+    func expectSession(with worker: String, enrolledIn store: RecordStore) throws(AdminError) {
+        guard self.ownRecord(of: worker) == nil, self.holders(of: worker).isEmpty else { return }
+        guard store.worker(worker) == nil else { throw AdminError(502, "\(worker) is offline; see gotunnelctl workers") }
         throw .notFound("no worker named \(worker) is enrolled or connected; see gotunnelctl workers")
     }
 }

@@ -1,8 +1,8 @@
 import Addresses
 import AdminModel
 import ClusterAPI
+import ClusterRecords
 import Daemon
-import Enrolment
 import Settings
 import Support
 import Synchronization
@@ -88,15 +88,17 @@ struct ServerAdmin: AdminSource {
         }
         return RouteRows.of(self.shared.routing, direct: self.shared.rules.current.direct) + refused.joined()
             + (self.shared.podInterception?.rows ?? []) + (self.shared.routing.pods?.refusedRows ?? [])
-            + ServerNodeNetwork.rows(self.shared) + (try await self.paths())
+            + self.server.nodeNetwork.rows + (try await self.paths())
     }
 
     private func paths() async throws -> [RouteRow] {
         let dialled: [RouteRow] = try await self.server.dialer.eventLoop.submit { self.server.dialer.value.rows }.get()
-        let reported: [[RouteRow]] = await self.loops.map { loop in
-            loop.sessions.unordered.filter(\.driver.isAttached).flatMap { $0.routing.paths?.rows ?? [] }
+        guard let table = self.shared.routing.nodes?.current else { return dialled }
+        let reports: [[(worker: String, report: PathReport?)]] = await self.loops.map { loop in
+            loop.sessions.unordered.filter { $0.holdsName && $0.driver.isAttached }.map { ($0.name, $0.routing.paths?.report) }
         }
-        return dialled + reported.joined().sorted { $0.destination < $1.destination }
+        return dialled
+            + reports.joined().sorted { $0.worker < $1.worker }.flatMap { $0.report?.rows(of: $0.worker, in: table) ?? [] }
     }
 
     func openTest(target text: String) async throws -> ActionResult {
@@ -116,12 +118,15 @@ struct ServerAdmin: AdminSource {
     }
 
     func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt {
-        try await ExposureConnector(shared: self.shared, loops: self.loops).connect(request, for: caller)
+        try await ExposureConnector(
+            rules: self.shared.rules, directory: self.shared.directory, logger: self.shared.logger,
+            admission: self.shared.admission, store: self.shared.enrolment, loops: self.loops
+        ).connect(request, for: caller)
     }
 
     func ping(worker: String?) async throws -> [PingProbe] {
         guard let worker else { throw AdminError(400, "name the worker to ping; see gotunnelctl workers") }
-        try self.shared.expectSession(with: worker)
+        try self.shared.directory.expectSession(with: worker, enrolledIn: self.shared.enrolment)
         return try await self.server.pinger.ping(worker)
     }
 
@@ -152,11 +157,15 @@ struct ServerAdmin: AdminSource {
     }
 
     func clusterSettings() -> any AdminClusterSettings {
-        SettingsAdmin(writer: self.server.enrolment.writer, shared: self.shared)
+        SettingsAdmin(
+            writer: self.server.enrolment.writer, settings: self.shared.settings, rules: self.shared.rules,
+            cluster: self.shared.cluster, directory: self.shared.directory, routing: self.shared.routing,
+            logger: self.shared.logger, store: self.shared.enrolment)
     }
 
     func enrolment() -> any AdminEnrolment {
-        EnrolmentAdmin(service: self.server.enrolment, shared: self.shared, dialer: self.server.dialer)
+        EnrolmentAdmin(
+            service: self.server.enrolment, shared: self.shared, settings: self.clusterSettings(), dialer: self.server.dialer)
     }
 
     func drain(wait: Bool) async throws -> ActionResult {

@@ -1,6 +1,6 @@
 import Addresses
 import AdminModel
-import Enrolment
+import ClusterRecords
 import Kubernetes
 import NIOCore
 

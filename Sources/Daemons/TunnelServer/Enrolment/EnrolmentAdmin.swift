@@ -1,5 +1,6 @@
 import AdminModel
 import ClusterAPI
+import ClusterRecords
 import Enrolment
 import Identity
 import NIOCore
@@ -11,6 +12,7 @@ import TunnelWire
 struct EnrolmentAdmin: AdminEnrolment {
     let service: EnrolmentService
     let shared: SharedState
+    let settings: any AdminClusterSettings
     let dialer: NIOLoopBound<WorkerDialer>
 
     func list() -> EnrolmentList {
@@ -201,10 +203,9 @@ struct EnrolmentAdmin: AdminEnrolment {
     }
 
     private func restore(settings text: String?) async throws -> [String] {
-        let admin = SettingsAdmin(writer: self.service.writer, shared: self.shared)
-        let current = admin.show()
+        let current: SettingsDocument = try self.settings.show()
         guard let text, text != current.text else { return [] }
         guard current.text.isEmpty else { return ["the cluster has other settings than the backup, and keeps them"] }
-        return try await admin.apply(SettingsDocument(revision: current.revision, text: text)).messages
+        return try await self.settings.apply(SettingsDocument(revision: current.revision, text: text)).messages
     }
 }

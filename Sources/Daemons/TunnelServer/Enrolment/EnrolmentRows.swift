@@ -1,5 +1,5 @@
 import AdminModel
-import Enrolment
+import ClusterRecords
 import Foundation
 import Identity
 

@@ -1,4 +1,5 @@
 import ClusterAPI
+import ClusterRecords
 import Daemon
 import Enrolment
 import Foundation
@@ -28,7 +29,9 @@ final class EnrolmentService: EnrolmentHost {
         voter: Voter
     ) {
         self.writer = RecordWriter(engine: shared.cluster, store: shared.enrolment, directory: shared.directory)
-        self.rotation = SecretRotation(shared, access: access, writer: self.writer, turns: turns, key: key, voter: voter)
+        self.rotation = SecretRotation(
+            settings: shared.settings, cluster: shared.cluster, directory: shared.directory, logger: shared.logger,
+            store: shared.enrolment, access: access, writer: self.writer, turns: turns, key: key, voter: voter)
         self.credentials = access.credentials
         self.originalSecret = access.credentials.current.configuredSecrets.first
         self.shared = shared

@@ -1,6 +1,6 @@
 import AdminModel
 import ClusterAPI
-import Enrolment
+import ClusterRecords
 import Support
 import Synchronization
 

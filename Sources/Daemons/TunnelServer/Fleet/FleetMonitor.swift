@@ -1,8 +1,8 @@
 import Addresses
 import AdminModel
 import ClusterAPI
+import ClusterRecords
 import Daemon
-import Enrolment
 import Identity
 import Logging
 import NIOCore
@@ -15,7 +15,12 @@ import TunnelWire
 /// The driver of `FleetLedger`, `FleetExchange` and `EphemeralWorkers`: reads the sessions, exchanges reports, keeps the history
 /// on disk, and revokes the workers that have expired.
 actor FleetMonitor {
-    private let shared: SharedState
+    private let directory: ClusterDirectory
+    private let routing: RoutingTable
+    private let logger: Logger
+    private let admission: Admission
+    private let store: RecordStore
+    private let inbox: FleetInbox
     private let loops: PerLoop<ServerLoop>
     private let unsaved = Live<[String: WorkerHistory]>([:])
     private let writer: StateWriter
@@ -33,16 +38,25 @@ actor FleetMonitor {
     /// How often a history is saved in which only the times and the traffic have changed.
     private static let saveInterval = Duration.seconds(300)
 
-    init(_ shared: SharedState, loops: PerLoop<ServerLoop>, writer: RecordWriter) {
+    init(
+        settings: Live<ServerSettings>, directory: ClusterDirectory, routing: RoutingTable, logger: Logger, admission: Admission,
+        store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, writer: RecordWriter
+    ) {
         self.enrolment = writer
-        let file = FleetFile(directory: shared.settings.current.stateDirectory)
+        let file = FleetFile(directory: settings.current.stateDirectory)
         var stored: [String: WorkerHistory] = [:]
         do { stored = try file.load() } catch {
-            shared.logger.warning("cannot load the workers' history", metadata: ["reason": "\(error)"])
+            logger.warning("cannot load the workers' history", metadata: ["reason": "\(error)"])
         }
-        (self.shared, self.loops) = (shared, loops)
-        self.ledger = FleetLedger(server: shared.name, stored: stored, now: WallClock.milliseconds)
-        self.writer = StateWriter("the workers' history", logger: shared.logger) { [unsaved] in try file.save(unsaved.current) }
+        self.directory = directory
+        self.routing = routing
+        self.logger = logger
+        self.admission = admission
+        self.store = store
+        self.inbox = inbox
+        self.loops = loops
+        self.ledger = FleetLedger(server: directory.name, stored: stored, now: WallClock.milliseconds)
+        self.writer = StateWriter("the workers' history", logger: logger) { [unsaved] in try file.save(unsaved.current) }
     }
 
     /// Each update visits every worker, so a large fleet gets fewer: one in 5 s for 10 000.
@@ -64,7 +78,7 @@ actor FleetMonitor {
     nonisolated func observe(_ registry: MetricsRegistry) {
         let series = GaugeFamily("gotunnel_client_missing", help: "1 for a worker that is offline.", in: registry)
         let total = registry.gauge("gotunnel_clients_missing", help: "Workers that are offline.")
-        registry.onScrape { [missing, routing = self.shared.routing] in
+        registry.onScrape { [missing, routing = self.routing] in
             let names: [String] = missing.current.union(routing.offlineNodes).sorted()
             series.set(names.map { ([("client", $0)], 1) })
             total.set(names.count)
@@ -87,9 +101,9 @@ actor FleetMonitor {
     func page(_ query: ListQuery) async -> Page<WorkerRow> {
         await self.updateIfStale()
         var page = self.ledger.page(query)
-        let addresses: [String: NodeAddress] = self.shared.routing.nodes?.current.workers ?? [:]
+        let addresses: [String: NodeAddress] = self.routing.nodes?.current.workers ?? [:]
         for (index, row) in page.rows.enumerated() {
-            page.rows[index].node = ClientRow.Node(row.name, self.shared.routing)
+            page.rows[index].node = ClientRow.Node(row.name, self.routing)
             page.rows[index].nodeAddress = addresses[row.name].map { "\(IPAddress(ipv4: $0))" }
         }
         return page
@@ -102,14 +116,14 @@ actor FleetMonitor {
 
     private func update() async {
         let samples = await self.loops.map { $0.sessions.unordered.map { $0.takeSample() } }
-        let (inbox, records, now) = (self.shared.fleetInbox.take(), self.shared.enrolment.records, WallClock.milliseconds)
+        let (inbox, records, now) = (self.inbox.take(), self.store.records, WallClock.milliseconds)
         for (message, peer) in inbox.reports {
             do {
                 let report = try FleetReport(message: message)
                 self.exchange.received(report, from: peer)
                 self.ledger.merge(report.items, from: peer, now: now)
             } catch {
-                self.shared.logger.warning("peer broke the protocol", metadata: ["peer": "\(peer)", "reason": "\(error)"])
+                self.logger.warning("peer broke the protocol", metadata: ["peer": "\(peer)", "reason": "\(error)"])
             }
         }
         if records != self.enrolled.records {
@@ -122,7 +136,7 @@ actor FleetMonitor {
             }
         }
         self.ledger.update(
-            inbox.ended + samples.joined(), elsewhere: self.shared.directory.registrations.mapValues { Array($0.keys) },
+            inbox.ended + samples.joined(), elsewhere: self.directory.registrations.mapValues { Array($0.keys) },
             enrolled: self.enrolled.names, now: now)
         self.updatedAt = .now
         self.expired = self.ephemeral.observe(
@@ -132,22 +146,22 @@ actor FleetMonitor {
 
     /// A worker may be linked to a server that this one does not hear.
     private var knowsAllSessions: Bool {
-        guard self.shared.admission.obstacle == nil, let leadership = self.shared.directory.leadership else { return false }
-        let others = self.shared.directory.otherServers.filter { $0.member.state != .left }
+        guard self.admission.obstacle == nil, let leadership = self.directory.leadership else { return false }
+        let others = self.directory.otherServers.filter { $0.member.state != .left }
         let alive = Set(others.filter { $0.member.state == .alive && $0.record != nil }.map(\.member.name))
         return leadership.leader != nil && alive.count == others.count
-            && leadership.voters.voters.allSatisfy { $0.name == self.shared.name || alive.contains($0.name) }
+            && leadership.voters.voters.allSatisfy { $0.name == self.directory.name || alive.contains($0.name) }
     }
 
     /// One transaction for each update, so that none acts on old information.
     private func revokeExpired() async {
-        guard !self.expired.isEmpty, self.shared.directory.leadership?.role == .leader else { return }
+        guard !self.expired.isEmpty, self.directory.leadership?.role == .leader else { return }
         // A worker has up to three records.
         let batch = Array(self.expired.prefix(RecordLimits.transaction / 3))
         let revoked: [String]? = try? await self.enrolment.commit { transaction in
             batch.filter { transaction.leave($0.key, credential: $0.value) }.map(\.key)
         }
-        for name in revoked ?? [] { self.shared.logger.notice("ephemeral worker was revoked", metadata: ["client": "\(name)"]) }
+        for name in revoked ?? [] { self.logger.notice("ephemeral worker was revoked", metadata: ["client": "\(name)"]) }
     }
 
     private func report() async {

@@ -10,22 +10,33 @@ import TunnelWire
 /// Carries what the pods on a server's own Node send to tunnelled Nodes. It continues during a drain, because they have no other
 /// path.
 final class ServerInterception: Sendable {
-    private let shared: SharedState
+    private let settings: Live<ServerSettings>
+    private let podInterception: PodInterception?
+    private let inherited: InheritedState?
+    private let logger: Logger
+    private let refusals: RefusalLog
     private let loops: PerLoop<ServerLoop>
     private let environments = PerLoop<TransportEnvironment>()
     private let listeners = Mutex<NIOLoopBound<PodListeners>?>(nil)
     private let task = Mutex<Task<Void, Never>?>(nil)
 
-    init(shared: SharedState, loops: PerLoop<ServerLoop>) {
-        self.shared = shared
+    init(
+        settings: Live<ServerSettings>, podInterception: PodInterception?, inherited: InheritedState?, logger: Logger,
+        refusals: RefusalLog, loops: PerLoop<ServerLoop>
+    ) {
+        self.settings = settings
+        self.podInterception = podInterception
+        self.inherited = inherited
+        self.logger = logger
+        self.refusals = refusals
         self.loops = loops
     }
 
     /// Checks the prerequisites and binds the listeners. The rules are installed once the Nodes are loaded.
     func start() async throws {
-        let (settings, logger) = (self.shared.settings.current, self.shared.logger)
+        let (settings, logger) = (self.settings.current, self.logger)
         let marker = InterceptMarker(directory: settings.stateDirectory)
-        guard let pods = self.shared.podInterception, let intercept = settings.kubernetes?.intercept else {
+        guard let pods = self.podInterception, let intercept = settings.kubernetes?.intercept else {
             return marker.replace(with: nil, logger: logger)
         }
         do {
@@ -40,7 +51,7 @@ final class ServerInterception: Sendable {
             self.task.withLock { $0 = task }
         } catch {
             // After a handoff, this is not worth dropping the inherited connections.
-            guard self.shared.inherited?.handoff != nil else { throw StartupError("server.kubernetes: \(error)", .configuration) }
+            guard self.inherited?.handoff != nil else { throw StartupError("server.kubernetes: \(error)", .configuration) }
             logger.error("cannot intercept the pod network", metadata: ["reason": "\(error)"])
         }
     }
@@ -64,7 +75,7 @@ final class ServerInterception: Sendable {
         let loop = self.loops.all[0]
         try await loop.eventLoop.flatSubmit {
             let listeners = PodListeners(
-                pods, environment: loop.value.environment, inherited: self.shared.inherited?.sockets, handler: self.open)
+                pods, environment: loop.value.environment, inherited: self.inherited?.sockets, handler: self.open)
             let bound = NIOLoopBound(listeners, eventLoop: loop.eventLoop)
             self.listeners.withLock { $0 = bound }
             return listeners.listen(port: port, hasIPv6: hasIPv6)
@@ -73,7 +84,7 @@ final class ServerInterception: Sendable {
 
     private func open(_ end: any LocalEnd, _ open: Open, _ route: PodRoute) {
         guard route.isTunnelled, let target = open.target.map(route.clientTarget) else { return end.abandon() }
-        let (home, refusals) = (self.loops.home(of: route.node), self.shared.refusals)
+        let (home, refusals) = (self.loops.home(of: route.node), self.refusals)
         var open = open
         (open.destination, open.client) = (Destination(target), route.node)
         end.move(to: self.environments.home(of: route.node)) { [open] end in

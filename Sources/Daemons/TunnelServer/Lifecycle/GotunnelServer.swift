@@ -118,7 +118,11 @@ package final class GotunnelServer: Service {
             path: path, configEnvironment: configEnvironment, settings: shared.settings, budget: shared.budget,
             access: self.access, turns: turns, links: links, egress: egress, cluster: self.cluster, announcer: self.announcer,
             logger: shared.logger)
-        (self.fleet, self.pinger) = (FleetMonitor(shared, loops: loops, writer: self.enrolment.writer), pinger)
+        self.fleet = FleetMonitor(
+            settings: shared.settings, directory: shared.directory, routing: shared.routing, logger: shared.logger,
+            admission: shared.admission, store: shared.enrolment, inbox: shared.fleetInbox, loops: loops,
+            writer: self.enrolment.writer)
+        self.pinger = pinger
         self.listener = LinkListener(links, settings: shared.settings)
         let first: NIOLoopBound<ServerLoop> = loops.all[0]
         self.dialer = try await first.eventLoop.submit {
@@ -126,16 +130,23 @@ package final class GotunnelServer: Service {
                 name: shared.name, links: links, environment: first.value.environment, logger: shared.logger)
             return NIOLoopBound(dialer, eventLoop: first.eventLoop)
         }.get()
-        self.interception = ServerInterception(shared: shared, loops: loops)
+        self.interception = ServerInterception(
+            settings: shared.settings, podInterception: shared.podInterception, inherited: shared.inherited,
+            logger: shared.logger, refusals: shared.refusals, loops: loops)
         (self.shared, self.loops, self.group, self.egress, self.lock) = (shared, loops, group, egress, lock)
+    }
+
+    var nodeNetwork: ServerNodeNetwork {
+        ServerNodeNetwork(
+            settings: self.shared.settings, clusterSettings: self.shared.clusterSettings, directory: self.shared.directory,
+            routing: self.shared.routing, nodeDevice: self.shared.nodeDevice, logger: self.shared.logger,
+            store: self.shared.enrolment, loops: self.loops, writer: self.enrolment.writer, announcer: self.announcer)
     }
 
     /// Serves until a graceful shutdown begins, then drains and stops.
     package func run() async throws {
         try await self.start()
-        let nodeNetwork = await ServerNodeNetwork(
-            shared: self.shared, loops: self.loops, writer: self.enrolment.writer, announcer: self.announcer
-        ).start()
+        let nodeNetwork = await self.nodeNetwork.start()
         defer { nodeNetwork?.cancel() }
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }

@@ -1,6 +1,6 @@
 import ClusterEtcd
+import ClusterRecords
 import Daemon
-import Enrolment
 import Foundation
 import Identity
 import Logging

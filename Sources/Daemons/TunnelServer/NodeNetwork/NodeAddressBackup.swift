@@ -1,7 +1,7 @@
 import Addresses
 import AdminModel
 import ClusterAPI
-import Enrolment
+import ClusterRecords
 import Settings
 import Support
 

@@ -1,5 +1,5 @@
 import Addresses
-import Enrolment
+import ClusterRecords
 import Kubernetes
 import NodeNetwork
 import Settings

@@ -1,6 +1,6 @@
 import Addresses
 import ClusterAPI
-import Enrolment
+import ClusterRecords
 import TunnelWire
 
 /// Tells a change that concerns only some workers, such as a join, from one that needs a new `NodeTable`. Pure.

@@ -1,8 +1,10 @@
 import Addresses
 import AdminModel
-import Enrolment
+import ClusterRecords
+import Daemon
 import Identity
 import Kubernetes
+import Logging
 import NIOCore
 import Netlink
 import NodeNetwork
@@ -12,7 +14,13 @@ import TunnelWire
 
 /// Assigns node addresses, and keeps this server's `NodeTable` and device in line with the cluster.
 struct ServerNodeNetwork: Sendable {
-    let shared: SharedState
+    let settings: Live<ServerSettings>
+    let clusterSettings: Live<AppliedSettings>
+    let directory: ClusterDirectory
+    let routing: RoutingTable
+    let nodeDevice: NodeDevice?
+    let logger: Logger
+    let store: RecordStore
     let loops: PerLoop<ServerLoop>
     let writer: RecordWriter
     let announcer: Announcer
@@ -22,11 +30,11 @@ struct ServerNodeNetwork: Sendable {
 
     /// Returns once the device has its stored address. The task runs until it is cancelled.
     func start() async -> Task<Void, Never>? {
-        let settings = self.shared.settings.current
-        guard let nodes = self.shared.routing.nodes, let device = self.shared.nodeDevice,
+        let settings = self.settings.current
+        guard let nodes = self.routing.nodes, let device = self.nodeDevice,
             let range = settings.kubernetes?.nodeCIDR
         else {
-            NodeDevice.removeLeftovers(stateDirectory: settings.stateDirectory, logger: self.shared.logger)
+            NodeDevice.removeLeftovers(stateDirectory: settings.stateDirectory, logger: self.logger)
             return nil
         }
         let inboxes = self.loops.all.map { loop in
@@ -65,7 +73,7 @@ struct ServerNodeNetwork: Sendable {
 
     /// Returns false if it has to be repeated.
     private func storeDirectLinksDefault() async -> Bool {
-        let marker = DirectLinksMarker(directory: self.shared.settings.current.stateDirectory)
+        let marker = DirectLinksMarker(directory: self.settings.current.stateDirectory)
         guard marker.exists else { return true }
         guard (try? await self.writer.commit { $0.enableDirectLinksByDefault() }) != nil else { return false }
         marker.remove()
@@ -75,11 +83,11 @@ struct ServerNodeNetwork: Sendable {
     /// Returns why some workers got none; nil if this server failed to get its own.
     private func assignAddresses(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR) async -> [String: String]? {
         // An address is permanent, so it must not be one that the cluster uses. An apiserver that is down is not waited for.
-        guard self.shared.routing.watcher?.isLoading != true else {
+        guard self.routing.watcher?.isLoading != true else {
             device.explainAbsence("no node address yet: waiting for the apiserver to list Nodes and Services", isRefused: false)
             return [:]
         }
-        let (own, table) = (AddressHolder.server(self.shared.name), nodes.current)
+        let (own, table) = (AddressHolder.server(self.directory.name), nodes.current)
         if table.assignment.map({ range.contains($0.address) }) != true {
             if let overlap = self.overlap(of: range) {
                 device.explainAbsence("node_cidr \(overlap)", isRefused: true)
@@ -99,7 +107,7 @@ struct ServerNodeNetwork: Sendable {
         while !queue.isEmpty {
             // The workers have asked their other servers too.
             let batch: [AddressRequest] = queue.prefix(RecordTransaction.addressBatchLimit)
-                .filter { self.shared.enrolment.records.nodeAddress(of: $0.holder) == nil }
+                .filter { self.store.records.nodeAddress(of: $0.holder) == nil }
             queue = queue.dropFirst(RecordTransaction.addressBatchLimit)
             for (worker, error) in await self.assign(batch, in: range) {
                 // Without a leader the others would each wait as long.
@@ -112,7 +120,7 @@ struct ServerNodeNetwork: Sendable {
 
     private func assign(_ requests: [AddressRequest], in range: CIDR) async -> [AddressHolder: EnrolmentError] {
         guard !requests.isEmpty else { return [:] }
-        let watcher = self.shared.routing.watcher
+        let watcher = self.routing.watcher
         let results: [Result<IPAddress, EnrolmentError>]
         do {
             results = try await self.writer.commit { transaction in
@@ -129,7 +137,7 @@ struct ServerNodeNetwork: Sendable {
         for ((holder, _), result) in zip(requests, results) {
             switch result {
             case .success(let address):
-                self.shared.logger.info("node address is assigned", metadata: ["name": "\(holder)", "address": "\(address)"])
+                self.logger.info("node address is assigned", metadata: ["name": "\(holder)", "address": "\(address)"])
             case .failure(let error): errors[holder] = error
             }
         }
@@ -139,7 +147,7 @@ struct ServerNodeNetwork: Sendable {
     /// With the machine's networks, or with the cluster's as far as its objects show them.
     private func overlap(of range: CIDR) -> String? {
         if let host = try? HostNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: host) { return overlap }
-        return Self.overlap(of: range, withClusterOf: self.shared.routing.watcher)
+        return Self.overlap(of: range, withClusterOf: self.routing.watcher)
     }
 
     private static func overlap(of range: CIDR, withClusterOf watcher: KubernetesWatcher?) -> String? {
@@ -153,7 +161,7 @@ struct ServerNodeNetwork: Sendable {
         _ nodes: NodeDirectory, _ device: NodeDevice, _ changes: inout NodeTableChanges, range: CIDR, refusals: [String: String]
     ) {
         let input = self.tableInput(range: range, earlier: device.assignment)
-        let change: NodeTableChanges.Change = changes.next(input, self.shared.enrolment.records)
+        let change: NodeTableChanges.Change = changes.next(input, self.store.records)
         if case .table(let table) = change, var assignment = table.assignment, range.contains(assignment.address) {
             // A new process knows neither the Nodes nor its peers at first, and may not live to learn them.
             if let earlier = device.assignment {
@@ -173,10 +181,10 @@ struct ServerNodeNetwork: Sendable {
     }
 
     private func tableInput(range: CIDR, earlier: NodeAssignment?) -> NodeTable.Input {
-        let routing = self.shared.routing
-        let settings = self.shared.settings.current.kubernetes
-        var input = NodeTable.Input(name: self.shared.name, range: range, addresses: [:])
-        for (member, record) in self.shared.directory.otherServers where member.state != .dead {
+        let routing = self.routing
+        let settings = self.settings.current.kubernetes
+        var input = NodeTable.Input(name: self.directory.name, range: range, addresses: [:])
+        for (member, record) in self.directory.otherServers where member.state != .dead {
             if let host = record?.nodeHost {
                 input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name)
             }
@@ -186,7 +194,7 @@ struct ServerNodeNetwork: Sendable {
         input.tunnelled = routing.tunnelledNodes
         input.ownAddresses = Set((try? HostNetworks.readForeign())?.addresses.map(\.address) ?? [])
         input.internalIP = self.internalIP(among: input, or: earlier?.internalIP)
-        input.clusterPorts = self.shared.clusterSettings.current.settings.nodePorts ?? []
+        input.clusterPorts = self.clusterSettings.current.settings.nodePorts ?? []
         input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
         return input
@@ -202,15 +210,15 @@ struct ServerNodeNetwork: Sendable {
     }
 
     /// For `gotunnelctl routes`.
-    static func rows(_ shared: SharedState) -> [RouteRow] {
-        guard let table = shared.routing.nodes?.current, var rows = shared.nodeDevice?.rows else { return [] }
+    var rows: [RouteRow] {
+        guard let table = self.routing.nodes?.current, var rows = self.nodeDevice?.rows else { return [] }
         // The cluster may grow into the range long after the addresses were assigned.
-        if let range = shared.settings.current.kubernetes?.nodeCIDR,
+        if let range = self.settings.current.kubernetes?.nodeCIDR,
             let index = rows.firstIndex(where: { $0.destination == "\(range)" && $0.reason == nil })
         {
-            rows[index].reason = Self.overlap(of: range, withClusterOf: shared.routing.watcher).map { "node_cidr \($0)" }
+            rows[index].reason = Self.overlap(of: range, withClusterOf: self.routing.watcher).map { "node_cidr \($0)" }
         }
-        let reported = shared.routing.watcher?.withView { $0.nodes.objects.compactMapValues(\.internalIPv4) } ?? [:]
+        let reported = self.routing.watcher?.withView { $0.nodes.objects.compactMapValues(\.internalIPv4) } ?? [:]
         return rows
             + table.owners.sorted { $0.key < $1.key }.compactMap { number, owner in
                 var row = RouteRow(destination: "\(IPAddress(ipv4: number))", kind: .nodeNetwork)
@@ -218,9 +226,9 @@ struct ServerNodeNetwork: Sendable {
                 case .server(let name, isOnLAN: false): row.via = "server \(name)"
                 case .worker(let name):
                     row.via = "client \(name)"
-                    if shared.routing.packetCarriers(of: name).isEmpty {
+                    if self.routing.packetCarriers(of: name).isEmpty {
                         (row.state, row.reason) = (.offline, "its client is not linked, or has no node_network")
-                    } else if let problem = shared.routing.nodes?.problem(of: name) {
+                    } else if let problem = self.routing.nodes?.problem(of: name) {
                         row.state = .offline
                         row.reason = "on \(name): \(problem)"
                     } else if let other = reported[name], other.ipv4 != number {
@@ -229,9 +237,9 @@ struct ServerNodeNetwork: Sendable {
                 case .ordinary(let name):
                     row.via = "ordinary Node \(name)"
                     row.reason =
-                        shared.routing.packetCarriers(of: name).isEmpty
+                        self.routing.packetCarriers(of: name).isEmpty
                         ? "the client of \(name) is not linked, so packets for it take the LAN"
-                        : shared.routing.nodes?.problem(of: name).map { "on \(name): \($0)" }
+                        : self.routing.nodes?.problem(of: name).map { "on \(name): \($0)" }
                 default: return nil
                 }
                 return row

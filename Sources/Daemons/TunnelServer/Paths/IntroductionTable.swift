@@ -1,5 +1,5 @@
 import ClusterAPI
-import Enrolment
+import ClusterRecords
 import Identity
 import TunnelWire
 

@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
-import Enrolment
+import ClusterRecords
+import Support
 import TunnelTransport
 import TunnelWire
 
@@ -52,14 +53,16 @@ final class SessionPaths {
         }
         if exchange(&self.lastAnswer, with: answer) != answer { driver.send(.introductions(answer)) }
     }
+}
 
-    /// What the worker has reported, for `gotunnelctl routes`.
-    var rows: [RouteRow] {
-        let table: NodeTable = self.nodes.current
-        return self.report.paths.compactMap { path in
-            table.worker(at: path.address).map {
-                RouteRow(path: "\(self.client) > \($0)", problem: path.problem.isEmpty ? nil : path.problem)
-            }
-        }
+extension PathReport {
+    /// For `gotunnelctl routes` on a server: one row for all direct paths of the worker, and one for each other.
+    func rows(of worker: String, in table: NodeTable) -> [RouteRow] {
+        let named: [(name: String, problem: String)] = self.paths.compactMap { path in
+            table.worker(at: path.address).map { ($0, path.problem) }
+        }.sorted { $0.0 < $1.0 }
+        let direct: String = PrintableText.list(named.filter(\.problem.isEmpty).map(\.name), limit: 4)
+        return (direct.isEmpty ? [] : [RouteRow(path: "\(worker) > \(direct)", problem: nil)])
+            + named.filter { !$0.problem.isEmpty }.map { RouteRow(path: "\(worker) > \($0.name)", problem: $0.problem) }
     }
 }

@@ -1,6 +1,6 @@
 import Addresses
+import ClusterRecords
 import Daemon
-import Enrolment
 import Identity
 import Settings
 import TunnelTransport

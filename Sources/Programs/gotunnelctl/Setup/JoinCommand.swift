@@ -1,5 +1,6 @@
 import Addresses
 import ArgumentParser
+import ClusterRecords
 import Enrolment
 import Glibc
 import Identity

@@ -1,5 +1,6 @@
 import Addresses
 import AdminClient
+import ClusterRecords
 import Enrolment
 import Identity
 import KubernetesSetup
@@ -22,17 +23,30 @@ struct JoinSetup: JoinHost {
 
     func join(_ invitation: Invitation, _ request: JoinRequest, deadline: ContinuousClock.Instant, isDryRun: Bool) async throws {
         defer { report.eraseAnnouncement() }
-        if let listen, let dial = invitation.place.dial, request.completed == nil {
-            let forward: String = listen.port == dial.port ? "" : " If no router forwards it there, pass --listen :\(dial.port)."
-            Console.remark(
-                "The controllers dial \(dial), so TCP port \(listen.port) of this machine must be open to them.\(forward)")
-            let settings: ClientSettings? = try? existing.clientSettings(in: ConfigSource.configEnvironment)
-            var needs: FirewallNeeds = settings.map { FirewallNeeds($0) } ?? FirewallNeeds()
-            needs.port = listen.port
-            try await report.run(report.firewallSteps(for: needs, of: existing), on: existing.machine)
+        if let listen, let dial = invitation.place.dial, request.completed == nil { try await open(listen, dialledAt: dial) }
+        let joined: Joined
+        do {
+            joined = try await Joining(existing, host: self, listen: listen).run(
+                invitation, request, deadline: deadline, isDryRun: isDryRun)
+        } catch  where listen != nil && request.completed == nil {
+            report.eraseAnnouncement()
+            try? await report.run(HostFirewalls.steps(for: presentNeeds, of: existing), on: existing.machine)
+            throw error
         }
-        try await setUp(
-            Joining(existing, host: self, listen: listen).run(invitation, request, deadline: deadline, isDryRun: isDryRun))
+        try await setUp(joined)
+    }
+
+    private var presentNeeds: FirewallNeeds {
+        (try? existing.clientSettings(in: ConfigSource.configEnvironment)).map { FirewallNeeds($0) } ?? FirewallNeeds()
+    }
+
+    /// The controllers have to get in before anything is set up.
+    private func open(_ listen: HostPort, dialledAt dial: HostPort) async throws {
+        let forward: String = listen.port == dial.port ? "" : " If no router forwards it there, pass --listen :\(dial.port)."
+        Console.remark("The controllers dial \(dial), so TCP port \(listen.port) of this machine must be open to them.\(forward)")
+        var needs: FirewallNeeds = presentNeeds
+        needs.port = listen.port
+        try await report.run(report.firewallSteps(for: needs, of: existing), on: existing.machine)
     }
 
     func `repeat`(_ earlier: SetupRecord, secret: String) async throws {

@@ -2,6 +2,7 @@ import Addresses
 import AdminClient
 import AdminModel
 import ArgumentParser
+import ClusterRecords
 import Daemon
 import Enrolment
 import Identity

@@ -1,4 +1,5 @@
 import Addresses
+import ClusterRecords
 import Enrolment
 import Identity
 import Settings

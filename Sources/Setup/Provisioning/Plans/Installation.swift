@@ -23,6 +23,8 @@ package struct Installation: Sendable {
     package var isRunning = false
     /// The unit of another client that makes this machine a Kubernetes Node. The kubelet and the kernel's rules are then its own.
     package var nodeOwner: String?
+    /// The port of another client of this machine that its controllers dial.
+    var otherPassivePort: Int?
 
     /// A machine that has nothing.
     package init(_ role: Role, on machine: Machine) {
@@ -32,8 +34,12 @@ package struct Installation: Sendable {
 
     package static func inspect(_ role: Role, on machine: Machine) throws -> Installation {
         var found: Installation = try Self.read(role, on: machine)
-        guard role == .client, !found.isNode else { return found }
-        found.nodeOwner = machine.clients.first { (try? Self.read(.client, on: $0))?.isNode == true }?.unit(of: .client)
+        guard role == .client else { return found }
+        let others: [Installation] = machine.clients.filter { $0.instance != machine.instance }.compactMap {
+            try? Self.read(.client, on: $0)
+        }
+        found.otherPassivePort = others.compactMap(\.passiveAddress).first?.port
+        if !found.isNode { found.nodeOwner = others.first(where: \.isNode)?.machine.unit(of: .client) }
         return found
     }
 

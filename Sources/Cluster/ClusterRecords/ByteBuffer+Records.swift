@@ -4,12 +4,12 @@ import Support
 import TunnelWire
 
 extension ByteBuffer {
-    mutating func writeKey(_ key: AuthenticationKey) {
+    package mutating func writeKey(_ key: AuthenticationKey) {
         self.writeWireText(key.tokenID)
         self.writeBytes(key.reveal())
     }
 
-    mutating func readKey() throws(WireError) -> AuthenticationKey {
+    package mutating func readKey() throws(WireError) -> AuthenticationKey {
         AuthenticationKey(
             tokenID: try self.readWireText("token id"), revealed: try self.readWireBytes(AuthenticationKey.length, "key"))
     }

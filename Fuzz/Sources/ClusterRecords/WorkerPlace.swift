@@ -1,0 +1,1 @@
+../../../Sources/Cluster/ClusterRecords/WorkerPlace.swift

@@ -1,1 +1,0 @@
-../../../Sources/Cluster/Enrolment/EnrolmentRecords.swift
