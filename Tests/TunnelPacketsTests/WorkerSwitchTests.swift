@@ -11,6 +11,27 @@ import TunnelPackets
         #expect(device.runs == [[packet(to: 2)]])
     }
 
+    @Test func aDirectLinkCarriesOnlyItsOwnersPackets() {
+        let device = Recorder()
+        let worker = WorkerSwitch(device: device)
+        worker.address = 2
+        worker.receive([packet(from: 9, to: 2), packet(from: 1, to: 3), packet(from: 1, to: 2)], from: 1)
+        #expect(device.runs == [[packet(from: 1, to: 2)]])
+    }
+
+    @Test func aSilentDirectLinkYieldsToAServer() {
+        let direct = Recorder()
+        let server = Recorder()
+        let worker = WorkerSwitch(device: Recorder())
+        worker.carriers = [(server, [7])]
+        worker.directLinks = [2: direct]
+        worker.send([packet(to: 2), packet(to: 3)])
+        direct.fitness = .silent
+        worker.send([packet(to: 2)])
+        #expect(direct.runs == [[packet(to: 2)]])
+        #expect(server.runs == [[packet(to: 3)], [packet(to: 2)]])
+    }
+
     @Test func aControllersOwnLinkIsTakenWhileItAnswers() {
         let links = [Recorder(), Recorder()]
         let worker = WorkerSwitch(device: Recorder())

@@ -6,6 +6,10 @@ import TunnelWire
 
 @Suite struct RoutingFramesTests {
     @Test func theBytesOfEachFrame() throws {
+        let locator = Locator(port: 1, locals: [.init(address: 2, prefixLength: 24)])
+        let denied = Introduction(address: 3, name: nil, verdict: .denied(.unknown))
+        let granted = Introduction(
+            address: 4, name: "w2", verdict: .granted(key: Array(repeating: 7, count: 32)), locator: locator, isNeighbour: true)
         let messages: [(ControlMessage, UInt8, String)] = [
             (.routes(RouteClaims(isNode: true, destinations: ["w1"])), 0x98, "01 0001 02 7731"),
             (
@@ -27,6 +31,15 @@ import TunnelWire
                     NodeNetworkInfo(
                         address: 1, problem: "a", isComplete: true, ranges: [.init(network: 2, length: 3)], hosts: [4], own: [5])),
                 0xB1, "00000001 01 0161 0001 00000002 03 0001 00000004 0001 00000005"
+            ),
+            (.paths(PathReport(locator: nil)), 0xB2, "00 0000"),
+            (
+                .paths(PathReport(locator: locator, paths: [.init(address: 3, problem: "a")], lookup: "w2")), 0xB2,
+                "03 0001 01 00000002 18 00 0000 027732 0001 00000003 0161"
+            ),
+            (
+                .introductions(Introductions(isEnabled: true, workers: [denied, granted])), 0xB3,
+                "01 0002 00000003 00 01 00000004 07 027732 0001 01 00000002 18 00 0000 00" + String(repeating: "07", count: 32)
             ),
             (.dead(DeadServers(["c2"])), 0x9A, "0001 02 6332"),
             (.elsewhere(HealthyElsewhere(["s"])), 0x9B, "0001 01 73"),

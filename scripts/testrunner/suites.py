@@ -78,6 +78,7 @@ FAST = [
         as_root(system("node_network -m 'not load'"), Load.WAITING),
         as_root(system("node_network -m load"), name="loads"),
     ]),
+    Suite("paths", "direct links, dialled workers and ordinary Nodes", DEBUG, 1200, [as_root(system("paths"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
         as_root(f"scripts/test-systemd '{UNDER_SYSTEMD}'", Load.WAITING, "services"),
         as_root(system("quick_start -m 'not platforms'"), Load.WAITING, "quick start"),
@@ -158,6 +159,7 @@ LONG = [
     Suite("mutants", "the simulator notices injected bugs (builds)", [], 5400, [Job("scripts/mutants")]),
     Suite("chaos-mutants", "the scenarios notice injected bugs", BOTH, 2700, [as_root("scripts/chaos mutants")]),
     Suite("kubernetes-full", "kubeadm clusters in each mode, with faults", RELEASE, 7200, [as_root(system("lab"))]),
+    Suite("soak", "the node network for an hour, with joins and kills", RELEASE, 4500, [as_root(system("soak"), Load.WAITING)]),
     # The first job builds the releases, as the user.
     Suite("compat", "beside the released versions (builds them)", DEBUG, 7200, [
         Job(system("compat -m 'not root'"), name="on loopback"),

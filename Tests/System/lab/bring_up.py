@@ -3,7 +3,7 @@
 import hashlib
 
 from labkit import manual, probes, tunnel
-from labkit.lab import DIRECTORY, WORKERS, get, kubelab, run
+from labkit.lab import DIRECTORY, WORKERS, get, kubelab, main_pid, run
 
 from . import node_network, pod_network, without_kubeadm
 from .labs import KUBECONFIG
@@ -25,6 +25,8 @@ def _set_up_node_network(lab):
         manual.set_up_controllers(lab)
         _add_first_worker()
         _add_second_worker(lab)
+    if lab.all_paths:
+        _add_other_kinds()
     assert lab.cni.uses_internal_ip(lab.cni.container()), "init has not changed the CNI's setting"
     assert [manual.apiserver_command_line(host) for host in running] == apiservers, "an apiserver was restarted"
     node_network.prepare(lab)
@@ -51,6 +53,17 @@ def _add_first_worker():
         direct = kubelab("exec", "w1", "curl", "-sk", "--connect-timeout", "1", f"https://{address}:6443/livez")
         assert direct.code != 0, f"w1 reaches {address}:6443 without the tunnel"
     manual.add_worker("w1")
+
+
+def _add_other_kinds():
+    manual.add_worker("w3")
+    # Only the controllers can dial, and at a port that needs a capability.
+    run("w4", "iptables", "-A", "OUTPUT", "-o", "eth0", "-p", "tcp", "--syn", "--dport", "17000", "-j", "DROP")
+    manual.enrol("w4", "--dial 203.0.113.24:443")
+    manual.join_cluster("w4")
+    kubelet = main_pid("n1", "kubelet")
+    manual.enrol("n1", "--node-ip 10.0.0.21")
+    assert main_pid("n1", "kubelet") == kubelet, "join has restarted the kubelet of n1"
 
 
 def _controller_state(host):

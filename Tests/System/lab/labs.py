@@ -14,6 +14,7 @@ FLANNEL = _node_network(
     "flannel", ("c1", "c2", "c3"), cni=Flannel(), ordinary_node=True, endpoint="k8s-api.internal", proxy_mode="nftables"
 )
 CALICO = _node_network("calico", ("c1", "c2", "c3"), cni=Calico(), ordinary_node=True, existing_cluster=True)
+PATHS = _node_network("paths", ("c1",), cni=Flannel(), all_paths=True)
 KUBECONFIG = _node_network("kubeconfig", ("c1",), cni=Calico())
 MIGRATION = Lab("migration", ("c1",), systemd=True, cni=Flannel())
 ADDRESS = Lab("address", ("c1", "c2", "c3"))

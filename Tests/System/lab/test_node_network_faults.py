@@ -84,7 +84,7 @@ def test_exec_survives_a_crash_of_its_server(lab, report):
 @pytest.mark.labs(FLANNEL)
 @pytest.mark.parametrize(
     ("source", "target", "narrow"),
-    [("w1", "c1", ("w1", "eth0")), ("c1", "w1", ("nat1", "inside")), ("w2", "w1", ("nat1", "inside"))],
+    [("w1", "c1", ("w1", "eth0")), ("c1", "w1", ("nat1", "w1")), ("w2", "w1", ("nat1", "w1"))],
     ids=["from-worker", "from-controller", "relayed"],
 )
 def test_flood_delays_no_lease(lab, source, target, narrow, report):

@@ -6,7 +6,7 @@ import re
 from functools import partial
 
 from labkit import probes
-from labkit.lab import WORKERS, get, kubectl, kubelab, manifest, wait_for
+from labkit.lab import EXTRA_WORKERS, WORKERS, get, kubectl, kubelab, manifest, wait_for
 from labkit.probes import Probe
 
 from . import podnet
@@ -14,8 +14,8 @@ from .podnet import PORT, TCP, UDP
 
 
 def tunnelled_pairs(lab):
-    """Both directions between all nodes that have no network in common."""
-    return [(a, b) for a, b in itertools.permutations(lab.all_nodes, 2) if a in WORKERS or b in WORKERS]
+    """Both directions between all nodes of which one is a worker."""
+    return [pair for pair in itertools.permutations(lab.all_nodes, 2) if set(pair) & {*WORKERS, *EXTRA_WORKERS}]
 
 
 def wait_until_connected(lab):

@@ -185,6 +185,7 @@ def test_node_network_continues(site, recording):
     repeat_setup(site, worker)
 
 
+    assert ":17100" not in hosts.run(worker.name, "ss -Hltn"), "an upgrade opens no port"
 @with_node_network
 def test_export_with_addresses_and_settings_is_imported(site, recording):
     site.connect_nodes()

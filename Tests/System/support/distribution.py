@@ -20,8 +20,9 @@ def controller_node(name, address):
 def start_apiserver(directory, endpoints, nodes):
     """On port 6443 of loopback."""
     certificate, key = directory / "api.crt", directory / "api.key"
-    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=api",
-        "-addext", "subjectAltName=DNS:kubernetes", "-keyout", key, "-out", certificate)
+    if not certificate.exists():
+        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=api",
+            "-addext", "subjectAltName=DNS:kubernetes", "-keyout", key, "-out", certificate)
     api = kubeapi.FakeAPI(6443, certificate, key, TOKEN)
     api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
     api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", endpoints, 6443))

@@ -21,6 +21,7 @@ DIRECTORY = Path(os.environ.get("KUBELAB_DIR", "/var/tmp/kubelab"))
 CACHE = Path(os.environ.get("KUBELAB_CACHE", "/var/tmp/kubelab-cache"))
 WORKERS = ("w1", "w2")
 ORDINARY_NODE = "n1"
+EXTRA_WORKERS: tuple[str, ...] = ("w3", "w4")
 HOME = "/var/lib/home"
 
 TIMEOUT = 180.0
@@ -196,6 +197,8 @@ class Lab:
     """Whether the Nodes boot a real systemd, which runs the packaged units."""
     ordinary_node: bool = False
     """Whether there is n1, a Node on the controllers' LAN without gotunnel."""
+    all_paths: bool = False
+    """Whether n1 has gotunnel, w3 is a neighbour of w1, and w4 is dialled."""
     cni: CNI | None = None
     after_boot: Callable[[], object] | None = None
     """Changes the hosts before anything is installed, for example their firewall."""
@@ -203,7 +206,7 @@ class Lab:
     @property
     def nodes(self) -> tuple[str, ...]:
         """Those with gotunnel."""
-        return self.controllers + WORKERS
+        return self.controllers + WORKERS + ((*EXTRA_WORKERS, ORDINARY_NODE) if self.all_paths else ())
 
     @property
     def all_nodes(self) -> tuple[str, ...]:
@@ -215,7 +218,8 @@ class Lab:
         os.environ["KUBELAB_PROXY_MODE"] = self.proxy_mode
         os.environ["KUBELAB_HIDE"] = str(SOURCES)
         os.environ["KUBELAB_SYSTEMD"] = "yes" if self.systemd else ""
-        os.environ["KUBELAB_ORDINARY_NODE"] = "yes" if self.ordinary_node else ""
+        os.environ["KUBELAB_ORDINARY_NODE"] = "yes" if ORDINARY_NODE in self.all_nodes else ""
+        os.environ["KUBELAB_EXTRA_WORKERS"] = "yes" if self.all_paths else ""
         os.environ["KUBELAB_CNI"] = "none" if self.cni else "bridge"
         kubelab("boot", timeout=600).output()
         if self.cni:

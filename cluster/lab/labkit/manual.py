@@ -59,7 +59,8 @@ def _install_packages(lab: Lab) -> None:
     directory = packages.build()
     for host in lab.nodes:
         expect(not shell(host, f"ls -A '{SOURCES}' 2> /dev/null || true"), f"{host} can see the checkout")
-        shell(host, f"cd '{directory}'; " + quick_start(f"{host[0]}1", "apt install", marker="quick start: tunnel"))
+        prompt = "c1" if host in lab.controllers else "w1"
+        shell(host, f"cd '{directory}'; " + quick_start(prompt, "apt install", marker="quick start: tunnel"))
 
 
 def create_cluster(lab: Lab) -> None:
@@ -89,6 +90,10 @@ def join_command(worker: str, observer: Observer | None = None) -> str:
     """With a new invitation."""
     invitation = _invitation(_succeed("c1", quick_start("c1", "gotunnelctl invite").replace("w1", worker), observer))
     return quick_start("w1", "gotunnelctl join").replace("STRING", invitation)
+
+
+def enrol(host: str, options: str) -> None:
+    _succeed(host, "gotunnelctl join " + _invitation(_succeed("c1", f"gotunnelctl invite {host} {options}", None)), None)
 
 
 def add_worker(worker: str, observer: Observer | None = None) -> None:

@@ -1,0 +1,79 @@
+"""A Node beside the controllers that joins with --node-ip."""
+
+import pytest
+
+from node_network.network import SSH_PORT, TRANSFER_PORT, kernel_state
+from node_network.transfer import Transfer
+from support.hosts import ask, assert_saved_ruleset_loads, run, serve
+from support.processes import wait_for
+
+pytestmark = pytest.mark.root
+SERVERS = ("c1", "c2", "c3")
+N1 = "10.0.0.21"
+
+
+def set_up(world, servers):
+    for number, name in enumerate(servers, start=11):
+        world.host(name, f"10.0.0.{number}")
+    world.host("n1", N1)
+    world.site("router", "198.51.100.11", w1="192.168.1.11")
+    world.init(*servers)
+    world.put_node("n1", N1)
+    world.join("w1")
+
+
+def test_it_reaches_the_workers_despite_a_source_check_and_a_lost_controller(world, report):
+    set_up(world, SERVERS)
+    for name in (*SERVERS, "n1"):
+        # As the networks of AWS and GCP do.
+        run(name, """nft table ip cloud { chain in { type filter hook prerouting priority -500 ;
+            iifname eth0 ip saddr 198.19.0.0/16 drop ; iifname eth0 ip daddr 198.19.0.0/16 drop ; } ; }""")
+    kubelet = world.directory / "n1/etc/default/kubelet"
+    kubelet.parent.mkdir(parents=True)
+    kubelet.write_text("KUBELET_EXTRA_ARGS=\n")
+    before = run("n1", "ip route get 10.0.0.11", f"ip -brief address show to {N1}")
+    world.join("n1", "--node-ip", N1)
+    world.wait_until_connected("n1", "w1")
+    assert world.node("n1") == N1
+    assert kubelet.read_text() == "KUBELET_EXTRA_ARGS=\n"
+    assert run("n1", "ip route get 10.0.0.11", f"ip -brief address show to {N1}") == before
+    assert "tproxy" not in kernel_state("n1")
+    assert {"destination": "n1", "kind": "node", "via": "direct", "state": "ok"} in world["c2"].ctl("routes")
+    assert_saved_ruleset_loads("n1")
+    world.host("pod", "10.244.9.2", "n1")
+    assert ask("pod", world.node("w1"), TRANSFER_PORT) == f"w1 {N1}"
+    serve("w1", SSH_PORT)
+    assert ask("n1", world.node("w1"), SSH_PORT) == f"w1 {N1}"
+
+    with Transfer("n1", world.node("w1")) as transfer:
+        for name in SERVERS:
+            for client in "n1", "w1":
+                world.wait_for_links(client, 3)
+            with world.cut(name):
+                report(f"{name} cut off: longest pause {transfer.progress():.2f} s")
+
+
+def test_the_lan_stands_in_for_its_client_and_leave_restores_the_routes_by_hand(world):
+    set_up(world, SERVERS[:1])
+    assert "has the InternalIP 10.0.0.21" in world.type("c1", "invite", "n1", "--node-ip", "10.0.0.22").stderr
+    assert "that is the controller c1" in world.type("c1", "invite", "n2", "--node-ip", "10.0.0.11").stderr
+    assert "has the node address" in world.type("c1", "invite", "w1", "--replace", "--node-ip", "10.0.0.23").stderr
+    world.machine("n1", "client")
+    wrong = world.type("n1", "join", world["c1"].invite("n2", "--node-ip", "10.0.0.22"), "--name", "n2")
+    assert "this machine does not have the address 10.0.0.22" in wrong.stderr
+
+    worker = world.node("w1")
+    run("n1", "ip route add 198.19.0.0/16 via 10.0.0.11")
+    before = kernel_state("n1")
+    wait_for("the route by hand works", lambda: ask("n1", worker, TRANSFER_PORT, timeout=1) == f"w1 {N1}")
+    with Transfer("n1", worker) as transfer:
+        world.join("n1", "--node-ip", N1)
+        wait_for("the device carries it", lambda: "gotunnel0" in run("n1", f"ip route get {worker}"))
+        transfer.progress()
+        world.upgrade("c1")
+        world.children.kill("n1")
+        transfer.progress()
+        world["n1"].start()
+        assert world.type("n1", "leave").returncode == 0
+        transfer.progress()
+    assert kernel_state("n1") == before

@@ -1,0 +1,1 @@
+"""The node network for an hour. SOAK_MINUTES sets another duration."""

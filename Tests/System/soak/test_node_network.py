@@ -1,0 +1,99 @@
+"""Memory, file descriptors and kernel rules before and after an hour of traffic, joins, revocations and kills."""
+
+import itertools
+import os
+import time
+from contextlib import ExitStack
+
+import pytest
+from tunnelkit.processes import anonymous_memory_bytes
+
+from node_network.transfer import Transfer
+from paths.world import new_world
+from support.hosts import run
+from support.processes import wait_for
+
+pytestmark = pytest.mark.root
+MINUTES = float(os.environ.get("SOAK_MINUTES", "60"))
+ROUND_SECONDS = 30
+SERVERS, CLIENTS = ("c1", "c2", "c3"), ("w1", "w2", "w3", "w4", "n1")
+VICTIMS = ("c2", "w2", "c3", "w4")
+"""The others run from start to end, so that a leak would add up."""
+TRANSFERS = [("w1", "w2"), ("w1", "w3"), ("w1", "w4"), ("c1", "w3"), ("n1", "w1")]
+MEMORY_ALLOWANCE = 16 << 20
+"""Buffer pools and the allocator keep what a peak has needed."""
+
+
+def set_up(world):
+    for number, name in enumerate((*SERVERS, "n1"), start=11):
+        world.host(name, f"10.0.0.{number}")
+    world.site("home", "198.51.100.11", w1="192.168.1.11", w2="192.168.1.12", near="192.168.1.13")
+    world.site("office", "198.51.100.12", w4="192.168.7.11")
+    world.host("w3", "192.0.2.7")
+    world.host("cloud", "192.0.2.8")
+    world.init(*SERVERS)
+    world.put_node("n1", world.addresses["n1"])
+    options = {"w3": ["--dial", world.addresses["w3"]], "n1": ["--node-ip", world.addresses["n1"]]}
+    for name in CLIENTS:
+        world.join(name, *options.get(name, []))
+    for pair in TRANSFERS:
+        world.wait_until_connected(*pair)
+
+
+def play_round(world, number):
+    """A new worker joins, links to w1 and is revoked; then one daemon is killed."""
+    name, host = f"guest{number}", ("near", "cloud")[number % 2]
+    options = ["--dial", world.addresses[host]] if host == "cloud" else []
+    world.machine(name, "client", host).set_up("join", world["c1"].invite(name, *options))
+    wait_for("w1 reaches it", lambda: world.type("w1", "ping", name).returncode == 0 and world.is_direct("w1", name))
+    world["c1"].ctl("revoke", name)
+    wait_for("w1 has closed the link", lambda: not world.is_direct("w1", name))
+    world[name].stop()
+    world[name].setup_command("leave", "--keep-token", "--yes")
+    victim = VICTIMS[number % len(VICTIMS)]
+    world.children.kill(victim)
+    world[victim].start()
+    for client in CLIENTS:
+        world.wait_for_links(client, len(SERVERS))
+
+
+def usage(world, name):
+    """Memory, file descriptors, and the lines of nftables, routing rules and routes."""
+    process = world.children.process(name)
+    rules = run(name, "nft --stateless --terse list ruleset", "ip -4 rule", "ip -4 route show table all")
+    return anonymous_memory_bytes(process), len(os.listdir(f"/proc/{process.pid}/fd")), len(rules.splitlines())
+
+
+def settled_usage(world):
+    """The least of several samples, which leaves out dials and health checks in progress."""
+    samples = []
+    for _ in range(10):
+        time.sleep(1)
+        samples.append({name: usage(world, name) for name in (*SERVERS, *CLIENTS)})
+    return {name: tuple(map(min, zip(*(sample[name] for sample in samples), strict=True))) for name in samples[0]}
+
+
+def test_nothing_adds_up(programs, report):
+    with new_world(programs) as world, ExitStack() as stack:
+        set_up(world)
+        transfers = [stack.enter_context(Transfer(source, world.node(target), count=1)) for source, target in TRANSFERS]
+        rounds = itertools.count()
+        for _ in VICTIMS:
+            play_round(world, next(rounds))
+        before, began, pause = settled_usage(world), time.monotonic(), 0.0
+        while (now := time.monotonic()) < began + MINUTES * 60:
+            play_round(world, next(rounds))
+            pause = max(pause, *(transfer.progress() for transfer in transfers))
+            time.sleep(max(0, now + ROUND_SECONDS - time.monotonic()))
+        after = settled_usage(world)
+    megabytes = sum(transfer.rounds[0] * transfer.size for transfer in transfers) / 1e6
+    report(f"{next(rounds)} joins, revocations and kills; {megabytes:.0f} MB echoed; longest pause {pause:.1f} s")
+    for name, (memory, descriptors, rules) in before.items():
+        line = (f"{name}: memory {memory / 2**20:.1f} -> {after[name][0] / 2**20:.1f} MiB, "
+                f"file descriptors {descriptors} -> {after[name][1]}, kernel rules {rules} -> {after[name][2]}")
+        print(line)
+        report(line)
+    for name, (memory, descriptors, rules) in before.items():
+        assert after[name][0] < memory + MEMORY_ALLOWANCE, name
+        assert after[name][1] <= descriptors, name
+        assert after[name][2] == rules, name

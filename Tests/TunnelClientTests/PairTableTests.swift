@@ -1,0 +1,86 @@
+import Support
+import Testing
+import TunnelWire
+
+@testable import TunnelClient
+
+@Suite struct PairTableTests {
+    private var table = PairTable()
+    private let now = Instant(nanoseconds: 1_000_000_000)
+
+    private func answer(_ verdict: Introduction.Verdict = .granted(key: [1]), isOnline: Bool = true) -> Introductions {
+        let locator = isOnline ? Locator(port: 1, locals: []) : nil
+        let worker = Introduction(address: 2, name: "w2", verdict: verdict, locator: locator, isNeighbour: isOnline)
+        return Introductions(isEnabled: true, workers: [worker])
+    }
+
+    init() { self.table.apply([self.answer()], now: self.now) }
+
+    @Test mutating func aScanMakesNoPairButAConversationDoes() {
+        _ = self.table.count([3: 2, 4: 2], now: self.now)
+        _ = self.table.count([4: 2], now: self.now)
+        #expect(self.table.pairs.keys.sorted() == [2, 4])
+    }
+
+    @Test(arguments: [Introduction.Verdict.denied(.unknown), .granted(key: [2])])
+    mutating func oneServerThatDisagreesEndsThePair(verdict: Introduction.Verdict) {
+        self.table.apply([self.answer(), self.answer(verdict), self.answer()], now: self.now)
+        #expect(self.table.granted == [])
+        #expect(self.table.pairs[2]?.status.state == .denied)
+    }
+
+    @Test mutating func oneServerTurnsDirectLinksOff() {
+        self.table.apply([self.answer(), Introductions(isEnabled: false)], now: self.now)
+        #expect(self.table.granted == nil)
+        #expect(self.table.pairs.isEmpty)
+    }
+
+    @Test mutating func aNeighbourWithoutItsUplinkIsStillDialled() {
+        self.table.apply([self.answer(isOnline: false)], now: self.now)
+        #expect(self.table.pairs[2]?.due != nil)
+        #expect(self.table.pairs[2]?.isNeighbour == true)
+    }
+
+    @Test mutating func anIdlePairEndsOnlyWhileItCouldBeIntroducedAgain() {
+        _ = self.table.count([4: 9], now: self.now)
+        self.table.upkeep(outage: PairTable.idleTimeout, now: self.now + PairTable.idleTimeout)
+        #expect(self.table.pairs.count == 2)
+        self.table.upkeep(outage: nil, now: self.now + PairTable.idleTimeout)
+        #expect(self.table.pairs.keys.sorted() == [2])
+    }
+
+    @Test mutating func introductionsExpireWithoutServers() {
+        self.table.upkeep(outage: PairTable.lifetime, now: self.now)
+        #expect(self.table.pairs.isEmpty)
+    }
+
+    @Test mutating func atTheLimitABusyPairReplacesAQuietOneButNoNeighbour() {
+        for address in NodeAddress(10)..<500 { _ = self.table.count([address: 10], now: self.now) }
+        _ = self.table.count([600: 100], now: self.now)
+        #expect(self.table.pairs.count == Limits.paths)
+        #expect([2, 499, 600].filter { self.table.pairs[$0] != nil } == [2, 600])
+    }
+
+    @Test func aPathThatNeverWorkedIsTriedLessAndLess() throws {
+        var pair = try #require(self.table.pairs[2])
+        for milliseconds in [500, 2_000, 8_000, 32_000, 128_000, 300_000, 300_000] {
+            pair.link = .dialling
+            pair.dialFailed("refused", now: self.now)
+            #expect(pair.due == self.now + .milliseconds(milliseconds))
+        }
+        #expect(pair.status.problem == "refused")
+    }
+
+    @Test func onlyAStableLinkEndsTheBackoff() throws {
+        var pair = try #require(self.table.pairs[2])
+        func pause(upAt seconds: Int, for lifetime: Int) throws -> Duration {
+            let end = self.now + .seconds(seconds + lifetime)
+            pair.link = .up(since: self.now + .seconds(seconds))
+            pair.lost("timeout", now: end)
+            return try #require(pair.due) - end
+        }
+        let first = try pause(upAt: 0, for: 1)
+        #expect(try pause(upAt: 600, for: 1) > first)
+        #expect(try pause(upAt: 900, for: 60) == first)
+    }
+}

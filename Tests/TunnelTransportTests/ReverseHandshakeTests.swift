@@ -1,0 +1,75 @@
+import Identity
+import NIOCore
+import Testing
+
+@testable import TunnelTransport
+
+@Suite struct ReverseHandshakeTests {
+    private struct End {
+        var machine: ReverseHandshake
+        var keys: [UInt8]
+        var events: [ReverseHandshake.Event] = []
+
+        init(_ server: String?, nonce: UInt8, keys: [UInt8]) {
+            self.machine = ReverseHandshake(server: server, nonce: Array(repeating: nonce, count: 16))
+            self.keys = keys
+        }
+
+        /// Feeds it one byte at a time.
+        mutating func answer(_ bytes: [UInt8]) throws -> [UInt8] {
+            let keys = self.keys.map { AuthenticationKey(tokenID: "k", revealed: Array(repeating: $0, count: 32)) }
+            var output: [UInt8] = []
+            for byte in bytes {
+                for event in try self.machine.receive(ByteBuffer(bytes: [byte]), keys: keys) {
+                    if case .send(let more) = event { output += more } else { self.events.append(event) }
+                }
+            }
+            return output
+        }
+    }
+
+    private var server = End("c1", nonce: 1, keys: [5, 6])
+    private var worker = End(nil, nonce: 2, keys: [6])
+    private let offer: [UInt8]
+    private let proofs: [UInt8]
+
+    init() throws {
+        let offer = self.server.machine.offer ?? []
+        self.offer = offer
+        self.proofs = try self.server.answer(self.worker.answer(offer))
+    }
+
+    @Test mutating func oneCommonKeyMakesASpareThatTheWorkerActivates() throws {
+        _ = try self.server.answer(self.worker.answer(self.proofs))
+        #expect(self.server.events == [.authenticated(server: "c1")])
+        let confirmation = try self.server.answer(self.worker.machine.activate())
+        _ = try self.worker.answer(confirmation)
+        #expect(self.server.events.last == .activated)
+        #expect(self.worker.events == [.authenticated(server: "c1"), .activated])
+    }
+
+    @Test func aWorkerWithAnotherKeyRefuses() {
+        var other = End(nil, nonce: 2, keys: [7])
+        #expect(throws: HandshakeError.self) { try other.answer(self.offer + self.proofs) }
+    }
+
+    @Test func aReplayIsRefused() {
+        var later = End(nil, nonce: 3, keys: [6])
+        #expect(throws: HandshakeError.self) { try later.answer(self.offer + self.proofs) }
+    }
+
+    @Test func aReflectedProofIsRefused() {
+        var server = self.server
+        #expect(throws: HandshakeError.self) { try server.answer(Array(self.proofs.suffix(16))) }
+    }
+
+    @Test func anIdleSpareAcceptsNoData() {
+        var worker = self.worker
+        #expect(throws: HandshakeError.self) { try worker.answer(self.proofs + [1]) }
+    }
+
+    @Test func anotherProtocolIsRefusedAtItsFirstByte() {
+        var worker = End(nil, nonce: 2, keys: [6])
+        #expect(throws: HandshakeError.self) { try worker.answer(Array("G".utf8)) }
+    }
+}
