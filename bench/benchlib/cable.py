@@ -68,6 +68,24 @@ def lay_lan(site: Site, count: int) -> list[tuple[str, ...]]:
     return [("ip", "netns", "exec", name) for name in names]
 
 
+def lay_site(site: Site, router: tuple[str, ...], subnet: str, count: int) -> list[tuple[str, ...]]:
+    """Hosts in a /24 whose first three numbers are `subnet`. The router has .1."""
+    names = _make_namespaces(site, tuple(f"{subnet}.{number + 2}" for number in range(count)))
+    _ip_batch(router, f"link add n{subnet} up type bridge", f"address add {subnet}.1/24 dev n{subnet}", *(
+        f"link add p{subnet}.{number} up master n{subnet} type veth peer eth0 netns {name}" for number, name in enumerate(names)))
+    subprocess.run([*router, "sysctl", "-qw", "net.ipv4.ip_forward=1"], check=True)
+    # `ip netns exec` copies the mount table, which is slow with a thousand namespaces.
+    hosts: list[tuple[str, ...]] = [("nsenter", f"--net=/run/netns/{name}") for name in names]
+    for number, host in enumerate(hosts):
+        _ip_batch(host, f"address add {subnet}.{number + 2}/24 dev eth0", "link set eth0 up",
+                  f"route add default via {subnet}.1 congctl {site.congestion_control}")
+    return hosts
+
+
+def _ip_batch(host: tuple[str, ...], *lines: str) -> None:
+    subprocess.run([*host, "ip", "-batch", "-"], input="\n".join(lines) + "\n", text=True, check=True)
+
+
 def lan_address(number: int) -> str:
     return str(IPv4Address(FAR) + number)
 
