@@ -143,6 +143,15 @@ import Testing
         #expect(targets(running()).dropFirst() == ["10.0.0.2 optional", "10.0.0.3 optional"], "c2 was never seen")
     }
 
+    @Test func oneAddressOfEachServerIsEnough() throws {
+        let outside = try address("203.0.113.5:1")
+        let servers = zip([outside, try address("10.0.0.1:1")], [ProbeOutcome.connectionRefused, Self.answer()]).map {
+            ServerFacts(target: .init(address: $0, kind: .required), endpoints: [.init(address: $0, outcome: $1)])
+        }
+        #expect(ServerDiagnosis(servers: servers, names: [outside: ["c1"]]).findings.problems.isEmpty)
+        #expect(ServerDiagnosis(servers: servers, names: [outside: ["c1", "c2"]]).findings.problems.count == 1)
+    }
+
     @Test func anUnlistedAddressMattersOnlyIfSomethingIsThereOrNothingElseAnswers() throws {
         func findings(_ unlisted: ProbeOutcome, other: ProbeOutcome) throws -> [Finding] {
             let servers = try zip([(unlisted, ServerTarget.Kind.unlisted), (other, .optional)], ["10.0.0.1:1", "10.0.0.2:1"]).map

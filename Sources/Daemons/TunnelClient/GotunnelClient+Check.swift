@@ -43,4 +43,13 @@ extension GotunnelClient {
         let learned = LearnedServersFile(directory: stateDirectory).load().learned
         return learned.sorted { $0.heard > $1.heard }.flatMap(\.announcement.addresses).withoutDuplicates()
     }
+
+    /// The lower-cased names of the servers that were announced at each of those addresses.
+    package static func learnedNames(stateDirectory: String) -> [HostPort: Set<String>] {
+        var names: [HostPort: Set<String>] = [:]
+        for server in LearnedServersFile(directory: stateDirectory).load().learned.flatMap(\.announcement.servers) {
+            for address in server.addresses { names[address, default: []].insert(server.name) }
+        }
+        return names
+    }
 }

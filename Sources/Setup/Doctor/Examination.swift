@@ -100,7 +100,8 @@ package struct Examination: Sendable {
         ).findings()
 
         var findings = [DaemonDiagnosis.daemon(daemon)]
-        let probed: [Finding] = await ServerDiagnosis(servers: servers).findings
+        let names: [HostPort: Set<String>] = GotunnelClient.learnedNames(stateDirectory: settings.stateDirectory)
+        let probed: [Finding] = await ServerDiagnosis(servers: servers, names: names).findings
         findings += settings.isPassive ? PathDiagnosis.inbound(daemon.client, port: settings.listen.port) : probed
         findings += self.host(daemon, settings.congestionControl, settings.stateDirectory, clientLimit: nil)
         findings += HostDiagnosis.expiry(

@@ -55,7 +55,8 @@ def test_three_controllers_with_resumption_upgrades_and_failover(world, report):
     check_stream = open_stream(world)
 
     def renumber():
-        run("router", "ip address flush dev eth0", "ip address add 203.0.113.6/24 dev eth0", "ip route add default via 203.0.113.1")
+        run("router", "ip address flush dev eth0", "ip address add 203.0.113.6/24 dev eth0",
+            "ip route add default via 203.0.113.1")
 
     faults = {
         "reset": lambda: run("w1", f"ss -K state established sport = :{PORT}"), "worker upgraded": lambda: world.upgrade("w1"),

@@ -11,7 +11,7 @@ import pytest
 from node_network.network import SSH_PORT, TRANSFER_PORT
 from node_network.test_diagnosis import doctor
 from node_network.transfer import Transfer
-from support.hosts import ask, connect, run, serve
+from support.hosts import ask, connect, serve
 from support.namespaces import network_namespace
 from support.processes import wait_for
 

@@ -77,3 +77,13 @@ def test_the_lan_stands_in_for_its_client_and_leave_restores_the_routes_by_hand(
         assert world.type("n1", "leave").returncode == 0
         transfer.progress()
     assert kernel_state("n1") == before
+
+
+def test_it_needs_no_route_to_the_public_address(world):
+    world.site("router", "203.0.113.5", c1="10.0.0.11", n1=N1)
+    world.start_kubernetes("c1")
+    kubeconfig = world.directory / "admin.yaml"
+    world.machine("c1", "server").set_up("init", "--kubeconfig", kubeconfig, "--advertise", "203.0.113.5", "--yes")
+    wait_for("c1 knows its InternalIP", lambda: "src 10.0.0.11" in run("c1", "ip route show 198.19.0.0/16"))
+    world.join("n1", "--node-ip", N1)
+    world.wait_for_links("n1", 1)

@@ -37,7 +37,8 @@ def test_controller_at_home(world):
     for name in "w1", "w2":
         world.wait_until_connected("c1", name)
     with Transfer("c1", world.node("w2")) as transfer:
-        run("router", "ip address flush dev eth0", "ip address add 203.0.113.6/24 dev eth0", "ip route add default via 203.0.113.1")
+        run("router", "ip address flush dev eth0", "ip address add 203.0.113.6/24 dev eth0",
+            "ip route add default via 203.0.113.1")
         world.set_names({"home.example.org": "203.0.113.6"})
         transfer.progress()
 

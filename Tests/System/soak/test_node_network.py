@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import statistics
 import time
 from contextlib import ExitStack
 
@@ -65,12 +66,13 @@ def usage(world, name):
 
 
 def settled_usage(world):
-    """The least of several samples, which leaves out dials and health checks in progress."""
+    """The median of several samples leaves out health checks, and the redials after the last kill."""
     samples = []
-    for _ in range(10):
+    for _ in range(20):
         time.sleep(1)
         samples.append({name: usage(world, name) for name in (*SERVERS, *CLIENTS)})
-    return {name: tuple(map(min, zip(*(sample[name] for sample in samples), strict=True))) for name in samples[0]}
+    return {name: tuple(map(statistics.median_low, zip(*(sample[name] for sample in samples), strict=True)))
+            for name in samples[0]}
 
 
 def test_nothing_adds_up(programs, report):

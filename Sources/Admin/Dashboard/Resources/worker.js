@@ -27,7 +27,7 @@ export async function workerPage(status, name) {
   return [
     section([`Worker ${name}`, muted(row.enrolled ? "enrolled" : "has a token or certificate from a file")], tiles(row)),
     section(["Links"], links(row)),
-    ...(row.node_address ? [await part(routes, "Paths", `It has reported no traffic with other workers to ${status.name}.`)] : []),
+    ...(row.node_address ? [await part(routes, "Paths", `It reports no traffic with other workers to ${status.name}.`)] : []),
     await part(exposures, "Exposures", row.links.length > 0 ? "No exposures." : "They are known while it is connected."),
     await part(streams, `Streams on ${status.name}`, "No streams."),
     await part(events, `Recent events on ${status.name}`, "No events."),

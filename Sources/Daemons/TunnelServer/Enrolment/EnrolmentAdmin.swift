@@ -38,7 +38,8 @@ struct EnrolmentAdmin: AdminEnrolment {
         draft.ephemeralSeconds = try self.ephemeralSeconds(of: request)
         draft.place = try self.place(of: request, terms)
         let record = draft
-        let addresses = ((terms.role == .controller ? self.shared.peerAddresses : []) + self.shared.clientAddresses).distinct
+        let peers: [PeerAddress] = terms.role == .controller ? self.shared.peerAddresses : []
+        let addresses: [PeerAddress] = (peers + self.shared.clientAddresses(for: record.place)).distinct
         guard !addresses.isEmpty || record.place.dial != nil else {
             throw AdminError(
                 409, "this server does not know the address that other machines dial: set server.advertise and reload")

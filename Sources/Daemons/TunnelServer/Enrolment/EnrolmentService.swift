@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import ClusterRecords
 import Daemon
@@ -86,7 +87,7 @@ final class EnrolmentService: EnrolmentHost {
         // First, so that a failure here does not use up the invitation.
         let controller = isWorker ? nil : try await self.controllerDetails(for: invitation, peer.hello)
         let answer = JoinAnswer(
-            server: self.shared.name, addresses: self.shared.clientAddresses.map(\.text),
+            server: self.shared.name, addresses: self.shared.clientAddresses(for: invitation.place).map(\.text),
             isKubernetes: self.shared.settings.current.kubernetes != nil,
             apiserver: self.shared.routing.watcher?.withView {
                 $0.clusterInfo.objects.values.compactMap(\.endpoint).first?.description
@@ -231,6 +232,16 @@ extension SharedState {
         let settings = self.settings.current
         let own = settings.advertise.isEmpty ? self.ownPeerAddresses : []
         return (own + self.servers.peers.servers.flatMap(\.addresses)).distinct
+    }
+
+    /// An ordinary Node tries the controllers' InternalIPs first, because a router may not forward their public addresses from
+    /// the inside.
+    func clientAddresses(for place: WorkerPlace) -> [PeerAddress] {
+        guard place.nodeIP != nil, let table = self.routing.nodes?.current else { return self.clientAddresses }
+        let others: [NodeAddress] = table.owners.compactMap { if case .server(_, true) = $0.value { $0.key } else { nil } }
+        let hosts: [IPAddress] = [table.assignment?.internalIP].compactMap(\.self) + others.sorted().map { IPAddress(ipv4: $0) }
+        let port: Int = self.settings.current.address.port
+        return (hosts.compactMap { HostPort(host: .address($0), port: port)?.peerAddress } + self.clientAddresses).distinct
     }
 
     /// Where servers dial each other, this one first.

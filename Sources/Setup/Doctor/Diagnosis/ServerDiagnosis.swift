@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import Settings
 
@@ -7,6 +8,8 @@ struct ServerDiagnosis {
     /// This machine's server, if the checks are about one.
     var own: (name: String, cluster: String?)?
 
+    /// The servers that a client has heard of at each address.
+    var names: [HostPort: Set<String>] = [:]
     /// Seconds. Invitations last an hour, and certificates and Kubernetes tokens are valid from about when they are issued.
     private static let clockTolerance = (warning: 2.0, fault: 60.0)
 
@@ -27,11 +30,19 @@ struct ServerDiagnosis {
     var findings: [Finding] {
         // A client that reaches no other address has to make do with these.
         let isServed = self.own != nil || self.servers.contains(where: \.isServed)
-        let isGone = { (server: ServerFacts) in isServed && server.target.kind == .unlisted && server.isSilent }
-        let gone = self.servers.filter(isGone).map {
-            Finding(.port, .skipped, about: "\($0.target.address)", "no answer, but the cluster does not list this address")
+        let reached = Set(self.servers.flatMap(\.endpoints).compactMap { $0.outcome.identity?.name.lowercased() })
+        func excuse(_ server: ServerFacts) -> Finding? {
+            guard isServed, server.isSilent else { return nil }
+            let address: HostPort = server.target.address
+            // A server may have one address for its LAN and one for the outside.
+            if self.names[address]?.isSubset(of: reached) == true {
+                return Finding(.port, .skipped, about: "\(address)", "no answer, but its server answers at another address")
+            }
+            guard server.target.kind == .unlisted else { return nil }
+            return Finding(.port, .skipped, about: "\(address)", "no answer, but the cluster does not list this address")
         }
-        return ServerDiagnosis(servers: self.servers.filter { !isGone($0) }, own: self.own).findings(besides: gone)
+        return ServerDiagnosis(servers: self.servers.filter { excuse($0) == nil }, own: self.own)
+            .findings(besides: self.servers.compactMap(excuse))
     }
 
     private func findings(besides gone: [Finding]) -> [Finding] {
