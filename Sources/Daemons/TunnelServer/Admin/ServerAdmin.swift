@@ -86,9 +86,12 @@ struct ServerAdmin: AdminSource {
                 }
             }
         }
-        return RouteRows.of(self.shared.routing, direct: self.shared.rules.current.direct) + refused.joined()
-            + (self.shared.podInterception?.rows ?? []) + (self.shared.routing.pods?.refusedRows ?? [])
-            + self.server.nodeNetwork.rows + (try await self.paths())
+        var rows: [RouteRow] = RouteRows.of(self.shared.routing, direct: self.shared.rules.current.direct)
+        rows += refused.joined()
+        rows += self.shared.podInterception?.rows ?? []
+        rows += self.shared.routing.pods?.refusedRows ?? []
+        rows += self.server.nodeNetwork.rows
+        return rows + (try await self.paths())
     }
 
     private func paths() async throws -> [RouteRow] {

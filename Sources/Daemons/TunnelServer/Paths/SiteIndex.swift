@@ -41,8 +41,9 @@ struct SiteIndex: Sendable {
             return []
         }
         guard all.count > Introductions.neighbourLimit + 1 else { return all.filter { $0 != worker } }
-        return (1...Introductions.neighbourLimit / 2).flatMap {
-            [all[(index + $0) % all.count], all[(index - $0 + all.count) % all.count]]
-        }
+        let reach: Int = Introductions.neighbourLimit / 2
+        let offsets: [Int] = (-reach...reach).filter { $0 != 0 }
+        let start: Int = index + all.count
+        return offsets.map { (offset: Int) -> String in all[(start + offset) % all.count] }
     }
 }
