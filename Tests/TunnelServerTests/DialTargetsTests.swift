@@ -28,6 +28,7 @@ import Testing
 
     @Test(arguments: ["", "0.0.0.0", "w1:0", "w1:70000", "https://w1", "a b"])
     func whatIsNoAddressIsRefused(text: String) {
-        #expect(throws: EnrolmentError.self) { try WorkerPlace(parsingDial: text, nodeIP: nil) }
+        let error = #expect(throws: EnrolmentError.self) { try WorkerPlace(parsingDial: text, nodeIP: nil) }
+        #expect(error?.description.hasSuffix("use HOST or HOST:PORT") == true)
     }
 }

@@ -50,26 +50,31 @@ import Testing
 
     @Test func aWorkerWithAnotherKeyRefuses() {
         var other = End(nil, nonce: 2, keys: [7])
-        #expect(throws: HandshakeError.self) { try other.answer(self.offer + self.proofs) }
+        let error = #expect(throws: HandshakeError.self) { try other.answer(self.offer + self.proofs) }
+        #expect(error?.failure == .authentication)
     }
 
     @Test func aReplayIsRefused() {
         var later = End(nil, nonce: 3, keys: [6])
-        #expect(throws: HandshakeError.self) { try later.answer(self.offer + self.proofs) }
+        let error = #expect(throws: HandshakeError.self) { try later.answer(self.offer + self.proofs) }
+        #expect(error?.failure == .authentication)
     }
 
     @Test func aReflectedProofIsRefused() {
         var server = self.server
-        #expect(throws: HandshakeError.self) { try server.answer(Array(self.proofs.suffix(16))) }
+        let error = #expect(throws: HandshakeError.self) { try server.answer(Array(self.proofs.suffix(16))) }
+        #expect(error?.failure == .authentication)
     }
 
     @Test func anIdleSpareAcceptsNoData() {
         var worker = self.worker
-        #expect(throws: HandshakeError.self) { try worker.answer(self.proofs + [1]) }
+        let error = #expect(throws: HandshakeError.self) { try worker.answer(self.proofs + [1]) }
+        #expect(error?.failure == .malformed)
     }
 
     @Test func anotherProtocolIsRefusedAtItsFirstByte() {
         var worker = End(nil, nonce: 2, keys: [6])
-        #expect(throws: HandshakeError.self) { try worker.answer(Array("G".utf8)) }
+        let error = #expect(throws: HandshakeError.self) { try worker.answer(Array("G".utf8)) }
+        #expect(error?.failure == .malformed)
     }
 }
