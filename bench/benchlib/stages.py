@@ -9,4 +9,4 @@ STAGES = (loopback.STAGE, wan.CLEAN, wan.LOSSY, kubernetes.STAGE, resident.STAGE
 
 DEFAULT = ("bulk-up-1,bulk-down-8,beside-bulk,http-1,http-64,connect-64,wan,wanloss,proxied,long-bulk,overlay,packets,packetloss,"
            "neighbours,sites-1000,apiserver,resident,fleet-1000,fleet-10000")
-"""What users feel, in about twenty minutes."""
+"""What users feel, in about 25 minutes."""
