@@ -5,7 +5,7 @@ import os
 import statistics
 import time
 from contextlib import ExitStack
-
+from typing import NamedTuple
 import pytest
 from tunnelkit.processes import anonymous_memory_bytes
 
@@ -23,6 +23,15 @@ VICTIMS = ("c2", "w2", "c3", "w4")
 TRANSFERS = [("w1", "w2"), ("w1", "w3"), ("w1", "w4"), ("c1", "w3"), ("n1", "w1")]
 MEMORY_ALLOWANCE = 16 << 20
 """Buffer pools and the allocator keep what a peak has needed."""
+
+
+class Usage(NamedTuple):
+    memory: int
+    descriptors: int
+    paired: int
+    """Those of the descriptors that form socket pairs. Each event loop opens one when its `LoopMailbox` is first used."""
+    rules: int
+    """Lines of nftables, routing rules and routes."""
 
 
 def set_up(world):
@@ -58,20 +67,26 @@ def play_round(world, number):
         world.wait_for_links(client, len(SERVERS))
 
 
+def paired_sockets(name, pid):
+    rows = [line.split() for line in run(name, "ss -Hxp").splitlines() if f"pid={pid}," in line]
+    inodes, peers = {row[5] for row in rows}, {row[7] for row in rows}
+    return len(inodes & peers)
+
+
 def usage(world, name):
-    """Memory, file descriptors, and the lines of nftables, routing rules and routes."""
     process = world.children.process(name)
     rules = run(name, "nft --stateless --terse list ruleset", "ip -4 rule", "ip -4 route show table all")
-    return anonymous_memory_bytes(process), len(os.listdir(f"/proc/{process.pid}/fd")), len(rules.splitlines())
+    descriptors = len(os.listdir(f"/proc/{process.pid}/fd"))
+    return Usage(anonymous_memory_bytes(process), descriptors, paired_sockets(name, process.pid), len(rules.splitlines()))
 
 
 def settled_usage(world):
-    """The median of several samples leaves out health checks, and the redials after the last kill."""
+    """The median of several samples leaves out short-lived sockets, such as those of health checks."""
     samples = []
     for _ in range(20):
         time.sleep(1)
         samples.append({name: usage(world, name) for name in (*SERVERS, *CLIENTS)})
-    return {name: tuple(map(statistics.median_low, zip(*(sample[name] for sample in samples), strict=True)))
+    return {name: Usage(*map(statistics.median_low, zip(*(sample[name] for sample in samples), strict=True)))
             for name in samples[0]}
 
 
@@ -90,12 +105,15 @@ def test_nothing_adds_up(programs, report):
         after = settled_usage(world)
     megabytes = sum(transfer.rounds[0] * transfer.size for transfer in transfers) / 1e6
     report(f"{next(rounds)} joins, revocations and kills; {megabytes:.0f} MB echoed; longest pause {pause:.1f} s")
-    for name, (memory, descriptors, rules) in before.items():
-        line = (f"{name}: memory {memory / 2**20:.1f} -> {after[name][0] / 2**20:.1f} MiB, "
-                f"file descriptors {descriptors} -> {after[name][1]}, kernel rules {rules} -> {after[name][2]}")
+    changes = [(name, before[name], after[name]) for name in before]
+    for name, old, new in changes:
+        line = (f"{name}: memory {old.memory / 2**20:.1f} -> {new.memory / 2**20:.1f} MiB, "
+                f"file descriptors {old.descriptors} -> {new.descriptors} (in pairs {old.paired} -> {new.paired}), "
+                f"kernel rules {old.rules} -> {new.rules}")
         print(line)
         report(line)
-    for name, (memory, descriptors, rules) in before.items():
-        assert after[name][0] < memory + MEMORY_ALLOWANCE, name
-        assert after[name][1] <= descriptors, name
-        assert after[name][2] == rules, name
+    for name, old, new in changes:
+        assert new.memory < old.memory + MEMORY_ALLOWANCE, name
+        assert new.descriptors - new.paired <= old.descriptors - old.paired, name
+        assert new.paired <= 2 * (os.cpu_count() if name in SERVERS else 1), name
+        assert new.rules == old.rules, name
