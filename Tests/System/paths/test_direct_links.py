@@ -8,10 +8,10 @@ from contextlib import suppress
 
 import pytest
 
-from node_network.network import SSH_PORT, TRANSFER_PORT
+from node_network.network import SSH_PORT, TRANSFER_PORT, configure
 from node_network.test_diagnosis import doctor
 from node_network.transfer import Transfer
-from support.hosts import ask, connect, serve
+from support.hosts import ask, connect, run, serve
 from support.namespaces import network_namespace
 from support.processes import wait_for
 
@@ -66,6 +66,18 @@ def test_a_transfer_survives_a_cut_an_upgrade_and_the_loss_of_all_servers(world,
             world.wait_for_links(name, 3)
         pauses["servers back"] = transfer.progress()
     report("longest pause: " + ", ".join(f"{fault} {seconds:.2f} s" for fault, seconds in pauses.items()))
+
+
+def test_a_worker_that_starts_with_a_new_address_finds_its_neighbour_without_a_server(world):
+    set_up(world)
+    world.children.kill("c1")
+    world["w2"].stop()
+    # As after a reboot with another DHCP lease.
+    run("w2", "ip link delete gotunnel0", "nft flush ruleset", "ip address flush dev eth0")
+    configure("w2", "eth0", "192.168.1.22", "192.168.1.1")
+    world["w2"].start()
+    world.wait_until_direct("w1", "w2")
+    world.wait_until_connected("w1", "w2")
 
 
 def test_a_revoked_worker_loses_its_link_although_it_and_one_server_have_not_heard(world):
