@@ -9,6 +9,8 @@ from tunnelkit.admin import output_of
 from tunnelkit.kubeapi import NODES
 
 from support.hosts import PORT, ask, assert_answers, connect, run
+from support.namespaces import network_namespace
+from support.processes import TIMEOUT
 from support.traffic import assert_same_bytes
 
 from .network import CLUSTER_IP, HOSTS, KUBELET_PORT, NODE_PORT, address, assert_pod_reaches_pod, pod
@@ -28,6 +30,14 @@ def test_pod_on_a_node_without_gotunnel_sees_the_server():
 
 def test_cluster_ip_from_a_pod():
     assert_answers("w1-pod", CLUSTER_IP, f"c1-pod {pod('w1')}")
+
+
+def test_one_udp_socket_reaches_a_pod_by_two_addresses():
+    with network_namespace("w1-pod"), socket.socket(type=socket.SOCK_DGRAM) as caller:
+        caller.settimeout(TIMEOUT)
+        for target in [pod("c1"), CLUSTER_IP] * 2:
+            caller.sendto(b"?", (target, PORT))
+            assert caller.recvfrom(100)[1] == (target, PORT)
 
 
 def test_cluster_ip_from_the_host_sees_the_gateway():

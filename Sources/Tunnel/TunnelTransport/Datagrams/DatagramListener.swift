@@ -52,20 +52,27 @@ package final class DatagramListener {
 
     private func received(_ datagram: ByteBuffer, _ envelope: DatagramMessages.Envelope) {
         guard let source = envelope.source, let destination = envelope.destination ?? self.localAddress else { return }
-        let key = Key(source: source, destination: destination)
+        self.dispatch(datagram, to: Key(source: source, destination: destination))
+    }
+
+    private func dispatch(_ datagram: ByteBuffer, to key: Key) {
         self.flows[key]?.leaveFailingSession()
         if let flow = self.flows[key] { return flow.send(datagram) }
         guard let flow = try? self.makeFlow(key) else { return self.environment.metrics.datagrams.dropped(.noFlow) }
         self.flows[key] = flow
-        flow.localAddress = destination.unmapped
+        flow.localAddress = key.destination.unmapped
         flow.whenClosed { self.flows[key] = nil }
-        self.onFlow(flow, source.unmapped, destination.unmapped)
+        self.onFlow(flow, key.source.unmapped, key.destination.unmapped)
         flow.send(datagram)
     }
 
     private func makeFlow(_ key: Key) throws(IOError) -> Flow {
         guard self.isTransparent else { return Flow(environment: self.environment) { self.reply($0, key) } }
         return try Flow.connect(to: [key.source.unmapped], from: key.destination.unmapped, environment: self.environment) {
+            // If a source port reaches one pod both directly and by a ClusterIP, conntrack gives the second flow another port. It
+            // does so only after TPROXY has chosen this socket.
+            self.dispatch($0, to: Key(source: $1, destination: key.destination))
+        } makeRoom: {
             // In hash order, so a source loses flows in proportion to how many it has.
             for flow in Array(self.flows.values.prefix(1 + self.flows.count / 16)) { flow.close() }
         }

@@ -9,13 +9,15 @@ extension Flow {
     /// - Parameters:
     ///   - source: an address to send from, which may be foreign. Needs CAP_NET_ADMIN.
     ///   - header: sent in each datagram, before its payload.
+    ///   - onOtherSender: gets the datagrams that TPROXY delivers to the socket from another address than the connected one.
     ///   - makeRoom: called to end some flows if they have used up their share of the file descriptors.
     static func connect(
         to addresses: [SocketAddress], from source: SocketAddress?, header: ByteBuffer? = nil, environment: TransportEnvironment,
-        makeRoom: () -> Void
+        onOtherSender: ((ByteBuffer, SocketAddress) -> Void)? = nil, makeRoom: () -> Void
     ) throws(IOError) -> Flow {
         let socket = FlowSocket(
             to: addresses, from: source, header: header, lease: try FlowSocketLease(makeRoom: makeRoom), environment: environment)
+        socket.onOtherSender = onOtherSender
         try socket.connectNext()
         let flow = Flow(environment: environment, output: socket.send)
         socket.flow = flow
@@ -29,6 +31,7 @@ extension Flow {
 private final class FlowSocket {
     /// Until `close`.
     var flow: Flow?
+    var onOtherSender: ((ByteBuffer, SocketAddress) -> Void)?
     private var socket: UDPSocket?
     private var untried: ArraySlice<SocketAddress>
     /// Kept while there is another address to send it to.
@@ -68,7 +71,14 @@ private final class FlowSocket {
         guard !DescriptorReserve.holds(socket.descriptor) else { throw DescriptorReserve.refusal }
         if let source = self.source { try socket.bind(to: source, isTransparent: true) }
         try socket.connect(to: address)
-        try socket.read(onDatagram: { datagram, _ in self.received(datagram) }, onError: self.failed)
+        try socket.read { datagram, envelope in
+            guard let onOtherSender = self.onOtherSender, let sender = envelope.source, sender != address else {
+                return self.received(datagram)
+            }
+            onOtherSender(datagram, sender)
+        } onError: {
+            self.failed($0)
+        }
         self.socket = socket
     }
 
