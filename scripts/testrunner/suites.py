@@ -133,7 +133,9 @@ LONG = [
     Suite("ssh", "ssh, scp and rsync between four systemds", DEBUG, 900, [as_root(system("ssh"))]),
     Suite("remedies", "following doctor ends each fault", DEBUG, 3600, [as_root(system("remedies"))]),
     Suite("engines", "both cluster engines, with a real etcd", DEBUG, 1800, [Job(IN_FULL + swift(ENGINES))]),
-    Suite("fleet", "10 000 workers join by invitation", BOTH, 1800, [Job("GOTUNNEL_FLEET=10000 " + swift("EnrolledFleetTests"))]),
+    Suite("fleet", "10 000 workers join by invitation", BOTH, 1800, [
+        Job(IN_FULL + "GOTUNNEL_FLEET=10000 " + swift("EnrolledFleetTests")),
+    ]),
     Suite("chaos-etcd", "three scenarios with faults of etcd", RELEASE, 1200, [
         Job("DURATION=70s scripts/chaos repeat 1 etcd-kill-leader etcd-quorum-loss etcd-cut-off", root=Root.OPTIONAL),
     ]),

@@ -69,7 +69,8 @@ extension Integration.Engines {
                 #expect(
                     try await group.servers[0].admin.ctl("settings", "apply", file).output.hasSuffix("confirmed by \(names)\n"))
                 let rotated = try await group.servers[1].admin.ctl("cluster", "rotate-secret")
-                #expect(rotated.output == "the cluster secret is replaced on \(names)\n", "\(rotated)")
+                #expect(rotated.output.hasPrefix("the cluster secret is replaced on \(names)\n"), "\(rotated)")
+                #expect(rotated.output.contains("does not end a removed server's access to etcd") == (engine == .etcd))
                 try await group.crashAndRestartServers()
                 try await group.agreement(within: ServerGroup.engineTimeout)
                 for server in group.servers { #expect(try await server.admin.ctl("settings", "show").output.hasSuffix(text)) }

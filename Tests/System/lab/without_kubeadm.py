@@ -17,6 +17,7 @@ for directory in /etc/kubernetes /var/lib/kubelet /etc/default; do
     mkdir -p $directory {SUBSTITUTES}$directory
     mount --bind {SUBSTITUTES}$directory $directory
 done
+mount --bind /dev/null /usr/lib/systemd/system/kubelet.service
 mkdir -p {HOME}/bin
 ln -sf "$(command -v kubectl)" {HOME}/bin/
 PATH={HOME}/bin:/usr/sbin:/usr/bin
