@@ -94,6 +94,8 @@ def _kill_server(victim, survivor):
     finally:
         run(victim, "systemctl", "start", "gotunnel-server")
     return f"without {victim}: " + ", ".join(f"{name} {seconds:.2f} s" for name, seconds in times.items())
+
+
 def test_other_server_takes_over(lab, report):
     """Each server in turn is killed and stays down, so only the other can bring the recovery."""
     for victim, survivor in itertools.permutations(lab.controllers):

@@ -6,6 +6,7 @@ import statistics
 import time
 from contextlib import ExitStack
 from typing import NamedTuple
+
 import pytest
 from tunnelkit.processes import anonymous_memory_bytes
 
