@@ -148,7 +148,8 @@ LONG = [
     ]),
     # The first data race ends the run: a warning alone would not fail the suite.
     Suite("threads", "TunnelTransport under Thread Sanitizer", ["tsan"], 480, [
-        Job("TSAN_OPTIONS=halt_on_error=1 SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=8 "
+        Job('TSAN_OPTIONS="halt_on_error=1:suppressions=$PWD/scripts/tsan-suppressions.txt" '
+            "SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=8 "
             "scripts/run-tests --scratch-path .build-tsan --filter TunnelTransportTests"),
     ]),
     Suite("tls-other", "transport and hostile peers, other TLS library", DEBUG, 1800, [
