@@ -132,14 +132,14 @@ install:  ## installs programs, units and documentation below PREFIX (/usr/local
 uninstall:  ## removes what install has installed; configuration and state stay
 	@DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" scripts/install-files uninstall
 
-deb:  ## makes the Debian packages in ./dist (VERSION=0.4.1)
+deb:  ## makes the Debian packages in ./dist (VERSION=0.5.1)
 	@$(call release_build,deb)
 	@$(programs) VERSION="$(VERSION)" scripts/make-deb
 
 tarball: build  ## makes a tarball with an installer in ./dist, for other distributions
 	@$(programs) VERSION="$(VERSION)" scripts/make-tarball
 
-image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.4.0)
+image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.5.0)
 	@$(call release_build,image)
 	@$(programs) IMAGE="$(IMAGE)" scripts/make-image
 
