@@ -1,3 +1,5 @@
+import json
+import shutil
 import time
 from pathlib import Path
 
@@ -6,7 +8,7 @@ import pytest
 from support.namespaces import private_namespaces
 from support.processes import run, supervised
 
-from .site import MACHINES, WORK, Site
+from .site import CHECKED_AT, MACHINES, RECORDINGS, WORK, Site
 
 
 @pytest.fixture
@@ -25,3 +27,18 @@ def set_clock(directory, monkeypatch):
         monkeypatch.setenv("LD_PRELOAD", str(library))
 
     return shift_to
+
+
+@pytest.fixture(params=RECORDINGS, ids=lambda path: path.parent.name)
+def recording(request, site, set_clock):
+    """Restores the machines' files, and returns the facts that were recorded with them."""
+    facts = json.loads((request.param / "facts.json").read_text())
+    for name, mode in facts["modes"].items():
+        if name.endswith("/"):
+            (MACHINES / name).mkdir()
+        else:
+            shutil.copyfile(request.param / name, MACHINES / name)
+        (MACHINES / name).chmod(int(mode, 8))
+    site.commands = facts["commands"]
+    set_clock(CHECKED_AT)
+    return facts

@@ -5,12 +5,13 @@ import json
 from pathlib import Path
 from urllib.request import urlopen
 
+import pytest
 from tunnelkit import kubeapi
 from tunnelkit.admin import output_of
 from tunnelkit.network import LOOPBACK, is_listening
 from tunnelkit.processes import wait_until
 
-from support import hosts
+from support import GOLDEN, hosts
 from support.machines import Machine
 from support.namespaces import network_namespace
 from support.processes import run
@@ -18,7 +19,10 @@ from support.traffic import Echo
 
 WORK = Path("/run/golden")
 MACHINES = WORK / "machines"
+PATHS = MACHINES / "paths"
+RECORDINGS = sorted(GOLDEN.glob("*/machines"))
 RECORDED_AT = 1_767_225_600  # 2026-01-01
+CHECKED_AT = RECORDED_AT + 600
 SSH_PORT, FIXED_PORT, UDP_PORT, API_PORT, ETCD_PORT, PROXY_PORT = 2222, 20022, 20053, 6443, 2379, 1080
 TARGET = f'target: "{LOOPBACK}:{SSH_PORT}"'
 DYNAMIC = f"{{name: dynamic, {TARGET}, remote_port: 0}}"
@@ -26,6 +30,12 @@ FIXED = f"{{name: fixed, {TARGET}, remote_port: {FIXED_PORT}}}"
 UDP = f"{{name: udp, {TARGET}, remote_port: {UDP_PORT}, protocol: udp}}"
 NODE_LAN = {"n1": "198.51.100.1", "n2": "198.51.100.2", "n-worker": "198.51.100.3"}
 FORWARD_PORT = 2022
+
+
+def recordings_with(name):
+    """Marks a test that needs a directory which older recordings lack."""
+    paths = [path for path in RECORDINGS if (path / name).exists()]
+    return pytest.mark.parametrize("recording", paths, ids=lambda path: path.parent.name, indirect=True)
 
 
 def listening_at(port):
@@ -104,6 +114,18 @@ def dynamic_port(server, worker):
 
 def enrolment(server):
     return server.ctl("enrolment", "list")
+
+
+def wait_for_enrolment(server, released):
+    """Later versions may add keys."""
+    def is_kept():
+        present = enrolment(server)
+        return all(
+            len(present[kind]) == len(released[kind])
+            and all(any(row.items() <= other.items() for other in present[kind]) for row in released[kind])
+            for kind in ("workers", "invitations"))
+
+    server.wait(f"{server.name} lists {released}", is_kept)
 
 
 def text_of(machine, *arguments):

@@ -11,16 +11,18 @@ from tunnelkit import kubeapi
 from tunnelkit.network import LOOPBACK, make_certificate
 
 from support import GOLDEN
-from support.processes import version_of
+from support.processes import run, version_of
 
 from .site import (
     API_PORT,
+    CHECKED_AT,
     DYNAMIC,
     ETCD_PORT,
     FIXED,
     FORWARD_PORT,
     MACHINES,
     NODE_LAN,
+    PATHS,
     PROXY_PORT,
     RECORDED_AT,
     SSH_PORT,
@@ -33,7 +35,9 @@ from .site import (
     text_of,
     to_base64,
     transfer_enrolment,
+    wait_for_enrolment,
 )
+from .worker_kinds import CONTROLLERS, EPHEMERAL, LATE_DIALLED, NEIGHBOUR, NODES, WORKERS, WorkerKinds
 
 pytestmark = [pytest.mark.recorder, pytest.mark.root]
 
@@ -127,13 +131,39 @@ def record_node_network(site):
     return facts
 
 
+def record_worker_kinds(site):
+    world = WorkerKinds(site.programs, PATHS, site.children)
+    commands = world.set_up()
+    world.check_workers()
+    c1 = world["c1"]
+    facts = {
+        "commands": commands,
+        "addresses": {name: world.node(name) for name in NODES},
+        "dial_invitation": c1.invite(LATE_DIALLED, "--dial", world.addresses[LATE_DIALLED]),
+        "enrolment": enrolment(c1),
+    }
+    wait_for_enrolment(world["c2"], facts["enrolment"])
+    transfer_enrolment(c1, "export", "paths/export.json")
+    # The servers first, or they would revoke the ephemeral worker.
+    site.children.stop_together(list(CONTROLLERS))
+    site.children.stop_together(list(WORKERS))
+    for name in NEIGHBOUR, EPHEMERAL:
+        assert (world[name].state / "direct-links.json").exists()
+    # Stand-ins, which each test makes again.
+    for file in "hosts", "kubectl", "admin.yaml":
+        (PATHS / file).unlink()
+    return facts
+
+
 def test_record(site, set_clock):
     set_clock(RECORDED_AT)
     facts = {"embedded": record_cluster(site)}
     site.children.stop_together(["proxied", "exposer", "node", "c1", "c2"])
     facts["etcd"] = record_etcd(site)
     facts["nodes"] = record_node_network(site)
+    facts["paths"] = record_worker_kinds(site)
     site.children.stop_all()
+    assert int(run("date", "+%s")) < CHECKED_AT, "the tests would start before the recording has ended"
     # git keeps neither modes nor empty directories.
     paths = sorted(path for path in MACHINES.rglob("*") if not path.is_socket())
     modes = {f"{path.relative_to(MACHINES)}{'/' * path.is_dir()}": f"{path.stat().st_mode & 0o777:o}" for path in paths}

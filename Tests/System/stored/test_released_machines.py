@@ -7,7 +7,7 @@ from hashlib import sha256
 import pytest
 from tunnelkit.network import LOOPBACK, is_listening
 
-from support import GOLDEN, hosts
+from support import hosts
 from support.namespaces import network_namespace
 from support.processes import attempt, wait_for
 
@@ -15,55 +15,26 @@ from .site import (
     FIXED,
     FIXED_PORT,
     FORWARD_PORT,
-    MACHINES,
-    RECORDED_AT,
     dynamic_port,
     enrolment,
     etcd,
     listening_at,
     node_address,
+    recordings_with,
     text_of,
     to_base64,
     transfer_enrolment,
+    wait_for_enrolment,
 )
 
 pytestmark = pytest.mark.root
 
-RECORDINGS = sorted(GOLDEN.glob("*/machines"))
-with_node_network = pytest.mark.parametrize(
-    "recording", [path for path in RECORDINGS if (path / "n1").exists()], ids=lambda path: path.parent.name, indirect=True)
-
-
-@pytest.fixture(params=RECORDINGS, ids=lambda path: path.parent.name)
-def recording(request, site, set_clock):
-    """Restores the machines' files, and returns the facts that were recorded with them."""
-    facts = json.loads((request.param / "facts.json").read_text())
-    for name, mode in facts["modes"].items():
-        if name.endswith("/"):
-            (MACHINES / name).mkdir()
-        else:
-            shutil.copyfile(request.param / name, MACHINES / name)
-        (MACHINES / name).chmod(int(mode, 8))
-    site.commands = facts["commands"]
-    set_clock(RECORDED_AT + 600)
-    return facts
+with_node_network = recordings_with("n1")
 
 
 def is_offline_node(server):
     """A server that had forgotten that the Node is tunnelled would dial it directly."""
     return any(row["destination"] == "node" and row["state"] == "offline" for row in server.ctl("routes"))
-
-
-def wait_for_enrolment(server, released):
-    """Later versions may add keys."""
-    def is_kept():
-        present = enrolment(server)
-        return all(
-            len(present[kind]) == len(released[kind])
-            and all(any(row.items() <= other.items() for other in present[kind]) for row in released[kind])
-            for kind in ("workers", "invitations"))
-
-    server.wait(f"{server.name} lists {released}", is_kept)
 
 
 def repeat_setup(site, machine):
@@ -183,9 +154,9 @@ def test_node_network_continues(site, recording):
     with network_namespace(worker.name):
         site.ssh.connect_through(LOOPBACK, FORWARD_PORT).close()
     repeat_setup(site, worker)
-
-
     assert ":17100" not in hosts.run(worker.name, "ss -Hltn"), "an upgrade opens no port"
+
+
 @with_node_network
 def test_export_with_addresses_and_settings_is_imported(site, recording):
     site.connect_nodes()
