@@ -25,6 +25,11 @@ class Versions:
     def has_node_network(self):
         return self.release not in ("0.1.0", "0.2.0")
 
+    @property
+    def is_before_0_4(self):
+        """It has no `allow_from`, no direct links, and no dialled, ordinary or ephemeral workers."""
+        return self.release in ("0.1.0", "0.2.0", "0.3.0")
+
     def folder(self, version):
         return self.old if version == "old" else self.new
 

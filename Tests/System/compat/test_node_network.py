@@ -23,7 +23,7 @@ def test_an_overlay_in_every_pairing(versions):
         check_every_pairing(site, [ON, {"programs": versions.old}, OFF], "noudpcsum")
 
 
-def test_an_old_server_never_opens_a_port_that_has_allow_from(versions):
+def test_an_old_server_enforces_allow_from_or_keeps_the_port_closed(versions):
     if not versions.has_node_network:
         pytest.skip("this release has no node network")
     exposure = '{name: app, target: "127.0.0.1:22", remote_port: 20022, allow_from: [192.0.2.4/32]}'
@@ -34,7 +34,11 @@ def test_an_old_server_never_opens_a_port_that_has_allow_from(versions):
         site.wait("w1 has all its links", lambda: len(site.linked("w1")) == len(SERVERS))
         site.wait("c1 admits the range", lambda: ask("n1", LAN["c1"], 20022).startswith("w1 "))
         assert ask("w2", LAN["c1"], 20022) == "ConnectionResetError"
-        assert ask("w2", LAN["c3"], 20022) == "ConnectionRefusedError"
+        if versions.is_before_0_4:
+            assert ask("w2", LAN["c3"], 20022) == "ConnectionRefusedError"
+        else:
+            site.wait("c3 admits the range", lambda: ask("n1", LAN["c3"], 20022).startswith("w1 "))
+            assert ask("w2", LAN["c3"], 20022) == "ConnectionResetError"
 
 
 def check_old_machines_carry_packets(versions):
@@ -46,10 +50,14 @@ def check_old_machines_carry_packets(versions):
         for host in (*SERVERS, *WORKERS):
             site.start(host, programs=programs(host))
         site.wait_until_whole()
-        if versions.release == "0.3.0":
-            (site.directory / "settings.yaml").write_text("kubernetes: {allow_ports: [9100]}")
+        settings = site.directory / "settings.yaml"
+        settings.write_text("kubernetes: {allow_ports: [9100]}")
+        if versions.is_before_0_4:
             with pytest.raises(AssertionError, match="c3 runs a version before 0.4.0"):
-                site.ctl("c1", "settings", "apply", site.directory / "settings.yaml")
+                site.ctl("c1", "settings", "apply", settings)
+        else:
+            site.ctl("c1", "settings", "apply", settings)
+            site.wait("the old server has the settings", lambda: "9100" in site.ctl("c3", "settings", "show"))
         with Transfer("w1", site.address("w2")) as transfer:
             for is_swapped in True, False:
                 for host in (*SERVERS, *WORKERS):

@@ -9,7 +9,7 @@ import pytest
 from . import ROOT
 from .processes import attempt, run
 
-COMMITS = {"0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201"}
+COMMITS = {"0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201", "0.4.0": "c873ca9"}
 
 
 def given_programs():
