@@ -116,7 +116,7 @@ let package = Package(
         .systemLibrary(
             name: "CSystemd", path: "Sources/Base/CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
         library("Addresses", in: .base, ["Support"]),
-        library("Identity", in: .base, ["Support", "Crypto", "SwiftASN1", "X509"]),
+        library("Identity", in: .base, ["Support", "Crypto", "Logging", "SwiftASN1", "X509"]),
         library("Settings", in: .base, ["Addresses", "Support", "Yams"]),
         library("Support", in: .base, ["CSpawn"]),
         library("Systemd", in: .base, ["CSystemd", "Support", "Logging"]),

@@ -2,6 +2,7 @@ import ClusterAPI
 import ClusterCore
 import Foundation
 import Identity
+import NIOCore
 import Settings
 import Testing
 import TunnelWire
@@ -19,13 +20,16 @@ import TunnelWire
 
     deinit { try? FileManager.default.removeItem(atPath: self.directory) }
 
-    private func start(_ more: String = "") throws -> ClusterPlan {
+    private func start(_ more: String = "", handedOver: [UInt8]? = nil) throws -> ClusterPlan {
         let configEnvironment = ConfigEnvironment(environment: [:], hostName: "a", userID: 0, files: SystemFiles())
         let text = "server: {token: weak, allow_weak_token: true, state_dir: \"\(self.directory)\", \(more)}"
         let settings = try #require(SettingsLoader.check(text: text, name: "server.yaml", in: configEnvironment).server)
         var rng = SystemRandomNumberGenerator()
-        return try ClusterPlan.load(
-            settings, installation: self.installation, instance: self.installation, software: "", etcd: nil, using: &rng)
+        let plan: ClusterPlan = try ClusterPlan.load(
+            settings, installation: self.installation, instance: self.installation, software: "", etcd: nil,
+            handedOver: handedOver.map { ByteBuffer(bytes: $0) }, using: &rng)
+        try plan.updateMarker()
+        return plan
     }
 
     /// Writes the state of a cluster of one that has assigned a dynamic port.
@@ -58,6 +62,23 @@ import TunnelWire
     @Test func soDoesOneThatAnEarlierVersionHasRunSince() throws {
         try self.run(try self.start(), generation: 2)
         #expect(try self.start(Self.peers).stored?.cluster != nil)
+    }
+
+    @Test func theStateOfAHandoffIsLaterThanTheFile() throws {
+        let old: ClusterPlan = try self.start(Self.peers)
+        try self.run(old)
+        let later = StoredState(generation: 2, term: 5)
+        let snapshot: [UInt8] = old.file.snapshot(of: later, id: old.configuration.id)
+        #expect(try self.start(Self.peers, handedOver: snapshot).stored == later)
+        #expect(try self.start(Self.peers, handedOver: []).stored?.term == 1, "version 0.4.0 passes none")
+    }
+
+    /// That is how an operator takes a server out of its cluster.
+    @Test func aFileThatWasMovedAwayDoesNotReturnWithAHandoff() throws {
+        let old: ClusterPlan = try self.start(Self.peers)
+        try FileManager.default.removeItem(atPath: "\(self.directory)/cluster.state")
+        let snapshot: [UInt8] = old.file.snapshot(of: StoredState(generation: 2, term: 5), id: old.configuration.id)
+        #expect(try self.start(Self.peers, handedOver: snapshot).stored == nil)
     }
 
     @Test(arguments: ["{", "{\"version\": 2, \"reservations\": []}"]) func damagedReservationsAreRefusedAndKept(

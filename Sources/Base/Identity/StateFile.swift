@@ -57,7 +57,10 @@ package struct StateFile: Sendable {
     }
 
     /// Atomically creates or replaces the file at `path`: after a crash it holds either the old bytes or the new ones.
-    package static func write(_ bytes: [UInt8], to path: String, mode: mode_t) throws(IdentityProblem) {
+    /// - Parameter isDurable: false spares the wait for the disk, for a file that means nothing once the machine has restarted.
+    package static func write(_ bytes: [UInt8], to path: String, mode: mode_t, isDurable: Bool = true) throws(IdentityProblem) {
+        DiskAccess.beginWrite()
+        defer { DiskAccess.endWrite() }
         let directory = parent(of: path)
         // A unique name, so that it never collides with a leftover from a crash or with another process.
         let temporary = "\(path).new-\(String(UInt64.random(in: .min ... .max), radix: 16))"
@@ -65,7 +68,8 @@ package struct StateFile: Sendable {
         guard descriptor >= 0 else {
             throw .system(path, "cannot be created", hint: "give this user write access to \(directory)")
         }
-        let isComplete = writeAll(bytes, to: descriptor) && fchmod(descriptor, mode) == 0 && fsync(descriptor) == 0
+        let isComplete =
+            writeAll(bytes, to: descriptor) && fchmod(descriptor, mode) == 0 && (!isDurable || fsync(descriptor) == 0)
         let isInPlace = isComplete && rename(temporary, path) == 0
         let code = errno
         close(descriptor)
@@ -74,11 +78,13 @@ package struct StateFile: Sendable {
             throw .system(
                 path, "cannot be written", code: code, hint: "free disk space, and give this user write access to \(directory)")
         }
-        try syncDirectory(directory)
+        if isDurable { try syncDirectory(directory) }
     }
 
     /// Writes into an existing file. Each part is on disk before the next is written.
     package static func update(_ path: String, with parts: [(offset: Int, bytes: [UInt8])]) throws(IdentityProblem) {
+        DiskAccess.beginWrite()
+        defer { DiskAccess.endWrite() }
         let descriptor = open(path, O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .system(path, "cannot be opened", hint: "give this user write access") }
         defer { close(descriptor) }
@@ -119,8 +125,8 @@ package struct StateFile: Sendable {
         return path
     }
 
-    /// Throws if `directory` cannot be created or written to: missing permissions, a full disk, an I/O error. Leaves nothing
-    /// behind.
+    /// Throws if `directory` cannot be created or written to: missing permissions, or a full or read-only disk. Leaves nothing
+    /// behind, and does not wait for a slow disk.
     package static func tryWriting(into directory: String) throws(IdentityProblem) {
         var missing: [String] = []
         var place = directory
@@ -131,8 +137,21 @@ package struct StateFile: Sendable {
         defer { for made in missing { rmdir(made) } }
         try self.makeDirectory(directory)
         let path = "\(directory)/write-test"
-        try self.write([UInt8](repeating: 0, count: 4_096), to: path, mode: 0o600)
+        try self.write([UInt8](repeating: 0, count: 4_096), to: path, mode: 0o600, isDurable: false)
         unlink(path)
+    }
+
+    /// Throws if the file at `path` could not be replaced. It writes nothing, and so cannot see a quota.
+    package static func expectReplaceable(_ path: String) throws(IdentityProblem) {
+        let directory: String = parent(of: path)
+        let hint: String = "free disk space, and give this user write access to \(directory)"
+        guard access(directory, W_OK) == 0 else { throw .system(path, "cannot be written", hint: hint) }
+        var disk = statvfs()
+        // A file system without a size reports no blocks at all.
+        guard statvfs(directory, &disk) == 0, disk.f_blocks > 0, (geteuid() == 0 ? disk.f_bfree : disk.f_bavail) == 0 else {
+            return
+        }
+        throw .system(path, "cannot be written", code: ENOSPC, hint: hint)
     }
 
     /// Whether `path` is on a read-only file system, or would be if it existed.

@@ -5,14 +5,12 @@ import TunnelWire
 extension ClusterNode {
     // MARK: Links
 
-    mutating func link(
-        _ peer: PeerIdentity, hasMissedMessages: Bool = false, _ now: Instant, _ rng: inout some RandomNumberGenerator
-    ) {
+    mutating func link(_ peer: PeerIdentity, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.linked[peer.name] = peer
         if peer.storesRecords { self.upgraded.insert(peer.name) } else { self.upgraded.remove(peer.name) }
         self.reporting.lastSent = nil
         self.unsync(peer.name)
-        self.perform(self.membership.linked(peer, hasMissedMessages: hasMissedMessages, now: now, rng: &rng), now, &rng)
+        self.perform(self.membership.linked(peer, now: now, rng: &rng), now, &rng)
     }
 
     mutating func unlink(

@@ -36,8 +36,6 @@ package struct ClusterNode: Sendable {
     var spreadAt: Instant
     /// A bootstrap that an operator has requested.
     var bootstrap: (bootstrapPeers: Electorate.BootstrapPeers, id: UInt64, until: Instant)?
-    /// The new generation is on disk. No message is sent before that.
-    var isStarted = false
     var hasLeft = false
     private var announced: Leadership?
     private var announcedPorts: (position: StatePosition, isCurrent: Bool)?
@@ -79,7 +77,7 @@ package struct ClusterNode: Sendable {
 
     /// When `timer` is due.
     package var deadline: Instant? {
-        guard self.isStarted else { return self.store.last == 0 ? Instant(nanoseconds: .min) : nil }
+        guard self.store.last > 0 else { return Instant(nanoseconds: .min) }
         var deadline = Instant.earlier(self.membership.deadline, self.registry.deadline)
         deadline = Instant.earlier(deadline, self.electionDeadline)
         if self.involvesEtcd {
@@ -153,21 +151,18 @@ package struct ClusterNode: Sendable {
     package mutating func on(
         _ event: ClusterEvent, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [ClusterAction] {
-        if !self.isStarted {
-            self.handleBeforeStart(event, now, &rng)
-        } else {
-            // After a pause the lease may have expired, so the election timer runs before the event.
-            self.followEtcd(now, &rng)
-            let isElectionDue = self.electionDeadline.map { $0 <= now } ?? false
-            if isElectionDue { self.electionTimer(now, &rng) }
-            self.handle(event, now, &rng)
-            // The timer would have done this too, and without heartbeats it does not fire again for a long time.
-            if isElectionDue, self.configuration.isAlone { self.repeatRequests(now, &rng) }
-            self.followEtcd(now, &rng)
-            if self.engine == .etcd, self.leadership != self.announced { self.repeatRequests(now, &rng) }
-        }
+        if self.store.last == 0 { self.start(now, &rng) }
+        // After a pause the lease may have expired, so the election timer runs before the event.
+        self.followEtcd(now, &rng)
+        let isElectionDue = self.electionDeadline.map { $0 <= now } ?? false
+        if isElectionDue { self.electionTimer(now, &rng) }
+        self.handle(event, now, &rng)
+        // The timer would have done this too, and without heartbeats it does not fire again for a long time.
+        if isElectionDue, self.configuration.isAlone { self.repeatRequests(now, &rng) }
+        self.followEtcd(now, &rng)
+        if self.engine == .etcd, self.leadership != self.announced { self.repeatRequests(now, &rng) }
         self.announce()
-        if self.isStarted { self.announceToEtcd(now) }
+        self.announceToEtcd(now)
         defer { self.actions = [] }
         return self.actions
     }
@@ -203,32 +198,12 @@ package struct ClusterNode: Sendable {
         }
     }
 
-    /// The new generation must be on disk before any peer sees it, or the next run could reuse it.
-    private mutating func handleBeforeStart(_ event: ClusterEvent, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
-        if self.store.last == 0 { self.save() }
-        switch event {
-        case .linked(let peer): self.linked[peer.name] = peer
-        case .unlinked(let name, _): self.linked[name] = nil
-        case .set(let key, let record): self.set(key, record, now)
-        case .request(let id, let request): self.requests.add(id, .port(request), now)
-        case .administer(let id, .bootstrap), .administer(let id, .write), .administer(let id, .migrate):
-            self.actions.append(.answered(id: id, .refused("this server is still starting: try again")))
-        case .administer(let id, let command): self.requests.add(id, .command(self.meant(by: command)), now)
-        case .requestDrain(let id): self.requests.add(id, .drain, now)
-        case .withdraw(let id): self.requests.remove(id)
-        case .configured(let peers): self.configure(peers)
-        case .configuredEngine(let engine): self.configuration.engine = engine
-        case .configuredPorts(let ports): self.assignments.configuration.ports = ports
-        case .etcd(let view): self.etcd.view = view
-        case .stored(let ticket):
-            self.store.stored(ticket)
-            self.isStarted = true
-            for peer in self.linked.values.sorted(by: { $0.name < $1.name }) {
-                self.link(peer, hasMissedMessages: true, now, &rng)
-            }
-            self.perform(self.assignments.leave(now), now, &rng)
-        case .timer, .dialRefused, .dataLinked, .received, .unbound, .staleSession, .leave, .restart: break
-        }
+    /// Every vote and acknowledgement waits for this write, because the state that the server starts with may not have reached
+    /// the disk yet. Gossip does not, because routing needs it. After a crash the next run may therefore reuse the generation,
+    /// as it would after a lost disk, and the peers then make it take a higher one.
+    private mutating func start(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
+        self.save()
+        self.perform(self.assignments.leave(now), now, &rng)
     }
 
     /// Changes the bootstrap peers. After the bootstrap, only the voter set matters.

@@ -12,6 +12,7 @@ final class ClusterDisk: Sendable {
     private struct Waiting {
         var next: (state: StoredState, ticket: UInt64)?
         var isBusy = false
+        var isClosed = false
         /// When the oldest unfinished write began.
         var since: Instant?
     }
@@ -38,6 +39,7 @@ final class ClusterDisk: Sendable {
 
     func write(_ state: StoredState, ticket: UInt64) {
         let isBusy = self.waiting.withLock { waiting in
+            guard !waiting.isClosed else { return true }
             defer { waiting.isBusy = true }
             waiting.next = (state, ticket)
             waiting.since = waiting.since ?? BootClock.now
@@ -52,9 +54,12 @@ final class ClusterDisk: Sendable {
     /// Calls `body` after the write in progress.
     func whenIdle(_ body: @escaping @Sendable () -> Void) { self.queue.async(execute: body) }
 
-    /// Compacts the file after the write in progress, then calls `done`. If that fails, the file is still valid.
+    /// Finishes the writes that were requested and compacts the file, then calls `done`. If that fails, the file is still valid.
+    /// Later writes are neither made nor confirmed.
     func close(done: @escaping @Sendable () -> Void) {
+        self.waiting.withLock { $0.isClosed = true }
         self.queue.async {
+            self.waiting.withLock { $0.next = nil }
             self.writer.withLock { try? $0.compact() }
             done()
         }

@@ -62,6 +62,14 @@ package struct ClusterFile: Sendable {
         return try self.load(snapshot: snapshot, journal: contents, mayBeRenamed)
     }
 
+    /// The state in a `snapshot` that the previous process has handed over; nil unless it is this server's and readable.
+    package func load(handedOver snapshot: ByteBuffer) -> (id: WireID, state: StoredState)? {
+        try? self.load(snapshot: snapshot, false)
+    }
+
+    /// Throws if a write is bound to fail.
+    package func expectWritable() throws(IdentityProblem) { try StateFile.expectReplaceable(self.path) }
+
     private func load(
         snapshot: ByteBuffer, journal: ByteBuffer? = nil, _ mayBeRenamed: Bool
     ) throws(IdentityProblem) -> (id: WireID, state: StoredState) {
@@ -149,7 +157,8 @@ package struct ClusterFile: Sendable {
         try StateFile.update(self.path, with: [(length, entry), header])
     }
 
-    private func snapshot(of state: StoredState, id: WireID) -> [UInt8] {
+    /// A whole file of format 1 or 2.
+    package func snapshot(of state: StoredState, id: WireID) -> [UInt8] {
         var buffer = ByteBuffer(string: "\(Self.magic)\(state.state.records == nil ? 1 : 2)\n")
         self.installation.write(into: &buffer)
         id.write(into: &buffer)

@@ -100,15 +100,17 @@ final class ClusterRuntime {
     /// Tells the peers that this server leaves.
     func stop(done: @escaping @Sendable () -> Void) {
         self.halt(after: .leave)
-        self.use(nil) { [disk] in disk?.close(done: done) ?? done() }
+        self.use(nil, done: done)
     }
 
-    /// Tells the peers to expect a new process within `span`. Calls `done` when no write is in progress.
-    func pause(within span: Duration, done: @escaping @Sendable () -> Void) {
-        guard !self.isStopped else { return done() }
+    /// Tells the peers to expect a new process within `span`. Returns the state for it.
+    func pause(within span: Duration) -> StoredState {
         self.halt(after: .restart(within: span))
-        self.disk?.close(done: done) ?? done()
+        return self.node.stored
     }
+
+    /// Calls `done` when the writes so far have ended. There are no later ones, so the server no longer votes.
+    func closeFile(done: @escaping @Sendable () -> Void) { self.disk?.close(done: done) ?? done() }
 
     private func halt(after event: ClusterEvent) {
         guard !self.isStopped else { return }

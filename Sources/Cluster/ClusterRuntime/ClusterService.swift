@@ -61,9 +61,14 @@ package final class ClusterService: ClusterEngine {
         await withCheckedContinuation { continuation in self.run { $0.use(nil) { continuation.resume() } } }
     }
 
-    /// Tells the peers to expect a new process within `span`. The state is on disk when this returns.
-    package func pause(within span: Duration) async {
-        await withCheckedContinuation { continuation in self.run { $0.pause(within: span) { continuation.resume() } } }
+    /// Tells the peers to expect a new process within `span`. Returns the state for it, which the disk may lack.
+    package func pause(within span: Duration) async -> StoredState {
+        await withCheckedContinuation { continuation in self.run { continuation.resume(returning: $0.pause(within: span)) } }
+    }
+
+    /// Returns when the writes so far have ended. There are no later ones, so the server no longer votes.
+    package func closeFile() async {
+        await withCheckedContinuation { continuation in self.run { $0.closeFile { continuation.resume() } } }
     }
 
     /// Tells the peers that this server leaves.
@@ -74,10 +79,8 @@ package final class ClusterService: ClusterEngine {
     /// Ends the thread. Call it after the data plane has ended: closing sessions still post inputs.
     package func shutDown() async { try? await self.group.shutdownGracefully() }
 
-    #if FAULTS
-    /// Runs `body` on the thread that writes the state.
+    /// Runs `body` on the thread that writes the state, before any later write.
     package func onDiskThread(_ body: @escaping @Sendable () -> Void) { self.run { $0.whenDiskIsIdle(body) } }
-    #endif
 
     // MARK: ClusterEngine
 

@@ -23,7 +23,9 @@ package protocol DaemonService: Service {
     /// Lets streams finish within the drain timeout and resets the rest. Used before an upgrade to a program that cannot read
     /// the handoff.
     func drain() async
-    /// Stops serving permanently and returns the state that the next process needs.
+    /// Writes what is unsaved for the last time, however long that takes, and keeps serving. Comes before `freeze`.
+    func closeFiles() async
+    /// Stops serving permanently and returns the state that the next process needs. It must not use the disk.
     ///
     /// - Parameters:
     ///   - listeners: additional listening sockets to hand over.

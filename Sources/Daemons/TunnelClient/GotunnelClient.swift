@@ -169,7 +169,8 @@ package final class GotunnelClient: Service {
 
     package func end() async {
         await self.nodeDevice?.release()
-        await self.introductions.close()
+        await self.introductions.close(within: 2)
+        await self.nodeDevice?.closeFile(within: 2)
         try? await self.group.shutdownGracefully()
     }
 

@@ -29,8 +29,8 @@ package struct InterceptMarker: Sendable {
             }
         }
         self.clear()
-        // A full disk must not keep a node from reaching its apiserver.
-        if let wanted { try? StateFile.write(Array(wanted.utf8), to: self.path, mode: 0o600) }
+        // A full disk must not keep a node from reaching its apiserver, nor must a slow one. The rules end with the machine.
+        if let wanted { try? StateFile.write(Array(wanted.utf8), to: self.path, mode: 0o600, isDurable: false) }
     }
 
     package var exists: Bool { access(self.path, F_OK) == 0 }

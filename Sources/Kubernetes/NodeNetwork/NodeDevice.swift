@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import Identity
 import Logging
 import NIOCore
 import NIOPosix
@@ -29,6 +30,8 @@ package final class NodeDevice: Sendable {
         /// The plan that is in effect, or why there is none.
         var outcome: Result<Applied, KernelError>?
         var refused = RefusedPorts()
+        /// The kernel then routes around the device, which is no fault.
+        var isReleased: Bool = false
 
         var applied: Applied? { try? self.outcome?.get() }
 
@@ -47,10 +50,17 @@ package final class NodeDevice: Sendable {
         var enforced: (assignment: NodeAssignment, side: NodePlan.Side, generation: Int?)?
     }
 
+    /// What the writer is to store.
+    private final class Unsaved: Sendable {
+        let assignment = Mutex<NodeAssignment?>(nil)
+    }
+
     package let packets = PacketDevice()
     private let settings: NodeNetworkSettings
     private let intercept: InterceptSettings
     private let file: NodeAssignmentFile
+    private let unsaved: Unsaved
+    private let writer: StateWriter
     private let logger: Logger
     private let state: Mutex<State>
     private let progress = Mutex(Progress())
@@ -61,8 +71,14 @@ package final class NodeDevice: Sendable {
         _ settings: NodeNetworkSettings, intercept: InterceptSettings, side: NodePlan.Side, stateDirectory: String, logger: Logger
     ) {
         (self.settings, self.intercept, self.logger) = (settings, intercept, logger)
-        self.file = NodeAssignmentFile(directory: stateDirectory)
-        let stored = self.file.load()
+        let file = NodeAssignmentFile(directory: stateDirectory)
+        let unsaved = Unsaved()
+        self.file = file
+        self.unsaved = unsaved
+        self.writer = StateWriter("the node network's addresses", logger: logger) {
+            if let assignment = unsaved.assignment.withLock({ $0 }) { try file.save(assignment) }
+        }
+        let stored = file.load()
         self.state = Mutex(State(assignment: stored, side: side))
         self.progress.withLock { $0.saved = stored }
     }
@@ -82,6 +98,9 @@ package final class NodeDevice: Sendable {
 
     package var lanAddresses: [Locator.Local] { self.state.withLock { $0.applied?.plan }?.lanAddresses ?? [] }
     package var isUp: Bool { self.state.withLock { $0.applied != nil } }
+
+    /// Whether a previous process has left the device, and other controllers to carry its packets until it is opened.
+    package var usesFallback: Bool { self.assignment?.fallbacks.isEmpty == false && NodeKernel.isAbandoned }
 
     /// Why some packets for other Nodes do not enter the device; nil if all do, or if there is no assignment.
     package var problem: String? { self.state.withLock { $0.problem } }
@@ -155,14 +174,18 @@ package final class NodeDevice: Sendable {
         }
     }
 
-    /// Call before the process ends. The device keeps the length of its header, and version 0.3.0 does not set that.
+    /// Call before the process ends. A fallback route then takes over.
     package func release() async {
-        if let descriptor = await self.packets.stopReading() { TUN.use(.basic, on: descriptor) }
+        self.state.withLock { $0.isReleased = true }
+        if let descriptor = await self.packets.stopReading() { TUN.detach(descriptor) }
     }
+
+    /// - Parameter limit: in seconds.
+    package func closeFile(within limit: Double?) async { await self.writer.close(within: limit) }
 
     private func check(_ consumers: [PacketDevice.Consumer], _ onChange: () -> Void) async {
         let before = self.state.withLock { $0 }
-        guard let assignment = before.assignment else { return }
+        guard let assignment = before.assignment, !before.isReleased else { return }
         var opened: TUN.Opened?
         var outcome: Result<Applied, KernelError>
         do {
@@ -186,7 +209,7 @@ package final class NodeDevice: Sendable {
             self.progress.withLock { $0.attached = nil }
             outcome = .failure(KernelError("cannot read \(NodeNetworkSettings.interface): \(error)"))
         }
-        self.state.withLock { $0.outcome = outcome }
+        self.state.withLock { if !$0.isReleased { $0.outcome = outcome } }
         let after = self.state.withLock { $0 }
         let isNews =
             after.problem != before.problem || after.applied?.plan.assignment.address != before.applied?.plan.assignment.address
@@ -201,6 +224,15 @@ package final class NodeDevice: Sendable {
         }
     }
 
+    /// False if it has to be repeated. A full disk must not keep the node off the network.
+    private func save(_ assignment: NodeAssignment) -> Bool {
+        // Only the first write is waited for: the file says that there is a device to remove, so it has to precede that.
+        guard self.file.exists else { return (try? self.file.save(assignment)) != nil }
+        self.unsaved.assignment.withLock { $0 = assignment }
+        self.writer.schedule()
+        return true
+    }
+
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
     private func enforce(
         _ assignment: NodeAssignment, _ side: NodePlan.Side, earlier: Applied?, _ progress: inout Progress,
@@ -211,8 +243,7 @@ package final class NodeDevice: Sendable {
             try progress.kernel.enforce(earlier.ruleset)
             return earlier
         }
-        // A full disk must not keep the node off the network.
-        if progress.saved != assignment, (try? self.file.save(assignment)) != nil { progress.saved = assignment }
+        if progress.saved != assignment, self.save(assignment) { progress.saved = assignment }
         let (host, index) = (try HostNetworks.read(), try Interface.named(name)?.index)
         var plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
         // A device that works already keeps its address. Its routes give way to the host's networks.

@@ -32,6 +32,16 @@ package enum TUN {
         return (descriptor, header)
     }
 
+    /// Ends the carrier. The file descriptor keeps its number, so that a late write goes to no other file.
+    static func detach(_ descriptor: CInt) {
+        // The device keeps the length of its header, and version 0.3.0 does not set that.
+        Self.use(.basic, on: descriptor)
+        let null: CInt = Glibc.open("/dev/null", O_WRONLY | O_CLOEXEC)
+        guard null >= 0 else { return }
+        if dup2(null, descriptor) >= 0 { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
+        close(null)
+    }
+
     private static func negotiate(_ descriptor: CInt) -> DeviceHeader? {
         let isOff: Bool = getenv("GOTUNNEL_OVERLAY_OFFLOAD").map { String(cString: $0) } == "off"
         return (isOff ? [.basic] : [.tunnel, .basic]).first { Self.use($0, on: descriptor) }
@@ -39,7 +49,7 @@ package enum TUN {
 
     /// False if the kernel lacks its offloads. Nothing may be reading the device.
     @discardableResult
-    static func use(_ header: DeviceHeader, on descriptor: CInt) -> Bool {
+    private static func use(_ header: DeviceHeader, on descriptor: CInt) -> Bool {
         tun_set_header_length(descriptor, CInt(DeviceHeader.tunnel.rawValue)) == 0
             && tun_set_offloads(descriptor, Self.basicOffloads | (header == .tunnel ? Self.overlayOffloads : 0)) == 0
             && tun_set_header_length(descriptor, CInt(header.rawValue)) == 0

@@ -5,7 +5,7 @@ import TunnelWire
 
 @testable import ClusterCore
 
-/// A server does nothing until its new generation is on disk, but does not lose the requests that arrive meanwhile.
+/// Until its first write has ended, a server gossips and takes requests, but promises nothing.
 @Suite struct StartupTests {
     private struct Lone {
         var node: ClusterNode
@@ -51,13 +51,12 @@ import TunnelWire
         var lone = Lone()
         lone.feed(.timer)
         lone.feed(.administer(id: 7, .removeVoter("a")))
-        lone.feed(.administer(id: 8, .bootstrap))
         lone.feed(
             .request(id: 9, PortRequest(client: "w1", installation: WireID(high: 0, low: 3), exposure: "kubelet")))
         lone.feed(.requestDrain(id: 10))
-        #expect(lone.answers.keys.sorted() == [8], "a bootstrap is not queued")
+        #expect(lone.answers.isEmpty)
         lone.run(200)
-        #expect(lone.answers.keys.sorted() == [7, 8, 9, 10])
+        #expect(lone.answers.keys.sorted() == [7, 9, 10])
     }
 
     /// Two servers with zero-latency messages.
@@ -68,29 +67,33 @@ import TunnelWire
         var mail: [(message: ClusterMessage, from: ServerName, to: ServerName)] = []
         var tickets: [ServerName: [UInt64]] = [:]
         /// The services that each server knows of.
-        var heard: [ServerName: [String]] = [:]
+        var heard: [ServerName: Set<String>] = [:]
         /// Registry messages need data sessions.
         var haveDataSessions = true
 
         init() {
-            let addresses = ["a", "b"].map { PeerAddress(host: "10.0.0.\($0)", port: 17_000) }
-            for (index, name) in ["a", "b"].enumerated() {
-                let peer = Self.identity(name)
-                self.nodes[name] = ClusterNode(
-                    configuration: ClusterConfiguration(
-                        name: name, id: peer.id, instance: peer.instance, addresses: [addresses[index]], peers: addresses,
-                        ports: []),
-                    stored: nil, now: self.now, rng: &self.rng)
-                self.feed(.timer, to: name)
-                self.feed(
-                    .set(RegistryKey(.service, "of-\(name)"), .service(ServiceRecord(isHealthy: true, mayHedgeDial: false))),
-                    to: name)
-            }
+            for name in ["a", "b"] { self.start(name, instance: 2, service: "of-\(name)") }
         }
 
-        static func identity(_ name: ServerName) -> PeerIdentity {
-            let number = UInt64(name.utf8.first ?? 0)
-            return PeerIdentity(name: name, id: WireID(high: 1, low: number), instance: WireID(high: 2, low: number))
+        mutating func start(_ name: ServerName, instance: UInt64, stored: StoredState? = nil, service: String) {
+            let address: (ServerName) -> PeerAddress = { PeerAddress(host: "10.0.0.\($0)", port: 17_000) }
+            let voter: Voter = Self.voter(name)
+            self.tickets[name] = []
+            self.nodes[name] = ClusterNode(
+                configuration: ClusterConfiguration(
+                    name: name, id: voter.id, instance: WireID(high: instance, low: voter.id.low), addresses: [address(name)],
+                    peers: ["a", "b"].map(address), ports: []),
+                stored: stored, now: self.now, rng: &self.rng)
+            self.feed(
+                .set(RegistryKey(.service, service), .service(ServiceRecord(isHealthy: true, mayHedgeDial: false))), to: name)
+        }
+
+        static func voter(_ name: ServerName) -> Voter {
+            Voter(name: name, id: WireID(high: 1, low: UInt64(name.utf8.first ?? 0)))
+        }
+
+        var hasGrantedVote: Bool {
+            self.mail.contains { if case .election(.voteReply(let reply)) = $0.message { reply.isGranted } else { false } }
         }
 
         mutating func feed(_ event: ClusterEvent, to name: ServerName) {
@@ -99,7 +102,8 @@ import TunnelWire
                 case .store(_, let ticket): self.tickets[name, default: []].append(ticket)
                 case .send(let message, let peer):
                     if message.channel == .control || self.haveDataSessions { self.mail.append((message, name, peer)) }
-                case .entryChanged(_, let key, .some) where key.kind == .service: self.heard[name, default: []].append(key.name)
+                case .entryChanged(_, let key, .some): self.heard[name, default: []].insert(key.name)
+                case .entryChanged(_, let key, nil): self.heard[name]?.remove(key.name)
                 default: break
                 }
             }
@@ -111,8 +115,10 @@ import TunnelWire
         }
 
         mutating func link() {
-            self.feed(.linked(Self.identity("b")), to: "a")
-            self.feed(.linked(Self.identity("a")), to: "b")
+            for (name, other) in [("a", "b"), ("b", "a")] {
+                guard let peer = self.nodes[other]?.configuration else { continue }
+                self.feed(.linked(PeerIdentity(name: other, id: peer.id, instance: peer.instance)), to: name)
+            }
         }
 
         /// - Parameter isDataFirst: control links and data sessions are separate connections, and either may be faster.
@@ -125,22 +131,43 @@ import TunnelWire
         }
     }
 
-    /// Messages that arrive while this server waits for its disk are dropped, so it must ask for them again at once.
-    @Test(arguments: [false, true]) func nothingIsUnknownForLongAfterAStart(isDataFirst: Bool) {
+    @Test(arguments: [false, true]) func theRegistriesNeedNoDisk(isDataFirst: Bool) {
         var two = Two()
-        two.store("b")
         two.link()
         two.deliver(isDataFirst: isDataFirst)
-        #expect(two.heard.isEmpty)
-        two.store("a")
-        two.deliver(isDataFirst: isDataFirst)
         #expect(two.heard == ["a": ["of-b"], "b": ["of-a"]])
+    }
+
+    /// Both processes publish version 1 of generation 1. The instance decides which member record the peer prefers.
+    @Test(arguments: [1, 3] as [UInt64], [false, true])
+    func aGenerationThatNeverReachedTheDiskIsRaised(instance: UInt64, isDataFirst: Bool) {
+        var two = Two()
+        two.link()
+        two.deliver()
+        two.feed(.unlinked("a", .broken), to: "b")
+        two.start("a", instance: instance, service: "new")
+        two.link()
+        two.deliver(isDataFirst: isDataFirst)
+        #expect(two.nodes["a"]?.stored.generation == 2)
+        #expect(two.heard["b"] == ["new"])
+    }
+
+    /// The file that the server has read may still be in the page cache only.
+    @Test func aVoteThatWasReadIsRepeatedOnlyOnceItIsWritten() {
+        var two = Two()
+        two.start("a", instance: 3, stored: StoredState(generation: 1, term: 1, votedFor: Two.voter("b")), service: "new")
+        two.link()
+        let request = VoteRequest(
+            term: 1, candidate: Two.voter("b"), cluster: nil, epoch: 0, isPrevote: false, isTransfer: true, bootstrapPeers: 0)
+        two.feed(.received(.election(.voteRequest(request)), from: "b"), to: "a")
+        #expect(!two.hasGrantedVote)
+        two.store("a")
+        #expect(two.hasGrantedVote)
     }
 
     /// Data sessions come up slightly later than control links, so the registries must repeat their earlier requests.
     @Test func theRegistriesWaitForTheirWay() {
         var two = Two()
-        for name in ["a", "b"] { two.store(name) }
         two.haveDataSessions = false
         two.link()
         two.deliver()

@@ -14,9 +14,9 @@ from .network import TRANSFER_PORT
 class Transfer:
     """Echoes random bytes on several connections."""
 
-    def __init__(self, source, address, count=2, size=8_000):
+    def __init__(self, source, address, count=2, size=8_000, port=TRANSFER_PORT):
         self.size = size
-        self.connections = [connect(source, address, TRANSFER_PORT) for _ in range(count)]
+        self.connections = [connect(source, address, port) for _ in range(count)]
         self.rounds, self.longest_pause, self.errors, self.is_over = [0] * count, 0.0, [], False
         self.threads = [threading.Thread(target=self._run, args=(index,), daemon=True) for index in range(count)]
 

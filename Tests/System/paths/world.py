@@ -147,7 +147,9 @@ class World:
         """Its InternalIP."""
         if self[name].role == "server":
             return self.addresses[name]
-        return next(row["destination"] for row in self[name].admin.get_json("/v1/routes") if row["via"] == "local")
+        own = [row["destination"] for row in self[name].admin.get_json("/v1/routes") or [] if row.get("via") == "local"]
+        assert own, f"{name} has no node address"
+        return own[0]
 
     def paths(self, name):
         return {row["destination"]: row for row in self[name].admin.get_json("/v1/routes") or [] if row["kind"] == "path"}

@@ -38,7 +38,7 @@ package struct Membership: Sendable {
     /// The actions of the current event.
     var actions: [MembershipAction] = []
 
-    /// - Parameter incarnation: its generation must be on disk and never have been used before.
+    /// - Parameter incarnation: if an earlier run has used its generation, the peers make this one raise it.
     package init(
         own name: ServerName, addresses: [PeerAddress], id: WireID, instance: WireID, incarnation: Incarnation,
         configuration: MembershipConfiguration = MembershipConfiguration(), now: Instant
@@ -100,14 +100,13 @@ package struct Membership: Sendable {
     }
 
     /// The first control link with a peer is up.
-    /// - Parameter hasMissedMessages: the peer's first messages were dropped, so it is asked to resend its table.
     package mutating func linked(
-        _ peer: PeerIdentity, hasMissedMessages: Bool = false, now: Instant, rng: inout some RandomNumberGenerator
+        _ peer: PeerIdentity, now: Instant, rng: inout some RandomNumberGenerator
     ) -> [MembershipAction] {
         guard peer.name != self.me.name, self.begin(now) else { return [] }
         self.links.insert(peer.name)
         self.heardFrom(of: peer.name, now)
-        self.sendTable(to: peer.name, wantsAnswer: hasMissedMessages, now)
+        self.sendTable(to: peer.name, wantsAnswer: false, now)
         return self.end(now)
     }
 

@@ -1,5 +1,6 @@
 import AdminModel
 import Foundation
+import Identity
 import Logging
 import NIOCore
 import ServiceLifecycle
@@ -30,6 +31,8 @@ final class UpgradeCoordinator: AdminLifecycle {
     private static let responseDelay = Duration.milliseconds(50)
     /// Storing is slow: systemd compares each new descriptor with all that it already holds.
     private static let storeTimeout = Duration.seconds(20)
+    /// Time for the last writes to a slow disk. After that, systemd stops the service, and the connections are drained.
+    private static let diskTimeout = Duration.seconds(120)
     /// Time for the new program to take over; the same as for a start.
     private static let takeoverTimeout = Duration.seconds(60)
 
@@ -116,6 +119,9 @@ final class UpgradeCoordinator: AdminLifecycle {
             // Told to stop during the drain, and nothing is left to hand over.
             guard daemon.phase != .ending else { return self.isInProgress.store(false, ordering: .relaxed) }
         }
+        self.supervisor.extendTimeout(by: Self.diskTimeout)
+        await daemon.closeFiles()
+        await DiskAccess.close()
         do {
             let store = if case .store(let request) = method { request } else { StopRequest() }
             let handoff = try await daemon.freeze(listeners: admin.duplicates(), store: store)

@@ -75,5 +75,5 @@ final class IntroductionFile: Sendable {
         self.writer?.schedule()
     }
 
-    func close() async { await self.writer?.close() }
+    func close(within limit: Double?) async { await self.writer?.close(within: limit) }
 }

@@ -12,13 +12,18 @@ extension GotunnelClient {
 
     package static var handoffKinds: Set<HandoffKind> { ClientThaw.kinds }
 
+    package func closeFiles() async {
+        async let assignment: Void? = self.nodeDevice?.closeFile(within: nil)
+        await self.introductions.close(within: nil)
+        await assignment
+    }
+
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {
         let frozenAt = BootTime.nanoseconds
         let listeners = try await listeners + self.onLoop { $0.freezeListeners() }
         try? await Task.sleep(for: Self.acceptDelay)
         var frozen = try await self.onLoop { $0.freeze() }
         await self.nodeDevice?.release()
-        await self.introductions.close()
         let lost = ConnectionLimit.apply(store.room(besides: listeners.count { !$0.isActivated } + 1), to: &frozen)
         let connections = frozen.connections
         for descriptor in connections { ResetOnClose.set(true, descriptor) }

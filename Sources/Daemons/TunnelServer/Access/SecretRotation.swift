@@ -93,7 +93,7 @@ final class SecretRotation: Sendable {
                 "the cluster secret was retired by a rotation, and is no longer used",
                 metadata: ["mend": "unless a peer hands out the new one, see \"Lost data\" in docs/etcd.md"])
             // If this fails, the next start finds the same record.
-            try rotated.save(directory: self.settings.current.stateDirectory)
+            try await DiskAccess.run { try rotated.save(directory: self.settings.current.stateDirectory) }
             return []
         }
     }
@@ -182,7 +182,7 @@ final class SecretRotation: Sendable {
             guard step.isLater(than: old.rotated?.current) else { throw RequestRefusal("a later rotation has begun") }
             let rotated = RotatedSecrets(step, replacing: old.configuredSecrets, after: old.rotated)
             let credentials = try old.using(rotated)
-            try rotated.save(directory: settings.stateDirectory)
+            try await DiskAccess.run { try rotated.save(directory: settings.stateDirectory) }
             await self.access.use(settings, credentials)
             self.store.changes.continuation.yield()
             self.logger.notice(

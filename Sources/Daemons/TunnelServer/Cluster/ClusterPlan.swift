@@ -5,6 +5,7 @@ import ClusterRuntime
 import Daemon
 import Identity
 import Logging
+import NIOCore
 import Settings
 import TunnelWire
 
@@ -20,18 +21,23 @@ struct ClusterPlan {
     let hasLeftStandalone: Bool
     let knownPeers: KnownPeers
     let permit: BootstrapPermit?
+    private let marker: StandaloneMarker
 
-    /// Reads the state, and checks that it is writable before the server casts votes that it could not persist.
-    /// - Parameter isSetUp: the configuration is from `gotunnelctl init` or `join`.
+    /// Reads the state. It waits for the disk only to store a new voter id.
+    /// - Parameters:
+    ///   - isSetUp: the configuration is from `gotunnelctl init` or `join`.
+    ///   - handedOver: the state that the previous process had; nil without a handoff.
     static func load(
         _ settings: ServerSettings, isSetUp: Bool = false, installation: WireID, instance: WireID, software: String,
-        etcd: EtcdAccess?,
+        etcd: EtcdAccess?, handedOver: ByteBuffer? = nil,
         using rng: inout some RandomNumberGenerator
     ) throws -> ClusterPlan {
         let file = ClusterFile(directory: settings.stateDirectory, name: settings.name, installation: installation)
         let found = try file.load(mayBeRenamed: settings.cluster == nil)
         var id = found?.id ?? WireID.random(using: &rng)
         var stored = found?.state
+        // The file may lack the workers of inherited sessions, and the generation that the peers know this instance by.
+        if let later = handedOver.flatMap(file.load(handedOver:)), later.id == id { stored = later.state }
         let reservationFile = ReservationFile(directory: settings.stateDirectory)
         var reservations = try reservationFile.load()
         let marker = StandaloneMarker(directory: settings.stateDirectory)
@@ -45,11 +51,11 @@ struct ClusterPlan {
             // Its terms and votes mean nothing in another cluster, so it gets a new voter id.
             (id, stored, hasLeftStandalone) = (WireID.random(using: &rng), StoredState(generation: old.generation), true)
         }
-        try file.write(stored ?? StoredState(), id: id)
-        if settings.cluster == nil {
-            try marker.write(id: id, generation: (stored?.generation ?? 0) + 1)
-        } else {
-            marker.remove()
+        if id != found?.id {
+            try file.write(stored ?? StoredState(), id: id)
+        } else if handedOver == nil {
+            // After a handoff, a full disk is not worth dropping the inherited connections.
+            try file.expectWritable()
         }
         let cluster = AppliedSettings().updated(from: stored?.state.records ?? [:]).settings
         var plan = ClusterPlan(
@@ -61,10 +67,16 @@ struct ClusterPlan {
                 mutation: Mutation(Faults.isOn(.twoLeaders) ? .leadAlone : nil)),
             stored: stored, file: file, etcd: etcd, reservations: reservations, hasLeftStandalone: hasLeftStandalone,
             knownPeers: KnownPeers.load(directory: settings.stateDirectory),
-            permit: BootstrapPermit(directory: settings.stateDirectory))
+            permit: BootstrapPermit(directory: settings.stateDirectory), marker: marker)
         plan.configuration.mayBootstrapAlone =
             !isSetUp || plan.permit != nil || settings.cluster == nil || settings.engine == .etcd
         return plan
+    }
+
+    /// Blocks. It has to precede the first write of the new generation.
+    func updateMarker() throws(IdentityProblem) {
+        guard self.configuration.isAlone else { return self.marker.remove() }
+        try self.marker.write(id: self.configuration.id, generation: (self.stored?.generation ?? 0) + 1)
     }
 
     /// Turns dynamic ports into reservations, which need no consensus and tell the next leader which ports to assign.

@@ -1,6 +1,7 @@
 import ClusterAPI
 import ClusterRuntime
 import Daemon
+import Identity
 import Logging
 import Settings
 import Synchronization
@@ -44,5 +45,5 @@ final class PeerMemory: Sendable {
         self.engine.dial(addresses.filter { !settings.clusterAddresses.contains($0) }.distinct)
     }
 
-    func close() async { await self.writer.close() }
+    func close(within limit: Double?) async { await self.writer.close(within: limit) }
 }

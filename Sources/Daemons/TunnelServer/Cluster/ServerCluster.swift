@@ -1,7 +1,9 @@
 import ClusterAPI
+import ClusterCore
 import ClusterEtcd
 import ClusterRuntime
 import Daemon
+import Identity
 import Logging
 import NIOCore
 import Settings
@@ -21,6 +23,8 @@ final class ServerCluster: Sendable {
     private let directory: ClusterDirectory
     private let logger: Logger
     private let etcd: Mutex<EtcdAccess?>
+    private let file: ClusterFile
+    private let voterID: WireID
 
     init(
         _ engine: ClusterService, plan: ClusterPlan, shared: SharedState, loops: PerLoop<ServerLoop>, links: LinkServer,
@@ -66,6 +70,8 @@ final class ServerCluster: Sendable {
         for (client, record) in plan.reservations { directory.merge(record, of: client) }
         self.etcd = Mutex(plan.etcd)
         self.peers = peers
+        self.file = plan.file
+        self.voterID = plan.configuration.id
         (self.engine, self.hooks, self.effects, self.reservations) = (engine, hooks, effects, writer)
         (self.rules, self.directory, self.logger) = (shared.rules, directory, logger)
     }
@@ -132,10 +138,11 @@ final class ServerCluster: Sendable {
             ])
     }
 
-    /// Tells the peers to expect a new process within `span`. All state is on disk when this returns.
-    func pause(within span: Duration) async {
-        await self.engine.pause(within: span)
+    /// Tells the peers to expect a new process within `span`. Returns the state for it, in the format of `cluster.state`.
+    func pause(within span: Duration) async -> [UInt8] {
+        let state: StoredState = await self.engine.pause(within: span)
         await self.finish()
+        return self.file.snapshot(of: state, id: self.voterID)
     }
 
     func stop() async {
@@ -143,10 +150,16 @@ final class ServerCluster: Sendable {
         await self.finish()
     }
 
+    /// - Parameter limit: seconds, for the files other than `cluster.state`.
+    func closeFiles(within limit: Double?) async {
+        async let reservations: Void = self.reservations.close(within: limit)
+        async let peers: Void = self.peers.close(within: limit)
+        await self.engine.closeFile()
+        _ = await (reservations, peers)
+    }
+
     private func finish() async {
         self.effects.cancelPendingHook()
-        await self.reservations.close()
-        await self.peers.close()
         // Lets the last messages to the peers go out.
         try? await Task.sleep(for: .milliseconds(20))
     }

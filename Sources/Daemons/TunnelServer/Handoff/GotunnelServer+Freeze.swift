@@ -15,16 +15,22 @@ extension GotunnelServer {
     /// The records of a handoff that a server understands.
     package static var handoffKinds: Set<HandoffKind> { ServerThaw.kinds }
 
+    package func closeFiles() async {
+        async let history: Void = self.fleet.close()
+        async let nodes: Void = self.kubernetes.close(within: nil)
+        async let assignment: Void? = self.shared.nodeDevice?.closeFile(within: nil)
+        await self.cluster.closeFiles(within: nil)
+        _ = await (history, nodes, assignment)
+    }
+
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {
         // A hook of the next process must not run beside one of this process.
         await self.cluster.hooks.waitUntilIdle()
         // While the listeners still accept: no stream waits for etcd.
         await self.cluster.engine.disconnectFromEtcd()
-        // Likewise: a large history takes a moment to write.
-        await self.fleet.close()
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.interception.freeze() + self.freezeEgress()
-        await self.cluster.pause(within: PeerSession.restartWindow)
+        let clusterState: [UInt8] = await self.cluster.pause(within: PeerSession.restartWindow)
         self.dialer.post { $0.stop() }
         if let link = await self.listener.freeze() { listeners.append(link) }
         listeners += await self.loops.map { $0.ports.freeze() }.flatMap { $0 }
@@ -44,6 +50,7 @@ extension GotunnelServer {
         let file = try HandoffFile.make()
         var output = HandoffOutput(software: "gotunnel/\(Version.current)") { try file.write($0) }
         try output.append(.header, header)
+        try output.append(clusterState: clusterState)
         // Clients first: the next process knows them all before another server asks for one.
         for loop in frozen.loops { try output.append(FrozenLoop(clients: loop.clients)) }
         for loop in frozen.loops {

@@ -10,7 +10,7 @@ import TunnelWire
 /// Restores the sessions and connections of a handoff in a server that does not listen yet.
 struct ServerThaw: Sendable {
     /// The records that it understands.
-    static let kinds: Set<HandoffKind> = [.client, .inbound, .outbound, .openings, .splices]
+    static let kinds: Set<HandoffKind> = [.client, .inbound, .outbound, .openings, .splices, .clusterState]
 
     /// Told how many connections were lost.
     private typealias Completion = @Sendable (Int) -> Void

@@ -1,8 +1,8 @@
 import Daemon
+import Identity
 import Kubernetes
 import Logging
 import NIOCore
-import NIOPosix
 import Observability
 import Settings
 import Support
@@ -11,16 +11,24 @@ import Support
 struct KubernetesSync: Sendable {
     let table: RoutingTable
     let metrics: EgressMetrics
-    let stateDirectory: String
     let logger: Logger
     private let errorLog = OncePer(interval: .seconds(60))
+    /// As last given to the writer; nil if there is no readable file.
+    private let tunnelled: Live<Set<String>?>
+    private let writer: StateWriter
 
     init(table: RoutingTable, metrics: EgressMetrics, stateDirectory: String, logger: Logger) {
         self.table = table
         self.metrics = metrics
-        self.stateDirectory = stateDirectory
         self.logger = logger
+        let file = TunnelledNodesFile(directory: stateDirectory)
+        let tunnelled = Live<Set<String>?>(try? file.load())
+        self.tunnelled = tunnelled
+        self.writer = StateWriter("the tunnelled nodes", logger: logger) { try file.save(tunnelled.current ?? []) }
     }
+
+    /// - Parameter limit: in seconds.
+    func close(within limit: Double?) async { await self.writer.close(within: limit) }
 
     /// The routing table for these settings. Throws if the kubeconfig or the state file is invalid; writes nothing.
     static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> RoutingTable
@@ -69,26 +77,15 @@ struct KubernetesSync: Sendable {
 
     /// A burst of changes is handled as one.
     private func followChanges(_ onChange: () -> Void) async {
-        let file = TunnelledNodesFile(directory: self.stateDirectory)
-        var saved = try? file.load()
         for await _ in self.table.changes.stream {
             onChange()
             self.table.signal.notify()
-            let nodes = self.table.pruneTunnelled()
-            var pause = Duration.milliseconds(100)
-            if nodes != saved {
-                do {
-                    try await NIOThreadPool.singleton.runIfActive { try file.save(nodes) }
-                    saved = nodes
-                } catch {
-                    if !Task.isCancelled, self.errorLog.admit(kind: "save", source: file.path) != nil {
-                        self.logger.error("the tunnelled nodes cannot be saved", metadata: ["reason": "\(error)"])
-                    }
-                    pause = .seconds(1)
-                    self.table.changes.continuation.yield()
-                }
+            let nodes: Set<String> = self.table.pruneTunnelled()
+            if nodes != self.tunnelled.current {
+                self.tunnelled.replace(with: nodes)
+                self.writer.schedule()
             }
-            guard (try? await Task.sleep(for: pause)) != nil else { return }
+            guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { return }
         }
     }
 }

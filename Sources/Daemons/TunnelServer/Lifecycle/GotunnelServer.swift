@@ -27,6 +27,7 @@ package final class GotunnelServer: Service {
     let enrolment: EnrolmentService
     let fleet: FleetMonitor
     let pinger: WorkerPinger
+    let kubernetes: KubernetesSync
     let startedAt = Timestamp.now()
     private let announcer: Announcer
     private let group: MultiThreadedEventLoopGroup
@@ -61,11 +62,13 @@ package final class GotunnelServer: Service {
         let plan = try ClusterPlan.load(
             settings, isSetUp: configEnvironment.files.exists(PackageLayout.setupRecord(beside: loaded.path)),
             installation: party.installation, instance: instance, software: party.software,
-            etcd: etcd, using: &rng)
+            etcd: etcd, handedOver: try inheritedState?.handoff?.clusterState(), using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
         let proof = PeerProof(party: party, tls: credentials.peerTLS, credentials: credentials.peer)
         let engine = try await ClusterService(
             plan.configuration, stored: plan.stored, file: plan.file, proof: proof, logger: logger)
+        // If this fails, so does the write of the state, which is reported.
+        engine.onDiskThread { try? plan.updateMarker() }
         let shared = SharedState(
             settings, tokens: credentials.ring, records: plan.stored?.state.records ?? [:], cluster: engine, routing: routing,
             proof: proof, inherited: inheritedState, logger: logger)
@@ -123,6 +126,8 @@ package final class GotunnelServer: Service {
             admission: shared.admission, store: shared.enrolment, inbox: shared.fleetInbox, loops: loops,
             writer: self.enrolment.writer)
         self.pinger = pinger
+        self.kubernetes = KubernetesSync(
+            table: shared.routing, metrics: shared.egressMetrics, stateDirectory: settings.stateDirectory, logger: shared.logger)
         self.listener = LinkListener(links, settings: shared.settings)
         let first: NIOLoopBound<ServerLoop> = loops.all[0]
         self.dialer = try await first.eventLoop.submit {
@@ -146,14 +151,15 @@ package final class GotunnelServer: Service {
     /// Serves until a graceful shutdown begins, then drains and stops.
     package func run() async throws {
         try await self.start()
-        let nodeNetwork = await self.nodeNetwork.start()
-        defer { nodeNetwork?.cancel() }
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }
         let ownJoin = Task { await self.enrolment.maintainOwnRecords() }
         let fleet = Task { await self.fleet.run() }
         self.shared.services.onChange { [weak announcer] in announcer?.publishServices() }
         self.announcer.publishServices()
+        // Last, because it may wait for the peers.
+        let nodeNetwork = await self.nodeNetwork.start()
+        defer { nodeNetwork?.cancel() }
         try? await gracefulShutdown()
         ownJoin.cancel()
         await self.drainController.drain(before: .shutdown)
@@ -161,6 +167,9 @@ package final class GotunnelServer: Service {
         kubernetes.cancel()
         fleet.cancel()
         await fleet.value
+        // The drain has sent the workers elsewhere, so the fallback route has to carry the packets while the disk is waited for.
+        nodeNetwork?.cancel()
+        await self.shared.nodeDevice?.release()
         await self.fleet.close()
         await self.stop()
         await checks.value
@@ -192,11 +201,7 @@ package final class GotunnelServer: Service {
     }
 
     private func watchKubernetes() async {
-        let sync = KubernetesSync(
-            table: self.shared.routing, metrics: self.shared.egressMetrics,
-            stateDirectory: self.shared.settings.current.stateDirectory,
-            logger: self.shared.logger)
-        await sync.run(group: self.group) {
+        await self.kubernetes.run(group: self.group) {
             if let routes = self.shared.routing.updatePodRoutes() {
                 self.shared.podInterception?.update(tables: [routes])
                 self.announcer.announceClusterInfo()
@@ -215,11 +220,13 @@ package final class GotunnelServer: Service {
         // Lets the CLOSE frames go out before the event loops end.
         try? await Task.sleep(for: .milliseconds(50))
         await self.interception.stop()
+        await self.cluster.closeFiles(within: 2)
+        await self.kubernetes.close(within: 2)
+        await self.shared.nodeDevice?.closeFile(within: 2)
         self.shared.logger.notice("server has stopped")
     }
 
     package func end() async {
-        await self.shared.nodeDevice?.release()
         try? await self.group.shutdownGracefully()
         await self.cluster.engine.shutDown()
     }

@@ -10,7 +10,7 @@ package enum StartupCheck {
     /// `files`, and whether the state directory is writable.
     package static func start(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
         try Self.files(settings, configEnvironment)
-        // A start must write the cluster state.
+        // The new process could neither vote nor store anything.
         try StateFile.tryWriting(into: settings.stateDirectory)
         guard try InstallationID.load(directory: settings.stateDirectory) != nil else { return }
         try StateLock.tryOpening(directory: settings.stateDirectory)

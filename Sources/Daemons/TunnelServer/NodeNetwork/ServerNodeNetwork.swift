@@ -44,25 +44,50 @@ struct ServerNodeNetwork: Sendable {
         let consumers: [PacketDevice.Consumer] = self.loops.all.map { loop in
             (loop.eventLoop, { @Sendable packets in loop.value.packets?.forward(packets, from: .device) })
         }
+        if device.usesFallback {
+            device.explainAbsence("waiting for the links with the other servers", isRefused: false)
+            await self.waitUntilAbleToRelay()
+        }
         // The table comes first, or the device would drop what its fallback route could have delivered.
         var changes = NodeTableChanges()
         self.refresh(nodes, device, &changes, range: range, refusals: [:])
         let keeper = await device.start(consumers: consumers) { nodes.changes.continuation.yield() }
         nodes.changes.continuation.yield()
         let introductions = Task { await self.introduce(by: nodes.introducer) }
-        return Task { [changes] in
-            var changes: NodeTableChanges = changes
-            defer { keeper.cancel() }
-            defer { introductions.cancel() }
-            for await _ in nodes.changes.stream {
-                let refusals = await self.assignAddresses(nodes, device, range: range)
-                self.refresh(nodes, device, &changes, range: range, refusals: refusals ?? [:])
-                if refusals == nil { nodes.changes.continuation.yield() }
-                // Each refresh looks through the Nodes, so a large cluster handles its changes in batches.
-                let count: Int = nodes.current.owners.count
-                try? await Task.sleep(for: refusals?.isEmpty == true ? .microseconds(10_000 + 100 * count) : Self.retryInterval)
+        // A task of its own, because an assignment waits for the disks of a quorum, and the other workers' routes must not.
+        let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let refusals = Live<[String: String]>([:])
+        let assignments = Task {
+            for await _ in requests.stream {
+                let new: [String: String]? = await self.assignAddresses(nodes, device, range: range)
+                guard new?.isEmpty != true || !refusals.current.isEmpty else { continue }
+                refusals.replace(with: new ?? [:])
+                nodes.changes.continuation.yield()
+                if new?.isEmpty != true { try? await Task.sleep(for: Self.retryInterval) }
             }
         }
+        return Task { [changes] in
+            var changes: NodeTableChanges = changes
+            defer { for task in [keeper, introductions, assignments] { task.cancel() } }
+            for await _ in nodes.changes.stream {
+                self.refresh(nodes, device, &changes, range: range, refusals: refusals.current)
+                requests.continuation.yield()
+                // Each refresh looks through the Nodes, so a large cluster handles its changes in batches.
+                try? await Task.sleep(for: .microseconds(10_000 + 100 * nodes.current.owners.count))
+            }
+        }
+    }
+
+    private func waitUntilAbleToRelay() async {
+        let began: ContinuousClock.Instant = .now
+        var readiness = RelayReadiness(expected: Set(self.directory.knownPeers.servers.keys))
+        repeat {
+            let linked: [[ServerName]] = await self.loops.map { $0.relay.outbound.sessions.filter(\.1.isResponsive).map(\.0) }
+            let peers = self.directory.otherServers
+            readiness.members = peers.reduce(into: [:]) { $0[$1.member.name] = $1.member.state }
+            readiness.relays = linked.reduce(Set(peers.filter { $0.record != nil }.map(\.member.name))) { $0.intersection($1) }
+            if readiness.isReady(after: .now - began) { return }
+        } while (try? await Task.sleep(for: .milliseconds(10))) != nil
     }
 
     private func introduce(by introducer: Introducer) async {

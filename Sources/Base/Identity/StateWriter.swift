@@ -36,16 +36,16 @@ package final class StateWriter: Sendable {
         if !wasScheduled { self.queue.async { self.work() } }
     }
 
-    /// Flushes pending changes and stops writing, because the state directory then belongs to the next process. Waits at most 2
-    /// s: a hung disk must not block a shutdown.
-    package func close() async {
+    /// Flushes pending changes and stops writing, because the state directory then belongs to the next process.
+    /// - Parameter limit: in seconds. The default keeps a hung disk from blocking a shutdown; nil waits for the write.
+    package func close(within limit: Double? = 2) async {
         let (done, finish) = AsyncStream.makeStream(of: Void.self)
         self.queue.async {
             self.writeIfDirty()
             self.state.withLock { $0.isClosed = true }
             finish.finish()
         }
-        DispatchQueue.global().asyncAfter(deadline: .now() + 2) { finish.finish() }
+        if let limit { DispatchQueue.global().asyncAfter(deadline: .now() + limit) { finish.finish() } }
         for await _ in done {}
     }
 
