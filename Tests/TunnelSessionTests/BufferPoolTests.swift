@@ -64,11 +64,10 @@ private struct Sender {
 
     @Test func thePoolIsBoundedAndTakesItsOwnSizesOnly() {
         let pool = BufferPool()
-        for capacity in [8, 131_072] { pool.give(ByteBufferAllocator().buffer(capacity: capacity)) }
+        for capacity in [8, 131_072] { pool.give(pool.buffer(capacity: capacity)) }
         #expect(pool.footprint == 0)
         for power in 4...16 {
-            let buffer = ByteBufferAllocator().buffer(capacity: 1 << power)
-            for _ in 0..<5_000 { pool.give(buffer) }
+            for buffer in (0..<2_100).map({ _ in pool.buffer(capacity: 1 << power) }) { pool.give(buffer) }
         }
         #expect((8 << 20...9 << 20).contains(pool.footprint))
     }
@@ -77,7 +76,7 @@ private struct Sender {
     @Test(arguments: [1, 8, 9, 16, 17, 2_048, 4_097, 65_536, 65_544])
     func aUsedBufferIsNoLargerThanANewOne(capacity: Int) {
         let pool = BufferPool()
-        for power in 3...17 { pool.give(ByteBufferAllocator().buffer(capacity: 1 << power)) }
+        for power in 3...17 { pool.give(pool.buffer(capacity: 1 << power)) }
         #expect(
             pool.buffer(capacity: capacity).storageCapacity == ByteBufferAllocator().buffer(capacity: capacity).storageCapacity)
     }
@@ -88,7 +87,7 @@ private struct Sender {
     /// once the peer acknowledges it.
     @Test func theHeaderIsWrittenInPlaceAndTheBufferComesBack() throws {
         var sender = try Sender()
-        sender.pool.give(ByteBufferAllocator().buffer(capacity: BufferPool.large))
+        sender.pool.give(sender.pool.buffer(capacity: BufferPool.large))
         #expect(sender.send(40_000, storage: BufferPool.large).map { [$0.readerIndex, $0.readableBytes] } == [[248, 40_008]])
         #expect(sender.pool.footprint == 0)
         try sender.acknowledge()
@@ -103,6 +102,19 @@ private struct Sender {
             try sender.acknowledge()
             #expect(sender.session.heldBytes == 0 && sender.pool.footprint == BufferPool.small + 500 * 128)
         }
+    }
+
+    /// Each join and revocation of a worker causes some, in servers and in its neighbours.
+    @Test func acknowledgedControlFramesDoNotPileUp() throws {
+        var sender = try Sender()
+        for _ in 0..<100 {
+            sender.session.send(ControlMessage.nodeNetwork(NodeNetworkInfo(problem: "no address yet")))
+            let before: UInt64 = sender.session.sent
+            while sender.session.nextWrite(now: .start, pool: sender.pool) != nil {}
+            try #require(sender.session.sent > before)
+            try sender.acknowledge()
+        }
+        #expect(sender.pool.footprint == 0)
     }
 
     /// Reads are split like this on a slow link.

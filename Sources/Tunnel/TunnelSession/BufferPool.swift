@@ -15,6 +15,8 @@ package final class BufferPool {
 
     /// Free lists by size: `least` bytes in the first, doubling in each further one.
     private var shelves = [[ByteBuffer]](repeating: [], count: (BufferPool.large / BufferPool.least).trailingZeroBitCount + 1)
+    /// By size: how many buffers were taken and not returned.
+    private var lent = [Int](repeating: 0, count: (BufferPool.large / BufferPool.least).trailingZeroBitCount + 1)
     private static let least = 16
 
     /// With this headroom a full buffer, its frame header and the TLS overhead fit into two loopback segments of 32 741 bytes. A
@@ -36,17 +38,22 @@ package final class BufferPool {
     /// An empty buffer of the smallest power-of-two size that holds `capacity` bytes, as with NIO's allocator.
     func buffer(capacity: Int) -> ByteBuffer {
         let storage = 1 << (Int.bitWidth - (max(capacity, 1) - 1).leadingZeroBitCount)
-        guard let shelf = Self.shelf(of: storage), var buffer = self.shelves[shelf].popLast(),
-            buffer.modifyIfUniquelyOwned({ $0.clear() }) != nil
-        else { return ByteBufferAllocator().buffer(capacity: capacity) }
-        return buffer
+        if let shelf = Self.shelf(of: storage) {
+            self.lent[shelf] += 1
+            if var buffer = self.shelves[shelf].popLast(), buffer.modifyIfUniquelyOwned({ $0.clear() }) != nil { return buffer }
+        }
+        return ByteBufferAllocator().buffer(capacity: capacity)
     }
 
     /// Returns a buffer to the pool. It is not reused if it still has another owner.
+    ///
+    /// The pool keeps no more than it has lent. Control frames are allocated elsewhere and end up here too, and would slowly fill
+    /// every free list.
     package func give(_ buffer: consuming ByteBuffer) {
         let storage = buffer.storageCapacity
-        guard let shelf = Self.shelf(of: storage), self.shelves[shelf].count < Self.room(for: storage) else { return }
-        self.shelves[shelf].append(buffer)
+        guard let shelf = Self.shelf(of: storage), self.lent[shelf] > 0 else { return }
+        self.lent[shelf] -= 1
+        if self.shelves[shelf].count < Self.room(for: storage) { self.shelves[shelf].append(buffer) }
     }
 
     private static func shelf(of storage: Int) -> Int? {
