@@ -1,4 +1,4 @@
-"""Memory, file descriptors and kernel rules before and after an hour of traffic, joins, revocations and kills."""
+"""Memory, file descriptors and kernel rules during an hour of traffic, joins, revocations and kills."""
 
 import itertools
 import os
@@ -14,6 +14,7 @@ from node_network.transfer import Transfer
 from paths.world import new_world
 from support.hosts import run
 from support.processes import wait_for
+from support.trend import late_slope
 
 pytestmark = pytest.mark.root
 MINUTES = float(os.environ.get("SOAK_MINUTES", "60"))
@@ -22,8 +23,11 @@ SERVERS, CLIENTS = ("c1", "c2", "c3"), ("w1", "w2", "w3", "w4", "n1")
 VICTIMS = ("c2", "w2", "c3", "w4")
 """The others run from start to end, so that a leak would add up."""
 TRANSFERS = [("w1", "w2"), ("w1", "w3"), ("w1", "w4"), ("c1", "w3"), ("n1", "w1")]
-MEMORY_ALLOWANCE = 16 << 20
-"""Buffer pools and the allocator keep what a peak has needed."""
+FEWEST_ROUNDS = 8
+GROWTH_PER_ROUND = 4 << 10
+"""Bytes. A revoked worker's address stays reserved, which takes some of them."""
+NOISE = 512 << 10
+"""Bytes in the half of the run that is judged: the allocator keeps what a peak has needed. A short run can show little."""
 
 
 class Usage(NamedTuple):
@@ -99,10 +103,13 @@ def test_nothing_adds_up(programs, report):
         for _ in VICTIMS:
             play_round(world, next(rounds))
         before, began, pause = settled_usage(world), time.monotonic(), 0.0
-        while (now := time.monotonic()) < began + MINUTES * 60:
+        memory = {name: [] for name in before if name not in VICTIMS}
+        while (now := time.monotonic()) < began + MINUTES * 60 or len(memory["c1"]) < FEWEST_ROUNDS:
             play_round(world, next(rounds))
             pause = max(pause, *(transfer.progress() for transfer in transfers))
-            time.sleep(max(0, now + ROUND_SECONDS - time.monotonic()))
+            time.sleep(max(0, now + min(ROUND_SECONDS, MINUTES * 60 / FEWEST_ROUNDS) - time.monotonic()))
+            for name, samples in memory.items():
+                samples.append(anonymous_memory_bytes(world.children.process(name)))
         after = settled_usage(world)
     megabytes = sum(transfer.rounds[0] * transfer.size for transfer in transfers) / 1e6
     report(f"{next(rounds)} joins, revocations and kills; {megabytes:.0f} MB echoed; longest pause {pause:.1f} s")
@@ -113,8 +120,11 @@ def test_nothing_adds_up(programs, report):
                 f"kernel rules {old.rules} -> {new.rules}")
         print(line)
         report(line)
+    for name, samples in memory.items():
+        report(f"{name}: memory grows by {late_slope(samples) / 1024:.1f} KiB per round in the second half")
+    for name, samples in memory.items():
+        assert late_slope(samples) < GROWTH_PER_ROUND + NOISE / (len(samples) / 2), (name, samples)
     for name, old, new in changes:
-        assert new.memory < old.memory + MEMORY_ALLOWANCE, name
         assert new.descriptors - new.paired <= old.descriptors - old.paired, name
         assert new.paired <= 2 * (os.cpu_count() if name in SERVERS else 1), name
         assert new.rules == old.rules, name
