@@ -1,5 +1,5 @@
 /// The version that all programs report in `--version`, status and metrics.
 package enum Version {
     /// Semantic version, `major.minor.patch`.
-    package static let current = "0.4.0"
+    package static let current = "0.5.0"
 }
