@@ -29,7 +29,7 @@ extension ServerLinks: ServerConnectionOwner {
         if error.failure != .unwanted, self.plan.endpoints.contains(endpoint) {
             self.failures[endpoint] = (error.detail, self.failures[endpoint]?.since ?? Timestamp.now())
         }
-        if error.failure != .unwanted {
+        if error.failure != .unwanted, !self.directory.isRedundant(endpoint.entry, linked: self.linkedServers) {
             self.note(failure: error.detail, kind: error.failure.rawValue, address: endpoint.description)
         }
         if self.plan.isRefusedEverywhere {

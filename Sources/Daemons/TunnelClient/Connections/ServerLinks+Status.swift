@@ -6,10 +6,14 @@ import TunnelTransport
 extension ServerLinks {
     /// Every link that is up or was tried, those that are up first.
     var states: [LinkState] {
-        let linked = self.connections.map { self.state(of: $0) }
-        let failed = self.failures.keys.filter { self.table[$0] == nil && $0.server == nil }.sorted {
-            $0.description < $1.description
+        let servers: [String] = self.linkedServers
+        let linked = self.connections.filter {
+            $0.session != nil || !self.directory.isRedundant($0.endpoint.entry, linked: servers)
+        }.map { self.state(of: $0) }
+        let failed = self.failures.keys.filter {
+            self.table[$0] == nil && $0.server == nil && !self.directory.isRedundant($0.entry, linked: servers)
         }
+        .sorted { $0.description < $1.description }
         .compactMap { endpoint in
             self.failures[endpoint].map {
                 LinkState(address: endpoint.description, state: .down, since: $0.since, reason: $0.reason)

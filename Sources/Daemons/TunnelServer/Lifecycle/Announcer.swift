@@ -39,7 +39,9 @@ final class Announcer: Sendable {
 
     /// See `ServerRecord.nodeHost`.
     func publish(nodeHost: NodeAddress?) {
-        if self.nodeHost.withLock({ exchange(&$0, with: nodeHost) }) != nodeHost { self.publishServer() }
+        guard self.nodeHost.withLock({ exchange(&$0, with: nodeHost) }) != nodeHost else { return }
+        self.publishServer()
+        self.announceServers()
     }
 
     func publishServices() {
@@ -68,7 +70,9 @@ final class Announcer: Sendable {
                 voters: leadership?.voters.voters.map(\.name) ?? [], known: self.directory.knownPeers)
             // Only a voter with a leader knows that its voter set is current.
             let isComplete = settings.cluster != nil && leadership?.leader != nil && leadership?.role != .learner
-            if self.servers.replace(with: servers, isComplete: isComplete) {
+            let onLAN: [ServerName: PeerAddress] = settings.addressesOnLAN(
+                own: self.nodeHost.withLock { $0 }, others: self.directory.otherServers)
+            if self.servers.replace(with: servers, onLAN: onLAN, isComplete: isComplete) {
                 self.loops.post { for session in $0.sessions.all { session.announcePeers() } }
             }
             self.announceClusterInfo()

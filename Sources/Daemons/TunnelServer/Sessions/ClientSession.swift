@@ -226,7 +226,10 @@ final class ClientSession: SessionDelegate {
         self.driver.send(.services(Services(announcements)))
     }
 
-    func announcePeers() { self.driver.send(.peers(self.dependencies.servers.peers)) }
+    func announcePeers() {
+        let servers: ServerList = self.dependencies.servers
+        self.driver.send(.peers(self.routing.place?.nodeIP == nil ? servers.peers : servers.peersOnLAN))
+    }
 
     /// Asks the client to use another server for its new streams.
     func move(to server: String) { self.driver.send(.move(Move(server: server))) }

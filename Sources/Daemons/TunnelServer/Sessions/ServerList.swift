@@ -16,7 +16,8 @@ struct ClusterInfo: Sendable, Equatable {
 
 /// What clients are told about the servers. Shared by all event loops.
 final class ServerList: Sendable {
-    private let announced: Mutex<Peers>
+    /// With each server's address at its Node's InternalIP.
+    private let announced: Mutex<(peers: Peers, onLAN: [ServerName: PeerAddress])>
     /// The last that was handed out, and whether some client may have been told another.
     private let latestInfo = Mutex<(info: ClusterInfo?, hasChanged: Bool)>((nil, false))
     private let directory: ClusterDirectory
@@ -24,20 +25,36 @@ final class ServerList: Sendable {
 
     init(_ servers: [PeerServer], directory: ClusterDirectory, watcher: KubernetesWatcher?) {
         // Clients ignore a lower version from the same instance, and an upgrade keeps the instance.
-        self.announced = Mutex(Peers(version: UInt64(clamping: BootTime.nanoseconds / 1_000_000), servers: servers))
+        self.announced = Mutex((Peers(version: UInt64(clamping: BootTime.nanoseconds / 1_000_000), servers: servers), [:]))
         self.directory = directory
         self.watcher = watcher
     }
 
     /// This server first.
-    var peers: Peers { self.announced.withLock { $0 } }
+    var peers: Peers { self.announced.withLock { $0.peers } }
+
+    /// For an ordinary Node. The InternalIPs come first, because a router may not forward the advertised addresses from the inside.
+    var peersOnLAN: Peers {
+        let (peers, onLAN) = self.announced.withLock { $0 }
+        let servers: [PeerServer] = peers.servers.map { server in
+            PeerServer(name: server.name, addresses: ([onLAN[server.name]].compactMap(\.self) + server.addresses).distinct)
+        }
+        return Peers(version: peers.version, servers: servers, isComplete: peers.isComplete)
+    }
 
     /// Returns whether the list has changed.
-    func replace(with servers: [PeerServer], isComplete: Bool) -> Bool {
+    /// - Parameter onLAN: of the servers that are up. One that is down keeps the address that it had.
+    func replace(with servers: [PeerServer], onLAN: [ServerName: PeerAddress] = [:], isComplete: Bool) -> Bool {
         self.announced.withLock { announced in
-            let next = Peers(version: announced.version + 1, servers: servers, isComplete: isComplete)
-            guard announced.servers != next.servers || announced.isComplete != next.isComplete else { return false }
-            announced = next
+            let next = Peers(version: announced.peers.version + 1, servers: servers, isComplete: isComplete)
+            let onLAN: [ServerName: PeerAddress] = announced.onLAN.merging(onLAN) { $1 }.filter { name, _ in
+                servers.contains { $0.name == name }
+            }
+            guard
+                announced.peers.servers != next.servers || announced.peers.isComplete != next.isComplete
+                    || announced.onLAN != onLAN
+            else { return false }
+            announced = (next, onLAN)
             return true
         }
     }
@@ -84,6 +101,18 @@ extension ServerSettings {
         let named = Set(others.flatMap(\.addresses) + known.peerAddresses + self.advertise.map(\.peerAddress))
         let unanswered = self.otherPeers.filter { !named.contains($0) }.map { PeerServer(name: "", addresses: [$0]) }
         return [own] + members + absent + unanswered
+    }
+
+    /// Where the servers listen at their Nodes' InternalIPs. Another server's port is known only if its peers dial it there.
+    func addressesOnLAN(own: NodeAddress?, others: [(member: MemberView, record: ServerRecord?)]) -> [ServerName: PeerAddress] {
+        func address(_ host: NodeAddress?, among known: [PeerAddress]) -> PeerAddress? {
+            guard let host, host != 0, case let text = "\(IPAddress(ipv4: host))" else { return nil }
+            return known.first { $0.host == text } ?? PeerAddress(host: text, port: UInt16(self.address.port))
+        }
+        var addresses: [ServerName: PeerAddress] = [:]
+        addresses[self.name] = address(own, among: [])
+        for (member, record) in others { addresses[member.name] = address(record?.nodeHost, among: member.addresses) }
+        return addresses
     }
 
     /// This server's entry in the registry.

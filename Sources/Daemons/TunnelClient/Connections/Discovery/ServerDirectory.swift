@@ -80,6 +80,12 @@ struct ServerDirectory: Sendable {
             .withoutDuplicates()
     }
 
+    /// Whether the address is announced, and only for servers that are linked. Its failure then costs nothing.
+    func isRedundant(_ address: HostPort, linked: [String]) -> Bool {
+        let servers = self.learnedByAnnouncer.values.flatMap(\.announcement.servers).filter { $0.addresses.contains(address) }
+        return !servers.isEmpty && servers.allSatisfy { linked.contains($0.name) }
+    }
+
     /// Restores the entries of an earlier run.
     mutating func restore(_ learned: [LearnedServers]) {
         // Oldest first, so that the most recent entries survive eviction.
