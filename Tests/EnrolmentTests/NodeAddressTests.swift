@@ -71,6 +71,22 @@ import Testing
         #expect(["b", "c", "w2"].map { self.assign($0) } == ["10.0.0.2", "10.0.0.1", "node_cidr 10.0.0.0/29 is full"])
     }
 
+    @Test mutating func theQuarantineIsBounded() {
+        let count = NodeAddressRecord.quarantineLimit + 40
+        for number in 1...count {
+            let address = IPAddress(ipv4: 0x0A00_0000 + UInt32(number))
+            self.records["node/w\(number)"] =
+                NodeAddressRecord(address: address, released: Timestamp(milliseconds: Int64(number))).bytes
+            self.records["address/\(address)"] = Array("w\(number)".utf8)
+        }
+        var queue = self.records.addressesOutOfQuarantine(at: Timestamp(milliseconds: 86_400_000))[...]
+        #expect(self.assign("w2", in: "10.0.0.0/16") == "10.0.0.2")
+        while !queue.isEmpty { queue = queue.dropFirst(self.commit { [queue] in $0.forgetAddresses(queue) }) }
+        #expect(self.records.count == 2 * (count - 39))
+        #expect(self.records["node/w2"] != nil, "it has returned")
+        #expect(self.records["node/w40"] == nil)
+    }
+
     @Test mutating func aBackupNeverTakesAnAddressAway() throws {
         _ = self.assign("w1")
         let restored = try [("w1", "10.0.0.1"), ("w1", "10.0.0.2"), ("w2", "10.0.0.1"), ("w2", "10.0.0.2")].map { name, text in

@@ -66,10 +66,43 @@ import TunnelWire
         var worker = MachineRecord(key: Self.key(100), since: self.now)
         worker.ephemeralSeconds = 60
         let range = try #require(CIDR("198.19.0.0/29"))
-        try self.commit { try $0.restore("w1", worker) }
+        try self.commit { try $0.importWorkers([ImportedWorker(name: "w1", record: worker, address: nil)]) }
         try self.commit { try $0.assignAddress(to: .worker("w1"), in: range) }
         self.commit { $0.leave("w1", credential: worker.key) }
         #expect(self.records.isEmpty)
+    }
+
+    @Test mutating func anEphemeralNameIsWaitedForAndThenTaken() throws {
+        var worker = MachineRecord(key: Self.key(100), since: self.now)
+        worker.ephemeralSeconds = 60
+        self.records["worker/w1"] = worker.bytes
+        try self.invite("*", uses: 5)
+        for (waits, kind) in [(false, EnrolmentError.Kind.refused), (true, .unanswered)] {
+            let error = #expect(throws: EnrolmentError.self) {
+                try self.commit {
+                    try $0.join("w1", invitation: Self.key(1), credential: Self.key(101), by: Applicant(waits: waits))
+                }
+            }
+            #expect(error?.kind == kind)
+        }
+        try self.commit { try $0.join("w1", invitation: Self.key(1), credential: Self.key(101), overdue: worker.key) }
+        #expect(self.records.worker("w1") == MachineRecord(key: Self.key(101), since: self.now))
+    }
+
+    @Test mutating func aMachineThatWouldLoseItsPlaceIsRefused() throws {
+        var worker = MachineRecord(key: Self.key(100), since: self.now)
+        worker.place.nodeIP = IPAddress("10.0.0.21")
+        self.records["worker/n1"] = worker.bytes
+        try self.invite("*", uses: 5, replaces: true)
+        let cases = [
+            ("n1", Applicant(readsPlace: false), "before 0.5.0"), ("n2", Applicant(nodeIP: .loopback), "--node-ip 127.0.0.1"),
+        ]
+        for (name, applicant, reason) in cases {
+            let error = #expect(throws: EnrolmentError.self) {
+                try self.commit { try $0.join(name, invitation: Self.key(1), credential: Self.key(101), by: applicant) }
+            }
+            #expect(error?.description.contains(reason) == true)
+        }
     }
 
     @Test mutating func anInvitationAdmitsItsNameOnce() throws {

@@ -134,7 +134,7 @@ import Testing
     }
 }
 
-@Suite struct ServiceEditTests {
+@Suite struct SettingsEditTests {
     @Test(arguments: [
         "", "# only a comment\n", "clients:\n  \"w*\": {}  # all\n", "services: {}\n", "services:\n",
         "server:\n  services:\n    # kept\n    db: {targets: [\"a:1\"]}\n", "services: {db: {targets: [\"a:1\"]}}\n",
@@ -142,13 +142,13 @@ import Testing
     func addingAndRemovingChangesNothingElse(text: String) throws {
         func settings(_ text: String) throws -> SharedSettings { try SharedSettings(parsing: text, name: "") }
         let target = try Endpoint.target("80")
-        let added = try ServiceEdit.adding("web", target: target, to: text)
+        let added = try SettingsEdit.adding("web", target: target, to: text)
         #expect(try settings(added).services.map(\.name) == settings(text).services.map(\.name) + ["web"])
         #expect(try settings(added).services.last?.targets == [target])
-        #expect(try ServiceEdit.adding("web", target: target, to: added) == added)
-        #expect(throws: SetupError.self) { try ServiceEdit.adding("web", target: Endpoint.target("81"), to: added) }
-        let removed = try #require(try ServiceEdit.removing("web", from: added))
+        #expect(try SettingsEdit.adding("web", target: target, to: added) == added)
+        #expect(throws: SetupError.self) { try SettingsEdit.adding("web", target: Endpoint.target("81"), to: added) }
+        let removed = try #require(try SettingsEdit.removing("web", from: added))
         #expect(try settings(removed) == settings(text) && removed.count { $0 == "#" } == text.count { $0 == "#" })
-        #expect(try ServiceEdit.removing("web", from: removed) == nil)
+        #expect(try SettingsEdit.removing("web", from: removed) == nil)
     }
 }

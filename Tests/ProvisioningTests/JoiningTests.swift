@@ -24,7 +24,7 @@ import Testing
         }
         func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) -> ExtraSteps { ExtraSteps(first: checks) }
         func makeSender() -> Sender {
-            { _, _, token in
+            { _, _, token, _ in
                 self.sentTokens.append(token.reveal())
                 return (try (self.replies.count > 1 ? self.replies.removeFirst() : self.replies[0]).get(), self.proxy)
             }
@@ -70,6 +70,15 @@ import Testing
         #expect(joined.record.apiserverHost == "api")
         #expect(joined.record.podNetwork != nil)
         #expect(joined.secret == token)
+    }
+
+    @Test func theAnswerSaysWhatAPatternCannot() async throws {
+        var placed = answer
+        placed.place = JoinAnswer.Place(try WorkerPlace(parsingDial: "198.51.100.7:443", nodeIP: "10.0.0.21"))
+        let record = try await join(Host(.success(placed))).result.get().record
+        #expect(record.listen == "0.0.0.0:443")
+        #expect(record.nodeIP == "10.0.0.21")
+        #expect(record.podNetwork == nil)
     }
 
     @Test func aDeclinedOfferIsLeftOutAndTheJoinContinues() async throws {

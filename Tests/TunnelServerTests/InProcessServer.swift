@@ -31,7 +31,7 @@ struct InProcessServer {
         try await server.cluster.start(loaded.settings)
         let links = try #require(await server.loops.map { $0.dispatcher.links }[0])
         let listener = try await links.bind(host: "127.0.0.1", port: 0, group: .singleton).get()
-        let upkeep = Task { await server.enrolment.maintainOwnRecords() }
+        let upkeep = Task { await server.enrolment.maintainRecords() }
         do {
             try await body(InProcessServer(server: server, port: listener.localAddress?.port ?? 0, directory: directory))
         } catch {

@@ -17,11 +17,13 @@ package struct SettingsDocument: Codable, Sendable, Equatable {
     package var revision: UInt64
     /// YAML.
     package var text: String
+    /// True if direct links are on while the text does not say, as `gotunnelctl init` chooses; absent otherwise.
+    package var directLinksByDefault: Bool?
 
     package init(revision: UInt64, text: String) { (self.revision, self.text) = (revision, text) }
 
     private static let revisionPrefix = "# gotunnel settings, revision "
-    private static let example = """
+    package static let example = """
         # services:
         #   web: {targets: ["127.0.0.1:80"]}
         # clients:

@@ -29,8 +29,10 @@ package struct RouteRow: Codable, Sendable, Equatable {
     package var state: State
     /// Why the state is not `ok`, or a path is not direct; left out otherwise.
     package var reason: String?
+    /// What to do about a worker that cannot be dialled; left out otherwise.
+    package var remedy: String?
 
-    enum CodingKeys: String, CodingKey { case destination, kind, via, state, reason }
+    enum CodingKeys: String, CodingKey { case destination, kind, via, state, reason, remedy }
 
     package init(destination: String, kind: Kind, via: String? = nil, state: State = .ok, reason: String? = nil) {
         self.destination = destination

@@ -60,11 +60,13 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var workers: WorkerTotals?
     /// The voters that have come back with another state directory, and so cannot vote; absent if there are none.
     package var lostVotes: [String]?
+    /// The era, term and sequence number of the latest change that this server knows to be committed; nil before version 0.5.0.
+    package var committed: [UInt64]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
-        case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes
+        case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes, committed
     }
 
     package init(

@@ -67,9 +67,12 @@ package struct WorkerTotals: Codable, Sendable, Equatable {
     package var offline: Int
     /// The first ``nameLimit``, sorted.
     package var offlineNames: [String]
+    /// The ephemeral workers among the offline ones that may be cut off rather than gone; left out if there are none.
+    package var kept: Int?
+    package var keptNames: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case online, offline, offlineNames
+        case online, offline, offlineNames, kept, keptNames
     }
 
     package init(online: Int, offline: Int, offlineNames: [String]) {
@@ -79,8 +82,18 @@ package struct WorkerTotals: Codable, Sendable, Equatable {
     /// Names the offline workers; nil if there are none.
     package var warning: String? {
         guard self.offline > 0 else { return nil }
-        let more = self.offline > self.offlineNames.count ? " and \(self.offline - self.offlineNames.count) more" : ""
         return "\(self.offline == 1 ? "1 worker is" : "\(self.offline) workers are") offline: "
-            + self.offlineNames.joined(separator: ", ") + more
+            + Self.list(self.offlineNames, of: self.offline)
+    }
+
+    /// Names the kept workers; nil if there are none.
+    package var keptWarning: String? {
+        guard let kept, let keptNames else { return nil }
+        return "\(kept == 1 ? "1 ephemeral worker is" : "\(kept) ephemeral workers are") not revoked, because "
+            + "\(kept == 1 ? "it" : "they") may be cut off rather than gone: " + Self.list(keptNames, of: kept)
+    }
+
+    private static func list(_ names: [String], of count: Int) -> String {
+        names.joined(separator: ", ") + (count > names.count ? " and \(count - names.count) more" : "")
     }
 }

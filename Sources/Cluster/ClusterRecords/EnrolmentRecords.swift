@@ -37,6 +37,8 @@ package struct MachineRecord: Equatable, Sendable {
     package var nextKey: AuthenticationKey?
     /// After how many seconds offline the worker is revoked; nil for never.
     package var ephemeralSeconds: UInt32?
+    /// When the invitation was issued that stated that duration; nil if it is unknown.
+    package var ephemeralStated: Timestamp?
     package var place = WorkerPlace()
 
     package init(key: AuthenticationKey, since: Timestamp) {
@@ -52,6 +54,7 @@ package struct MachineRecord: Equatable, Sendable {
         self.ephemeralSeconds = seconds == 0 ? nil : seconds
         self.nextKey = flags & 1 == 0 ? nil : try? buffer.readKey()
         if flags & 2 != 0, let place = try? WorkerPlace(reading: &buffer) { self.place = place }
+        if flags & 4 != 0 { self.ephemeralStated = try? buffer.readTimestamp() }
     }
 
     package func key(withID id: String) -> AuthenticationKey? {
@@ -64,11 +67,11 @@ package struct MachineRecord: Equatable, Sendable {
         var buffer = ByteBuffer()
         buffer.writeKey(self.key)
         buffer.writeTimestamp(self.since)
-        if self.ephemeralSeconds != nil || self.nextKey != nil || !self.place.isEmpty {
-            buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, UInt8(flags: self.nextKey != nil, !self.place.isEmpty))
-        }
+        let flags = UInt8(flags: self.nextKey != nil, !self.place.isEmpty, self.ephemeralStated != nil)
+        if self.ephemeralSeconds != nil || flags != 0 { buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, flags) }
         if let nextKey { buffer.writeKey(nextKey) }
         self.place.write(into: &buffer)
+        if let ephemeralStated { buffer.writeTimestamp(ephemeralStated) }
         return Array(buffer.readableBytesView)
     }
 }
@@ -142,7 +145,12 @@ package struct InvitationRecord: Equatable, Sendable {
     package var issuer: Issuer?
     /// For the workers that join with it.
     package var ephemeralSeconds: UInt32?
+    /// When it was issued. Nil unless it states that duration, and before version 0.5.0.
+    package var ephemeralStated: Timestamp?
+    /// With the parts that it only repeats from the enrolment, because a reinstalled machine needs them before it can ask.
     package var place = WorkerPlace()
+    var repeatsDial: Bool = false
+    var repeatsNodeIP: Bool = false
 
     package init(terms: InvitationTerms, key: AuthenticationKey, usesLeft: UInt32, replaces: Bool) {
         self.terms = terms
@@ -159,6 +167,8 @@ package struct InvitationRecord: Equatable, Sendable {
         self.init(terms: terms, key: key, usesLeft: uses, replaces: flags & 1 != 0)
         if flags & 2 != 0 { self.ephemeralSeconds = buffer.readInteger() }
         if flags & 4 != 0, let place = try? WorkerPlace(reading: &buffer) { self.place = place }
+        if flags & 8 != 0 { self.ephemeralStated = try? buffer.readTimestamp() }
+        (self.repeatsDial, self.repeatsNodeIP) = (flags & 16 != 0, flags & 32 != 0)
         self.issuer = Issuer(reading: &buffer)
     }
 
@@ -166,15 +176,34 @@ package struct InvitationRecord: Equatable, Sendable {
         var buffer = ByteBuffer()
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
-        buffer.writeMultipleIntegers(
-            self.usesLeft, UInt8(flags: self.replaces, self.ephemeralSeconds != nil, !self.place.isEmpty))
+        let flags = UInt8(
+            flags: self.replaces, self.ephemeralSeconds != nil, !self.place.isEmpty, self.ephemeralStated != nil,
+            self.repeatsDial, self.repeatsNodeIP)
+        buffer.writeMultipleIntegers(self.usesLeft, flags)
         if let ephemeralSeconds { buffer.writeInteger(ephemeralSeconds) }
         self.place.write(into: &buffer)
+        if let ephemeralStated { buffer.writeTimestamp(ephemeralStated) }
         self.issuer?.write(into: &buffer)
         return Array(buffer.readableBytesView)
     }
 
     package func isOpen(at now: Timestamp) -> Bool { self.usesLeft > 0 && now < self.terms.expires }
+
+    /// The name of the one worker that it is for; nil for a pattern or a controller.
+    package var worker: String? { self.terms.role == .worker && self.terms.names.isExact ? "\(self.terms.names)" : nil }
+
+    /// The record of a machine that joins with it. It changes only what it states, and no later invitation has stated otherwise.
+    /// - Parameter present: the enrolment that it replaces.
+    func enrolment(with key: AuthenticationKey, over present: MachineRecord?, at now: Timestamp) -> MachineRecord {
+        var machine = present ?? MachineRecord(key: key, since: now)
+        (machine.key, machine.nextKey, machine.since) = (key, nil, now)
+        if let dial = self.place.dial, present == nil || !self.repeatsDial { machine.place.dial = dial }
+        if let nodeIP = self.place.nodeIP, present == nil || !self.repeatsNodeIP { machine.place.nodeIP = nodeIP }
+        if let ephemeralSeconds, self.ephemeralStated?.milliseconds ?? 0 >= machine.ephemeralStated?.milliseconds ?? 0 {
+            (machine.ephemeralSeconds, machine.ephemeralStated) = (ephemeralSeconds, self.ephemeralStated)
+        }
+        return machine
+    }
 
     /// How long after its expiry a join whose answer was lost can be repeated.
     static let retentionMilliseconds: Int64 = 24 * 3_600_000

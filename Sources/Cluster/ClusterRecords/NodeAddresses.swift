@@ -27,6 +27,8 @@ package struct NodeAddressRecord: Equatable, Sendable {
 
     /// Routes, DNS and certificates may still name an address long after its machine has gone.
     static let quarantineDays: Int64 = 30
+    /// Beyond this many, the oldest are free early. A large range has more addresses than the store has room.
+    package static let quarantineLimit: Int = 4_096
 
     init(address: IPAddress, released: Timestamp? = nil) { (self.address, self.released) = (address, released) }
 
@@ -47,6 +49,16 @@ extension Records {
     /// Nil if it has none, or that was released.
     package func nodeAddress(of holder: AddressHolder) -> IPAddress? {
         NodeAddressRecord(self[holder.key]).flatMap { $0.released == nil ? $0.address : nil }
+    }
+
+    /// The released addresses that another worker may get, the oldest first.
+    package func addressesOutOfQuarantine(at now: Timestamp) -> [(AddressHolder, NodeAddressRecord)] {
+        let latest = Timestamp(milliseconds: now.milliseconds - NodeAddressRecord.quarantineDays * 86_400_000)
+        let released: [(time: Timestamp, holder: AddressHolder, record: NodeAddressRecord)] = self.nodeAddresses
+            .compactMap { holder, record in record.released.map { ($0, holder, record) } }
+            .sorted { ($0.time, $0.record.address.ipv4 ?? 0) < ($1.time, $1.record.address.ipv4 ?? 0) }
+        let count: Int = max(released.count { $0.time <= latest }, released.count - NodeAddressRecord.quarantineLimit)
+        return released.prefix(count).map { ($0.holder, $0.record) }
     }
 
     /// Including released ones.

@@ -72,11 +72,26 @@ extension RecordTransaction {
         return true
     }
 
-    /// Assigns an address from a backup. False if the worker has another, or the address another holder.
-    package mutating func restoreAddress(_ address: IPAddress, ofWorker name: String) throws(EnrolmentError) -> Bool {
-        if let record = NodeAddressRecord(self.read(AddressHolder.worker(name).key)) { return record.address == address }
-        guard self.read(Self.key(of: address)) == nil else { return false }
-        try self.record(address, of: .worker(name))
+    /// Deletes the records of the first of these released addresses, and returns how many it has dealt with.
+    package mutating func forgetAddresses(_ released: ArraySlice<(AddressHolder, NodeAddressRecord)>) -> Int {
+        let batch = released.prefix(self.room / 2)
+        // Its worker may have returned since.
+        for (holder, record) in batch where NodeAddressRecord(self.read(holder.key)) == record {
+            self.write(holder.key, nil)
+            self.write(Self.key(of: record.address), nil)
+        }
+        return batch.count
+    }
+
+    /// Assigns an address from an export. False if the worker has another, or the address another holder.
+    mutating func restoreAddress(_ address: IPAddress, ofWorker name: String) throws(EnrolmentError) -> Bool {
+        let holder = AddressHolder.worker(name)
+        if let record = NodeAddressRecord(self.read(holder.key)) {
+            guard record.address == address else { return false }
+        } else if self.read(Self.key(of: address)) != nil {
+            return false
+        }
+        try self.record(address, of: holder)
         return true
     }
 
@@ -108,12 +123,10 @@ extension RecordTransaction {
     }
 
     private mutating func reclaimAddress(in range: CIDR, _ isAvoided: (IPAddress) -> Bool) -> IPAddress? {
-        let latest = self.now.milliseconds - NodeAddressRecord.quarantineDays * 86_400_000
-        let released = { (record: NodeAddressRecord) in record.released?.milliseconds ?? .max }
-        let free = self.records.nodeAddresses.filter {
-            released($1) <= latest && range.contains($1.address) && !isAvoided($1.address)
+        let free: [(AddressHolder, NodeAddressRecord)] = self.records.addressesOutOfQuarantine(at: self.now)
+        guard let (holder, record) = free.first(where: { range.contains($1.address) && !isAvoided($1.address) }) else {
+            return nil
         }
-        guard let (holder, record) = free.min(by: { released($0.value) < released($1.value) }) else { return nil }
         self.write(holder.key, nil)
         return record.address
     }

@@ -30,7 +30,7 @@ extension RecordTransaction {
         let keys = [RecordKind.controller, .server].flatMap { kind in
             self.records.names(of: kind).filter { !members.contains($0) }.map(kind.key)
         }
-        let room = RecordLimits.transaction - self.writes.count
+        let room = self.room
         for key in keys.prefix(room) { self.write(key, nil) }
         return keys.count <= room
     }

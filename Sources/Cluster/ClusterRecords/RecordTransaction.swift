@@ -1,5 +1,6 @@
 import ClusterAPI
 import Identity
+import Settings
 import Support
 import TunnelWire
 
@@ -24,25 +25,43 @@ package struct RecordTransaction {
         self.now = now
     }
 
+    /// How many more records it can read or write.
+    var room: Int { RecordLimits.transaction - self.touched.count }
+
     package var writes: [RecordWrite] { self.touched.values.sorted { $0.key < $1.key } }
 
-    package mutating func invite(_ invitation: InvitationRecord) throws(EnrolmentError) {
-        let terms = invitation.terms
+    /// Returns the invitation as it is stored.
+    @discardableResult
+    package mutating func invite(_ draft: InvitationRecord) throws(EnrolmentError) -> InvitationRecord {
+        var invitation: InvitationRecord = draft
+        let (terms, now) = (invitation.terms, self.now)
         if terms.names.isExact, !invitation.replaces { try self.expectUnused(terms.names.description, by: terms.role) }
-        try self.expectAvailable(invitation.place, for: terms.names.description)
-        let now = self.now
-        _ = self.deleteInvitations { $0.isObsolete(at: now) }
+        if invitation.ephemeralSeconds != nil { invitation.ephemeralStated = now }
+        var superseded: RecordChanges = [:]
+        if let name = invitation.worker {
+            let present: WorkerPlace = MachineRecord(self.read(RecordKind.worker.key(name)))?.place ?? WorkerPlace()
+            invitation.place = WorkerPlace(dial: draft.place.dial ?? present.dial, nodeIP: draft.place.nodeIP ?? present.nodeIP)
+            (invitation.repeatsDial, invitation.repeatsNodeIP) = (
+                invitation.place.dial != draft.place.dial, invitation.place.nodeIP != draft.place.nodeIP
+            )
+            try self.expectAvailable(invitation.place, for: name, having: present)
+            superseded = try self.invitations(of: name, supersededBy: draft.place, present: present)
+        }
         let key = RecordKind.invitation.key(invitation.key.tokenID)
         guard self.read(key) == nil else { throw EnrolmentError(.refused, "an invitation with this id exists: try again") }
+        // Before the store is found full, or it might stay so.
+        _ = self.deleteInvitations(limit: Self.batchLimit - superseded.count) { $0.isObsolete(at: now) }
         try self.add(key, invitation.bytes)
+        for (key, value) in superseded { self.write(key, value) }
+        return invitation
     }
 
     /// Stores the invitation only the first time. Returns that first one, if it still exists.
-    package mutating func inviteOnce(_ invitation: InvitationRecord) throws(EnrolmentError) -> InvitationRecord? {
+    package mutating func inviteOnce(_ draft: InvitationRecord) throws(EnrolmentError) -> InvitationRecord? {
         if let id = self.read(Self.initialInvitationKey) {
             return InvitationRecord(self.read(RecordKind.invitation.key(String(decoding: id, as: UTF8.self))))
         }
-        try self.invite(invitation)
+        let invitation: InvitationRecord = try self.invite(draft)
         self.write(Self.initialInvitationKey, Array(invitation.key.tokenID.utf8))
         return invitation
     }
@@ -51,9 +70,12 @@ package struct RecordTransaction {
     /// - Parameters:
     ///   - key: the one that the machine has proved to hold.
     ///   - currentID: of the token that the worker uses now, which then stays valid until `completeReplacement`.
+    ///   - overdue: the token of an ephemeral worker of this name that has been offline for its whole duration.
+    /// - Returns: the place that the machine has to be set up for.
     package mutating func join(
-        _ name: String, invitation key: AuthenticationKey, credential: AuthenticationKey, keeping currentID: String? = nil
-    ) throws(EnrolmentError) -> MachineRole {
+        _ name: String, invitation key: AuthenticationKey, credential: AuthenticationKey, keeping currentID: String? = nil,
+        by applicant: Applicant = Applicant(), overdue: AuthenticationKey? = nil
+    ) throws(EnrolmentError) -> WorkerPlace {
         let invitationKey = RecordKind.invitation.key(key.tokenID)
         guard var invitation = InvitationRecord(self.read(invitationKey)), invitation.key == key else {
             throw Self.refusal("the invitation has been revoked")
@@ -61,21 +83,23 @@ package struct RecordTransaction {
         let terms = invitation.terms
         let machineKey = (terms.role == .worker ? RecordKind.worker : .controller).key(name)
         guard terms.names.matches(name) else { throw Self.refusal("the invitation is for \(terms.names), not for \(name)") }
-        let old = MachineRecord(self.read(machineKey))
-        if old?.accepts(credential) == true, !invitation.isObsolete(at: self.now) { return terms.role }
+        var old = MachineRecord(self.read(machineKey))
+        if let old, old.accepts(credential), !invitation.isObsolete(at: self.now) { return old.place }
         guard invitation.usesLeft > 0 else { throw Self.refusal("the invitation has already been used") }
         guard self.now < terms.expires else { throw Self.refusal("the invitation expired at \(terms.expires)") }
-        if !invitation.replaces { try self.expectUnused(name, by: terms.role) }
+        if !invitation.replaces {
+            if old == nil || old?.key != overdue { try self.expectUnused(name, by: terms.role, waits: applicant.waits) }
+            old = nil
+        }
         let kept: AuthenticationKey? = terms.role == .worker ? currentID.flatMap { old?.key(withID: $0) } : nil
-        var machine = MachineRecord(key: kept ?? credential, since: self.now)
+        var machine: MachineRecord = invitation.enrolment(with: kept ?? credential, over: old, at: self.now)
         machine.nextKey = kept == nil ? nil : credential
-        machine.ephemeralSeconds = invitation.ephemeralSeconds
-        machine.place = invitation.place
-        try self.expectAvailable(machine.place, for: name)
+        try applicant.expect(machine.place, for: name, invited: invitation.place)
+        try self.expectAvailable(machine.place, for: name, having: old?.place ?? WorkerPlace())
         try self.add(machineKey, machine.bytes)
         invitation.usesLeft -= 1
         self.write(invitationKey, invitation.bytes)
-        return terms.role
+        return machine.place
     }
 
     /// Ends the token that `credential` replaces. False if there is none.
@@ -139,25 +163,27 @@ package struct RecordTransaction {
     /// The controller has become a voter, or has been removed.
     package mutating func completeJoin(ofController name: String) { self.write(RecordKind.controller.key(name), nil) }
 
-    /// Enrols a worker from a backup. False if the name is enrolled, which is kept.
-    package mutating func restore(_ name: String, _ worker: MachineRecord) throws(EnrolmentError) -> Bool {
-        guard self.read(RecordKind.worker.key(name)) == nil else { return false }
-        try self.add(RecordKind.worker.key(name), worker.bytes)
-        return true
-    }
-
-    private mutating func expectUnused(_ name: String, by role: MachineRole) throws(EnrolmentError) {
-        let isUsed = role == .worker ? self.read(RecordKind.worker.key(name)) != nil : self.voters.contains(name)
-        guard isUsed else { return }
-        let flags = role == .worker ? "--replace" : "--controller --replace"
+    /// - Parameter waits: the machine would ask again.
+    private mutating func expectUnused(_ name: String, by role: MachineRole, waits: Bool = false) throws(EnrolmentError) {
+        let worker: [UInt8]? = role == .worker ? self.read(RecordKind.worker.key(name)) : nil
+        guard role == .worker ? worker != nil : self.voters.contains(name) else { return }
+        let replacement: String =
+            "to replace it, use gotunnelctl invite \(name) " + (role == .worker ? "--replace" : "--controller --replace")
+        guard let seconds = MachineRecord(worker)?.ephemeralSeconds else {
+            throw EnrolmentError(.refused, "the \(role) \(name) has already joined: \(replacement)")
+        }
         throw EnrolmentError(
-            .refused, "the \(role) \(name) has already joined: to replace it, use gotunnelctl invite \(name) \(flags)")
+            waits ? .unanswered : .refused,
+            "the worker \(name) has already joined: its name is free once it has been offline for "
+                + "\(DurationText.format(.seconds(seconds))), which join --wait waits for; \(replacement)")
     }
 
     /// Returns how many usable ones were deleted, and whether none is left.
-    mutating func deleteInvitations(where isSelected: (InvitationRecord) -> Bool) -> (usable: Int, isComplete: Bool) {
+    mutating func deleteInvitations(
+        limit: Int = Self.batchLimit, where isSelected: (InvitationRecord) -> Bool
+    ) -> (usable: Int, isComplete: Bool) {
         let selected = self.records.invitations.filter(isSelected)
-        let batch = selected.prefix(Self.batchLimit)
+        let batch = selected.prefix(limit)
         for invitation in batch { self.write(RecordKind.invitation.key(invitation.key.tokenID), nil) }
         return (batch.count { self.records.isUsable($0, at: self.now) }, batch.count == selected.count)
     }

@@ -46,14 +46,16 @@ package struct EnrolmentClient: Sendable {
     ///   - current: the token that the worker uses now. It stays valid until `completeReplacement`.
     ///   - further: addresses to try after those of the invitation.
     package func join(
-        _ invitation: Invitation, name: String, credential: Token, keeping current: Token? = nil, further: [PeerAddress] = []
+        _ invitation: Invitation, name: String, credential: Token, keeping current: Token? = nil,
+        as applicant: Applicant = Applicant(), further: [PeerAddress] = []
     ) async throws(EnrolmentError) -> JoinAnswer {
         var request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
-        if let current { request.body.writeWireText(current.id) }
+        request.body.writeWireText(current?.id ?? "")
+        request.body.writeMultipleIntegers(applicant.nodeIP?.ipv4 ?? 0, UInt8(flags: applicant.waits))
         let link = self.link(name: name, key: invitation.key)
         let body = try await Self.send(request, over: link, to: invitation.addresses + further) {
             Self.explain(invitation, unknownTo: $0)
-        }
+        }.body
         guard let answer = try? JSONDecoder().decode(JoinAnswer.self, from: Data(body.readableBytesView)) else {
             throw EnrolmentError(.unanswered, "the server's answer is invalid: run the same version on both machines")
         }
@@ -68,8 +70,8 @@ package struct EnrolmentClient: Sendable {
         let unknown: String = "the servers do not accept the new token of \(name): join with a new invitation"
         do {
             let link: RequestLink = self.link(name: name, key: key)
-            return try await Self.send(LinkRequest(joiningWith: key), over: link, to: addresses) { _ in unknown }.readableBytes
-                > 0
+            let answer = try await Self.send(LinkRequest(joiningWith: key), over: link, to: addresses) { _ in unknown }
+            return answer.body.readableBytes > 0
         } catch {
             // A server before 0.4.0 refuses the request, but knows the new token only once the old one has ended.
             guard error.kind == .refused, error.description != unknown else { throw error }
@@ -92,7 +94,7 @@ package struct EnrolmentClient: Sendable {
         let link = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
         let body = try await Self.send(LinkRequest(.listSessions), over: link, to: addresses) { _ in
             "the servers no longer accept the token of \(name)"
-        }
+        }.body
         return (try? JSONDecoder().decode([WorkerSession].self, from: Data(body.readableBytesView))) ?? []
     }
 
@@ -104,11 +106,18 @@ package struct EnrolmentClient: Sendable {
         }
     }
 
+    /// Whether a server of the invitation's cluster knows the worker's credential.
+    package func isEnrolled(name: String, credential: Token, in invitation: Invitation, further: [PeerAddress]) async -> Bool {
+        let link: RequestLink = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
+        let answer = try? await Self.send(LinkRequest(.probe), over: link, to: invitation.addresses + further) { _ in "" }
+        return answer.map { String($0.server.cluster.prefix(Invitation.clusterPrefixLength)) } == invitation.cluster
+    }
+
     /// Tries one address after the other: a server may be down, cut off from its leader, or not yet know the key.
     /// - Parameter explain: says why this server does not know the key.
     private static func send(
         _ request: LinkRequest, over link: RequestLink, to addresses: [PeerAddress], explain: (Hello?) -> String
-    ) async throws(EnrolmentError) -> ByteBuffer {
+    ) async throws(EnrolmentError) -> RequestLink.Answer {
         var (unanswered, unknown, unreachable): (String?, String?, [String]) = (nil, nil, [])
         var seen = Set<PeerAddress>()
         let dialled: [HostPort] = addresses.filter { seen.insert($0).inserted }.compactMap { HostPort.server($0.text) }
@@ -117,7 +126,6 @@ package struct EnrolmentClient: Sendable {
             link.front = address.front
             do {
                 return try await link.send(request, host: "\(address.host)", port: address.port, timeout: Self.responseTimeout)
-                    .body
             } catch {
                 switch (error.isAuthenticated, error.error.failure) {
                 case (true, .forbidden): throw EnrolmentError(.refused, error.description)
@@ -164,6 +172,14 @@ extension LinkRequest {
     package var currentTokenID: String? {
         var body = self.body
         return (try? body.readKey()) == nil ? nil : try? body.readWireText("token id")
+    }
+
+    package var applicant: Applicant {
+        var body: ByteBuffer = self.body
+        guard (try? body.readKey()) != nil, (try? body.readWireText("token id")) != nil,
+            let (nodeIP, flags) = body.readMultipleIntegers(as: (UInt32, UInt8).self)
+        else { return Applicant(readsPlace: false) }
+        return Applicant(nodeIP: nodeIP == 0 ? nil : IPAddress(ipv4: nodeIP), waits: flags & 1 != 0)
     }
 
     /// The credential of a join; nil if the body is invalid.

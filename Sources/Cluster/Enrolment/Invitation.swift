@@ -26,6 +26,7 @@ package struct Invitation: Sendable {
     package var addresses: [PeerAddress]
 
     package static let addressLimit = 8
+    static let clusterPrefixLength: Int = 8
     private static let prefix = "gtj1_"
     private static let checksumLength = 4
 
@@ -35,7 +36,7 @@ package struct Invitation: Sendable {
     ) {
         self.terms = terms
         self.key = key
-        self.cluster = String(cluster.prefix(8))
+        self.cluster = String(cluster.prefix(Self.clusterPrefixLength))
         self.isKubernetes = isKubernetes
         self.hasPodNetwork = hasPodNetwork
         self.addresses = Array(addresses.prefix(Self.addressLimit))

@@ -1,3 +1,4 @@
+import ClusterRecords
 import Settings
 
 /// What a machine learns when it joins. It travels as JSON; a reader ignores unknown keys. Addresses are `host:port` or `wss://` URLs.
@@ -39,6 +40,14 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
         }
     }
 
+    /// A `WorkerPlace`.
+    package struct Place: Codable, Equatable, Sendable {
+        package var dial: String?
+        package var nodeIP: String?
+
+        package init(_ place: WorkerPlace) { (self.dial, self.nodeIP) = (place.dial?.description, place.nodeIP?.description) }
+    }
+
     /// The name of the server that answered.
     package var server: String
     /// Where clients dial the servers.
@@ -48,6 +57,8 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
     /// The server URL of cluster-info: what `kubeadm join` dials. Nil while it is unknown.
     package var apiserver: String?
     package var controller: Controller?
+    /// Of the worker as it is enrolled now; nil from versions before 0.5.0, which enrol it as its invitation says.
+    package var place: Place?
 
     package init(server: String, addresses: [String], isKubernetes: Bool, apiserver: String?, controller: Controller?) {
         self.server = server

@@ -4,6 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import Identity
+import Provisioning
 import Settings
 import Support
 
@@ -26,7 +27,7 @@ struct SettingsCommands: AsyncParsableCommand {
 
         func run() async throws {
             if output.json { return Console.write(try await connection.client.raw("/v1/settings")) }
-            Console.write(try await connection.client.settings().fileText)
+            Console.write(try await connection.client.settings().inEffect.fileText)
         }
     }
 
@@ -43,7 +44,7 @@ struct SettingsCommands: AsyncParsableCommand {
             let environment = ProcessInfo.processInfo.environment
             let path =
                 "\(environment["TMPDIR"] ?? "/tmp")/gotunnel-settings-\(String(UInt64.random(in: 1 ... .max), radix: 36)).yaml"
-            try StateFile.write(Array(current.fileText.utf8), to: path, mode: 0o600)
+            try StateFile.write(Array(current.inEffect.fileText.utf8), to: path, mode: 0o600)
             do {
                 try Editor.edit(path, environment: environment)
                 try await SettingsCommands.apply(file: path, over: current, isDryRun: false, consent, connection.client)
@@ -83,7 +84,7 @@ struct SettingsCommands: AsyncParsableCommand {
     ) async throws {
         let text = try SettingsLoader.text(of: file, in: ConfigSource.configEnvironment)
         let new = SettingsDocument(fileText: text, defaultRevision: current.revision)
-        guard new.text != current.text else { return Console.write("nothing changed\n") }
+        guard new.text != current.text, new.text != current.inEffect.text else { return Console.write("nothing changed\n") }
         guard !new.isBlank || current.isBlank else {
             throw Failure("\(PrintableText.clean(file)) has no settings; to delete all of them, write {} in it", exitCode: 78)
         }
@@ -93,7 +94,7 @@ struct SettingsCommands: AsyncParsableCommand {
                 "\(PrintableText.clean(file)) is based on revision \(new.revision), but the settings are now at \(current.revision): "
                     + "merge it with gotunnelctl settings show, or delete its revision line to overwrite them", exitCode: 69)
         }
-        for line in LineDiff.lines(from: current.text, to: new.text) {
+        for line in LineDiff.lines(from: new.text.contains("direct_links") ? current.inEffect.text : current.text, to: new.text) {
             Console.write(PrintableText.clean(line, limit: 1_000) + "\n")
         }
         let losses: [String] = try await Self.losses(under: new, admin)
@@ -110,5 +111,13 @@ struct SettingsCommands: AsyncParsableCommand {
             Console.warn("this server is too old to say which workers lose access")
             return []
         }
+    }
+}
+
+extension SettingsDocument {
+    /// With what `gotunnelctl init` has chosen, so that the text gives the same settings in any cluster.
+    fileprivate var inEffect: SettingsDocument {
+        guard directLinksByDefault == true else { return self }
+        return SettingsDocument(revision: revision, text: SettingsEdit.showingDirectLinks(in: text.isEmpty ? Self.example : text))
     }
 }

@@ -17,6 +17,8 @@ package struct LinkRequest: WirePayload, Equatable {
         case putSecrets = 5
         /// Asks for the sessions that the link's name has in the cluster.
         case listSessions = 6
+        /// With a server's credential: asks for the name of the leader. The response is empty while there is none.
+        case getLeader = 7
     }
 
     /// Bytes of a body, in either direction.

@@ -18,18 +18,24 @@ struct SettingsAdmin: AdminClusterSettings {
 
     func show() -> SettingsDocument {
         let records = self.store.records
-        return SettingsDocument(revision: StoredSettings.revision(in: records), text: StoredSettings(in: records)?.text ?? "")
+        var document = SettingsDocument(
+            revision: StoredSettings.revision(in: records), text: StoredSettings(in: records)?.text ?? "")
+        document.directLinksByDefault = records.hasDirectLinksByDefault ? true : nil
+        return document
     }
 
-    func preview(_ document: SettingsDocument) throws -> ActionResult {
+    func preview(_ document: SettingsDocument) throws -> ActionResult { ActionResult(messages: try self.losses(under: document)) }
+
+    /// What the known workers would lose.
+    func losses(under document: SettingsDocument, except ignored: Set<String> = []) throws -> [String] {
         let directory: ClusterDirectory = self.directory
-        let names = Set(self.store.records.names(of: .worker)).union(directory.clientNames)
+        let names = Set(self.store.records.names(of: .worker)).union(directory.clientNames).subtracting(ignored)
         let workers: [PolicyChange.Worker] = names.map { name in
             let record: ClientRecord? = directory.ownRecord(of: name) ?? directory.holders(of: name).first?.record
             return .init(name: name, exposures: record?.exposures ?? [], isNode: self.routing.isTunnelled(name))
         }
         let new = ServerRules(self.settings.current, cluster: try Self.parse(document))
-        return ActionResult(messages: PolicyChange(old: self.rules.current, new: new).warnings(for: workers))
+        return PolicyChange(old: self.rules.current, new: new).warnings(for: workers)
     }
 
     private static func parse(_ document: SettingsDocument) throws -> SharedSettings {
@@ -39,7 +45,7 @@ struct SettingsAdmin: AdminClusterSettings {
     func apply(_ document: SettingsDocument) async throws -> ActionResult {
         let settings: SharedSettings = try Self.parse(document)
         // It would admit no clients under settings that it cannot read.
-        if settings.nodePorts != nil, let old = self.directory.serverBefore040 {
+        if settings.nodePorts != nil, let old = self.directory.server(before: .v040) {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
         }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))

@@ -51,6 +51,7 @@ struct ServerAdmin: AdminSource {
         )
         status.workers = await self.server.fleet.totals()
         status.lostVotes = view.lostVotes.isEmpty ? nil : view.lostVotes
+        status.committed = [view.committed.era, view.committed.ballot.term, view.committed.ballot.sequence]
         return .server(status)
     }
 
@@ -159,7 +160,9 @@ struct ServerAdmin: AdminSource {
         return try await self.server.enrolment.rotation.rotate(force: force)
     }
 
-    func clusterSettings() -> any AdminClusterSettings {
+    func clusterSettings() -> any AdminClusterSettings { self.settingsAdmin }
+
+    private var settingsAdmin: SettingsAdmin {
         SettingsAdmin(
             writer: self.server.enrolment.writer, settings: self.shared.settings, rules: self.shared.rules,
             cluster: self.shared.cluster, directory: self.shared.directory, routing: self.shared.routing,
@@ -168,7 +171,7 @@ struct ServerAdmin: AdminSource {
 
     func enrolment() -> any AdminEnrolment {
         EnrolmentAdmin(
-            service: self.server.enrolment, shared: self.shared, settings: self.clusterSettings(), dialer: self.server.dialer)
+            service: self.server.enrolment, shared: self.shared, settings: self.settingsAdmin, dialer: self.server.dialer)
     }
 
     func drain(wait: Bool) async throws -> ActionResult {

@@ -136,9 +136,16 @@ final class ClusterDirectory: Sendable {
     /// Those with a session on any server.
     var clientNames: Set<String> { self.state.withLock { Set($0.own.keys).union($0.owners.keys) } }
 
-    /// Any peer that runs a version before 0.4.0.
-    var serverBefore040: ServerName? {
-        self.otherServers.first { $0.record?.software.contains(/\/0\.[1-3]\./) == true }?.member.name
+    enum Release: Int {
+        case v040 = 4
+        case v050 = 5
+    }
+
+    /// Any peer that runs an earlier version.
+    func server(before release: Release) -> ServerName? {
+        self.otherServers.first { server in
+            server.record?.software.firstMatch(of: /\/0\.(\d+)\./).flatMap { Int($0.1) }.map { $0 < release.rawValue } == true
+        }?.member.name
     }
 
     // MARK: Ports

@@ -108,7 +108,7 @@ struct ClusterPlan {
             return logger.warning(
                 "this controller has lost its state: it waits for the other controllers, and does not bootstrap a second cluster",
                 metadata: metadata.merging([
-                    "mend": "start the other controllers; if there are none, gotunnelctl cluster init, then enrolment import"
+                    "mend": "start the other controllers; if there are none, gotunnelctl restore, or cluster init"
                 ]) { $1 })
         }
         self.announceSize(logger, metadata)

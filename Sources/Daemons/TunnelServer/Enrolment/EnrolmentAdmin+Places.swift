@@ -1,29 +1,43 @@
 import Addresses
 import AdminModel
+import ClusterAPI
 import ClusterRecords
 import Kubernetes
 import NIOCore
+import Support
 
 /// `invite --dial`, `invite --node-ip` and `readdress --dial`.
 extension EnrolmentAdmin {
     func place(of request: InviteRequest, _ terms: InvitationTerms) throws -> WorkerPlace {
-        var place: WorkerPlace = try self.parse(dial: request.dial, nodeIP: request.nodeIp)
+        let place: WorkerPlace = try self.parse(dial: request.dial, nodeIP: request.nodeIp)
         guard terms.role == .worker, terms.names.isExact else {
             guard place.isEmpty else { throw AdminError(400, "--dial and --node-ip are for one worker: give its name") }
+            if terms.role == .worker, request.replace == true { try self.expectServersKeepProperties(of: terms.names) }
             return place
         }
         let name: String = "\(terms.names)"
         if let address = place.nodeIP, let objection = self.objection(toNodeIP: address, of: name) {
             throw AdminError(409, "--node-ip \(address): \(objection)")
         }
-        // A new token must not cut a worker off.
-        let earlier: WorkerPlace? = self.shared.enrolment.worker(name)?.place
-        place.dial = place.dial ?? earlier?.dial
-        place.nodeIP = place.nodeIP ?? earlier?.nodeIP
-        if !place.isEmpty, let old = self.shared.directory.serverBefore040 {
+        let hasPlace: Bool = !place.isEmpty || self.shared.enrolment.worker(name)?.place.isEmpty == false
+        if hasPlace, let old = self.shared.directory.server(before: .v040) {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which lacks --dial and --node-ip: upgrade it first")
         }
         return place
+    }
+
+    /// Any server may answer the join.
+    private func expectServersKeepProperties(of names: NamePattern) throws {
+        guard let old = self.shared.directory.server(before: .v050) else { return }
+        let records: Records = self.shared.enrolment.records
+        let affected: String? = records.names(of: .worker).first { name in
+            names.matches(name) && records.worker(name)?.place.isEmpty == false
+        }
+        guard let affected else { return }
+        throw AdminError(
+            409,
+            "\(old) runs a version before 0.5.0, which would forget the --dial or --node-ip of \(affected): upgrade it first, "
+                + "or invite each worker by name")
     }
 
     func readdress(_ request: ReaddressRequest) async throws -> ActionResult {

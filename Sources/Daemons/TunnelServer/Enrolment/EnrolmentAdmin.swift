@@ -12,7 +12,7 @@ import TunnelWire
 struct EnrolmentAdmin: AdminEnrolment {
     let service: EnrolmentService
     let shared: SharedState
-    let settings: any AdminClusterSettings
+    let settings: SettingsAdmin
     let dialer: NIOLoopBound<WorkerDialer>
 
     func list() -> EnrolmentList {
@@ -38,50 +38,52 @@ struct EnrolmentAdmin: AdminEnrolment {
         draft.ephemeralSeconds = try self.ephemeralSeconds(of: request)
         draft.place = try self.place(of: request, terms)
         let record = draft
-        let peers: [PeerAddress] = terms.role == .controller ? self.shared.peerAddresses : []
-        let addresses: [PeerAddress] = (peers + self.shared.clientAddresses(for: record.place)).distinct
-        guard !addresses.isEmpty || record.place.dial != nil else {
+        let isDialled: Bool = (record.place.dial ?? record.worker.flatMap(self.shared.enrolment.worker)?.place.dial) != nil
+        guard isDialled || !self.addresses(for: record).isEmpty else {
             throw AdminError(
                 409, "this server does not know the address that other machines dial: set server.advertise and reload")
         }
         let dryRun = request.dryRun ?? false
         let stored: InvitationRecord? = try await self.service.writer.administer(dryRun: dryRun) {
             transaction throws(EnrolmentError) in
-            if request.initial == true { return try transaction.inviteOnce(record) }
-            try transaction.invite(record)
-            return record
+            request.initial == true ? try transaction.inviteOnce(record) : try transaction.invite(record)
         }
-        if dryRun { return InviteResult(string: "", invitation: InvitationRow(record)) }
-        guard stored == record else {
+        if dryRun { return InviteResult(string: "", invitation: InvitationRow(stored?.key == key ? stored ?? record : record)) }
+        guard let stored, stored.key == key else {
             guard let stored, stored.isOpen(at: .now()), self.service.honours(stored) else {
                 throw AdminError.notFound("the initial invitation is no longer open")
             }
-            var result: InviteResult = self.result(for: stored, addresses: addresses)
+            var result: InviteResult = self.result(for: stored)
             result.existed = true
             return result
         }
         self.shared.logger.notice(
             "invitation was created",
             metadata: ["invitation": "\(key.tokenID)", "role": "\(terms.role)", "names": "\(terms.names)", "uses": "\(uses)"])
-        return self.result(for: record, addresses: addresses)
+        return self.result(for: stored)
+    }
+
+    private func addresses(for invitation: InvitationRecord) -> [PeerAddress] {
+        let peers: [PeerAddress] = invitation.terms.role == .controller ? self.shared.peerAddresses : []
+        return (peers + self.shared.clientAddresses(for: invitation.place)).distinct
     }
 
     private func ephemeralSeconds(of request: InviteRequest) throws -> UInt32? {
         guard let seconds = request.ephemeralSeconds else { return nil }
         guard request.controller != true else { throw AdminError(400, "only workers can be ephemeral") }
         guard seconds >= 1, seconds <= 365 * 86_400 else { throw AdminError(400, "ephemeral must be from 1 second to 365 days") }
-        if let old = self.shared.directory.serverBefore040 {
+        if let old = self.shared.directory.server(before: .v040) {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which would enrol them for good: upgrade it first")
         }
         return UInt32(seconds.rounded(.up))
     }
 
-    private func result(for record: InvitationRecord, addresses: [PeerAddress]) -> InviteResult {
+    private func result(for record: InvitationRecord) -> InviteResult {
         var invitation = Invitation(
             terms: record.terms, key: record.key, cluster: self.shared.proof.party.cluster,
             isKubernetes: self.shared.settings.current.kubernetes != nil,
             hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork == true,
-            addresses: record.place.dial == nil ? addresses : [])
+            addresses: record.place.dial == nil ? self.addresses(for: record) : [])
         invitation.place = record.place
         invitation.hasNodeNetwork = self.shared.routing.nodes != nil
         invitation.lacksEgress = invitation.hasNodeNetwork && self.shared.settings.current.egress == nil
@@ -166,47 +168,5 @@ struct EnrolmentAdmin: AdminEnrolment {
         return Set(open.map(\.terms.names.description)).sorted().prefix(10).map {
             "an open invitation for \($0) also admits \(name): to cancel it, run gotunnelctl revoke '\($0)'"
         }
-    }
-
-    func export() -> EnrolmentBackup {
-        let records = self.shared.enrolment.records
-        var backup = EnrolmentBackup(
-            workers: records.names(of: .worker).compactMap { name in
-                records.worker(name).map { EnrolmentBackup.Worker(name, $0) }
-            }, settings: StoredSettings(in: records).flatMap { $0.text.isEmpty ? nil : $0.text },
-            cluster: self.shared.directory.leadership?.cluster?.description)
-        backup.addresses = NodeAddressBackup.export(records)
-        return backup
-    }
-
-    func restore(_ backup: EnrolmentBackup) async throws -> ActionResult {
-        let workers = try backup.workers.map { worker in
-            guard Names.processName(worker.name) == worker.name, let record = MachineRecord(restoring: worker) else {
-                throw AdminError(
-                    400, "the entry of \(PrintableText.clean(worker.name, limit: 80)) is invalid; nothing was imported")
-            }
-            return (worker.name, record)
-        }
-        let addresses = try NodeAddressBackup(backup.addresses ?? [:])
-        // First, so that no worker is admitted without its policy, or is given a new address.
-        let settings = try await self.restore(settings: backup.settings) + addresses.restore(by: self.service.writer)
-        var count = 0
-        for start in stride(from: 0, to: workers.count, by: RecordLimits.transaction) {
-            count += try await self.service.writer.administer { transaction throws(EnrolmentError) in
-                var count = 0
-                for (name, record) in workers[start...].prefix(RecordLimits.transaction)
-                where try transaction.restore(name, record) { count += 1 }
-                return count
-            }
-        }
-        return ActionResult(
-            messages: ["workers imported: \(count); already enrolled and left unchanged: \(workers.count - count)"] + settings)
-    }
-
-    private func restore(settings text: String?) async throws -> [String] {
-        let current: SettingsDocument = try self.settings.show()
-        guard let text, text != current.text else { return [] }
-        guard current.text.isEmpty else { return ["the cluster has other settings than the backup, and keeps them"] }
-        return try await self.settings.apply(SettingsDocument(revision: current.revision, text: text)).messages
     }
 }

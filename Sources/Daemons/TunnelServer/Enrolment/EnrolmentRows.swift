@@ -1,7 +1,11 @@
+import Addresses
 import AdminModel
+import ClusterAPI
 import ClusterRecords
 import Foundation
 import Identity
+import Settings
+import Support
 
 // Conversions between the cluster's records and the admin API.
 
@@ -23,6 +27,44 @@ extension EnrolmentList.Worker {
         self.ephemeralSeconds = record.ephemeralSeconds
         self.dial = record.place.dial?.description
         self.nodeIp = record.place.nodeIP?.description
+    }
+}
+
+extension EnrolmentBackup {
+    init(_ records: Records, cluster: String?) {
+        self.init(
+            workers: records.names(of: .worker).compactMap { name in records.worker(name).map { Worker(name, $0) } },
+            settings: StoredSettings(in: records).flatMap { $0.text.isEmpty ? nil : $0.text }, cluster: cluster)
+        var addresses: [String: String] = [:]
+        for case (.worker(let name), let record) in records.nodeAddresses where record.released == nil {
+            addresses[name] = "\(record.address)"
+        }
+        self.addresses = addresses.isEmpty ? nil : addresses
+        self.directLinksByDefault = records.hasDirectLinksByDefault
+    }
+
+    /// Sorted by name. Throws if any entry is invalid.
+    func importedWorkers() throws -> [ImportedWorker] {
+        func invalid(_ what: String, _ name: String) -> AdminError {
+            AdminError(400, "the \(what) of \(PrintableText.clean(name, limit: 80)) is invalid; nothing was imported")
+        }
+        var records: [String: MachineRecord] = [:]
+        for worker in self.workers {
+            guard Names.processName(worker.name) == worker.name, let record = MachineRecord(restoring: worker) else {
+                throw invalid("entry", worker.name)
+            }
+            records[worker.name] = records[worker.name] ?? record
+        }
+        var addresses: [String: IPAddress] = [:]
+        for (name, text) in self.addresses ?? [:] {
+            guard Names.processName(name) == name, let address = IPAddress(text), !address.isIPv6, address.isRoutable else {
+                throw invalid("node address", name)
+            }
+            addresses[name] = address
+        }
+        return Set(records.keys).union(addresses.keys).sorted().map {
+            ImportedWorker(name: $0, record: records[$0], address: addresses[$0])
+        }
     }
 }
 

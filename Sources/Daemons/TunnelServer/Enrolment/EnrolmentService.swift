@@ -16,6 +16,8 @@ import TunnelWire
 final class EnrolmentService: EnrolmentHost {
     let writer: RecordWriter
     let rotation: SecretRotation
+    /// The tokens of the ephemeral workers that have been offline for their whole duration, by name.
+    let overdue = Live<[String: AuthenticationKey]>([:])
     private let shared: SharedState
     private let credentials: Live<ServerCredentials>
     /// The cluster secret that was configured at the start.
@@ -24,6 +26,7 @@ final class EnrolmentService: EnrolmentHost {
 
     private static let kubeconfigLimit = 32 << 10
     private static let policyLimit = 16 << 10
+    private static let sweepInterval: Duration = .seconds(60)
 
     init(
         _ shared: SharedState, _ configEnvironment: ConfigEnvironment, access: AccessEnforcer, turns: ReloadQueue, key: PeerKey?,
@@ -47,6 +50,10 @@ final class EnrolmentService: EnrolmentHost {
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws(RequestRefusal) -> LinkResponse {
         if request.kind == .getSecrets || request.kind == .putSecrets {
             do { return try await self.rotation.respond(to: request, from: peer) } catch { throw RequestRefusal("\(error)") }
+        }
+        if request.kind == .getLeader {
+            guard peer.hello.role == .server else { throw RequestRefusal("only a server may ask this") }
+            return LinkResponse(body: ByteBuffer(string: self.shared.directory.leadership?.leader ?? ""))
         }
         let metadata: Logger.Metadata = ["client": "\(peer.hello.name)", "address": "\(peer.address)"]
         do {
@@ -86,16 +93,19 @@ final class EnrolmentService: EnrolmentHost {
         }
         // First, so that a failure here does not use up the invitation.
         let controller = isWorker ? nil : try await self.controllerDetails(for: invitation, peer.hello)
-        let answer = JoinAnswer(
-            server: self.shared.name, addresses: self.shared.clientAddresses(for: invitation.place).map(\.text),
+        let place: WorkerPlace = try await self.writer.commit { [overdue] transaction throws(EnrolmentError) in
+            try transaction.join(
+                name, invitation: key, credential: credential, keeping: request.currentTokenID, by: request.applicant,
+                overdue: isWorker ? overdue.current[name] : nil)
+        }
+        var answer = JoinAnswer(
+            server: self.shared.name, addresses: self.shared.clientAddresses(for: place).map(\.text),
             isKubernetes: self.shared.settings.current.kubernetes != nil,
             apiserver: self.shared.routing.watcher?.withView {
                 $0.clusterInfo.objects.values.compactMap(\.endpoint).first?.description
             },
             controller: controller)
-        _ = try await self.writer.commit { transaction throws(EnrolmentError) in
-            try transaction.join(name, invitation: key, credential: credential, keeping: request.currentTokenID)
-        }
+        answer.place = isWorker ? JoinAnswer.Place(place) : nil
         return answer
     }
 
@@ -198,9 +208,29 @@ final class EnrolmentService: EnrolmentHost {
         return LinkResponse(body: ByteBuffer(bytes: try JSONEncoder().encode(sessions)))
     }
 
-    /// Makes this server a voter if it has joined by invitation, once, and publishes its key and its retired secrets.
     /// Runs until it is cancelled.
-    func maintainOwnRecords() async {
+    func maintainRecords() async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.forgetOldAddresses() }
+            await self.maintainOwnRecords()
+        }
+    }
+
+    /// On the leader, deletes the records of the addresses that have left their quarantine.
+    private func forgetOldAddresses() async {
+        while (try? await Task.sleep(for: Self.sweepInterval)) != nil {
+            guard self.shared.directory.leadership?.role == .leader else { continue }
+            var queue = self.shared.enrolment.records.addressesOutOfQuarantine(at: .now())[...]
+            while !queue.isEmpty, !Task.isCancelled,
+                let count = try? await self.writer.commit({ [queue] in $0.forgetAddresses(queue) })
+            {
+                queue = queue.dropFirst(count)
+            }
+        }
+    }
+
+    /// Makes this server a voter if it has joined by invitation, once, and publishes its key and its retired secrets.
+    private func maintainOwnRecords() async {
         let (name, store) = (self.shared.name, self.shared.enrolment)
         for await _ in store.changes.stream {
             while true {

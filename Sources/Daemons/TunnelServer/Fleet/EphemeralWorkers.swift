@@ -8,22 +8,33 @@ import Support
 /// Time counts only while this server would have seen the worker, and is measured on the monotonic clock. After any doubt the
 /// count starts again: a late revocation costs little, and a wrong one strands a machine.
 struct EphemeralWorkers {
-    enum Presence {
-        case online
-        /// Its connections were closed or reset, or it has not been seen.
-        case disconnected
-        case timedOut
+    struct Verdict {
+        /// The workers to revoke.
+        var expired: [String: AuthenticationKey] = [:]
+        /// Offline for their whole duration, whatever the cause. A machine that joins under such a name shows that it is free.
+        var overdue: [String: AuthenticationKey] = [:]
+        /// Offline, but their time does not count.
+        var kept: [String] = []
     }
 
     private struct Entry {
         var record: MachineRecord
         /// Whether it has been online since the last doubt.
         var wasSeen: Bool = false
+        /// It has closed its connections and stayed away, which a later doubt does not change.
+        var hasEnded: Bool = false
+        /// Since when it has been offline; since when other workers were online too; and since when it could have come back.
         var offlineSince: Instant?
+        var missedSince: Instant?
+        var goneSince: Instant?
+
+        var duration: Duration { .seconds(self.record.ephemeralSeconds ?? .max) }
     }
 
     /// The least time for a worker that was not seen leaving. It may be starting, or in its backoff after an outage.
     static let gracePeriod: Duration = .seconds(60)
+    /// How long a worker is kept that may be cut off, while others are not. A pool that was powered off looks the same.
+    static let longestOutage: Duration = .seconds(7 * 86_400)
 
     private var entries: [String: Entry] = [:]
     private var observedAt: Instant?
@@ -35,30 +46,52 @@ struct EphemeralWorkers {
         }
     }
 
-    /// Returns the workers to revoke.
     /// - Parameters:
     ///   - isComplete: this server admits clients, and knows the sessions of all others.
-    ///   - isAnyOnline: of all clients. If none is, silence may mean that the servers cannot be reached.
     ///   - longestGap: between two calls. After a longer one, this process was paused.
+    ///   - reachability: asked at most once, and only if an ephemeral worker is offline.
     mutating func observe(
-        isComplete: Bool, isAnyOnline: Bool, longestGap: Duration, now: Instant, presence: (String) -> Presence
-    ) -> [String: AuthenticationKey] {
+        isComplete: Bool, longestGap: Duration, now: Instant, sighting: (String) -> Sighting, reachability: () -> Reachability
+    ) -> Verdict {
         let isContinuous: Bool = exchange(&self.observedAt, with: now).map { now - $0 <= longestGap } ?? true
-        var expired: [String: AuthenticationKey] = [:]
+        var verdict = Verdict()
+        var known: Reachability?
         for (name, var entry) in self.entries {
-            let presence: Presence = presence(name)
-            if !isComplete || !isContinuous || !(isAnyOnline || entry.wasSeen && presence == .disconnected) {
-                entry = Entry(record: entry.record)
-            } else if presence == .online {
-                entry = Entry(record: entry.record, wasSeen: true)
-            } else if let since = entry.offlineSince {
-                let limit: Duration = .seconds(entry.record.ephemeralSeconds ?? .max)
-                if now - since >= max(limit, entry.wasSeen ? .zero : Self.gracePeriod) { expired[name] = entry.record.key }
+            let sighting: Sighting = sighting(name)
+            if sighting.presence == .online {
+                entry = Entry(record: entry.record, wasSeen: isComplete && isContinuous)
+            } else if isComplete, isContinuous {
+                let reachability: Reachability = known ?? reachability()
+                known = reachability
+                Self.count(&entry, of: name, sighting, reachability, now: now, into: &verdict)
             } else {
-                entry.offlineSince = now
+                entry = Entry(record: entry.record, hasEnded: entry.hasEnded)
+                verdict.kept.append(name)
             }
             self.entries[name] = entry
         }
-        return expired
+        return verdict
+    }
+
+    private static func count(
+        _ entry: inout Entry, of name: String, _ sighting: Sighting, _ reachability: Reachability, now: Instant,
+        into verdict: inout Verdict
+    ) {
+        func hasPassed(_ span: Duration, since start: Instant?) -> Bool { start.map { now - $0 >= span } ?? false }
+        let hasClosed: Bool = sighting.presence == .disconnected && (entry.wasSeen || entry.hasEnded)
+        let isGone: Bool = hasClosed || reachability.isPathUp(from: name, sighting)
+        entry.offlineSince = entry.offlineSince ?? now
+        entry.missedSince = reachability.isAnyOnline ? entry.missedSince ?? now : nil
+        entry.goneSince = isGone ? entry.goneSince ?? now : nil
+        entry.wasSeen = entry.wasSeen && isGone
+        entry.hasEnded = hasClosed && (entry.hasEnded || hasPassed(Self.gracePeriod, since: entry.offlineSince))
+        if hasPassed(entry.duration, since: entry.offlineSince) { verdict.overdue[name] = entry.record.key }
+        if hasPassed(max(entry.duration, entry.wasSeen ? .zero : Self.gracePeriod), since: entry.goneSince)
+            || hasPassed(max(entry.duration, Self.longestOutage), since: entry.missedSince)
+        {
+            verdict.expired[name] = entry.record.key
+        } else if !isGone {
+            verdict.kept.append(name)
+        }
     }
 }

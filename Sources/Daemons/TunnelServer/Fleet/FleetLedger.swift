@@ -176,10 +176,14 @@ struct FleetLedger {
     /// Whoever is listed as offline, and the other clients that were cut off.
     var missing: Set<String> { Set(self.listed.filter { self.entries[$0]?.isOnline != true }).union(self.lost.keys) }
 
-    var isAnyOnline: Bool { self.entries.values.contains(where: \.isOnline) }
+    /// Of the listed workers.
+    var sightings: [String: Sighting] { Dictionary(uniqueKeysWithValues: self.listed.map { ($0, self.sighting(of: $0)) }) }
 
-    func presence(of name: String) -> EphemeralWorkers.Presence {
-        self.entries[name].map { $0.isOnline ? .online : $0.hasTimedOut ? .timedOut : .disconnected } ?? .disconnected
+    func sighting(of name: String) -> Sighting {
+        guard let entry = self.entries[name] else { return Sighting() }
+        return Sighting(
+            presence: entry.isOnline ? .online : entry.hasTimedOut ? .timedOut : .disconnected, address: entry.history.address,
+            lastSeen: entry.history.lastSeen)
     }
 
     var totals: WorkerTotals {

@@ -6,6 +6,7 @@ import Daemon
 import Identity
 import Logging
 import NIOCore
+import Netlink
 import Observability
 import Settings
 import Support
@@ -15,6 +16,7 @@ import TunnelWire
 /// The driver of `FleetLedger`, `FleetExchange` and `EphemeralWorkers`: reads the sessions, exchanges reports, keeps the history
 /// on disk, and revokes the workers that have expired.
 actor FleetMonitor {
+    private let settings: Live<ServerSettings>
     private let directory: ClusterDirectory
     private let routing: RoutingTable
     private let logger: Logger
@@ -24,11 +26,11 @@ actor FleetMonitor {
     private let loops: PerLoop<ServerLoop>
     private let unsaved = Live<[String: WorkerHistory]>([:])
     private let writer: StateWriter
-    private let enrolment: RecordWriter
+    private let enrolment: EnrolmentService
     /// A scrape cannot wait for this actor.
     private let missing = Live<Set<String>>([])
     private var ephemeral = EphemeralWorkers()
-    private var expired: [String: AuthenticationKey] = [:]
+    private var verdict = EphemeralWorkers.Verdict()
     private var ledger: FleetLedger
     private var exchange = FleetExchange()
     private var enrolled = (records: Records(), names: Set<String>())
@@ -40,9 +42,10 @@ actor FleetMonitor {
 
     init(
         settings: Live<ServerSettings>, directory: ClusterDirectory, routing: RoutingTable, logger: Logger, admission: Admission,
-        store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, writer: RecordWriter
+        store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, enrolment: EnrolmentService
     ) {
-        self.enrolment = writer
+        self.settings = settings
+        self.enrolment = enrolment
         let file = FleetFile(directory: settings.current.stateDirectory)
         var stored: [String: WorkerHistory] = [:]
         do { stored = try file.load() } catch {
@@ -95,7 +98,12 @@ actor FleetMonitor {
 
     func totals() async -> WorkerTotals {
         await self.updateIfStale()
-        return self.ledger.totals
+        var totals: WorkerTotals = self.ledger.totals
+        if !self.verdict.kept.isEmpty {
+            totals.kept = self.verdict.kept.count
+            totals.keptNames = Array(self.verdict.kept.sorted().prefix(WorkerTotals.nameLimit))
+        }
+        return totals
     }
 
     func page(_ query: ListQuery) async -> Page<WorkerRow> {
@@ -139,9 +147,17 @@ actor FleetMonitor {
             inbox.ended + samples.joined(), elsewhere: self.directory.registrations.mapValues { Array($0.keys) },
             enrolled: self.enrolled.names, now: now)
         self.updatedAt = .now
-        self.expired = self.ephemeral.observe(
-            isComplete: self.knowsAllSessions, isAnyOnline: self.ledger.isAnyOnline, longestGap: self.interval * 3, now: .now,
-            presence: self.ledger.presence)
+        let (ledger, settings) = (self.ledger, self.settings.current)
+        self.verdict = self.ephemeral.observe(
+            isComplete: self.knowsAllSessions, longestGap: self.interval * 3, now: .now, sighting: ledger.sighting
+        ) { Reachability(ledger.sightings, own: Self.ownNetworks(settings)) }
+        self.enrolment.overdue.replace(with: self.verdict.overdue)
+    }
+
+    /// The systemd unit forbids netlink unless one of the two networks is on, so the configured addresses count too.
+    private static func ownNetworks(_ settings: ServerSettings) -> [CIDR] {
+        let configured: [HostPort] = settings.advertise + [settings.address, settings.cluster?.advertise].compactMap(\.self)
+        return configured.compactMap(\.address).map(Reachability.network) + ((try? HostNetworks.read())?.ranges ?? [])
     }
 
     /// A worker may be linked to a server that this one does not hear.
@@ -155,10 +171,10 @@ actor FleetMonitor {
 
     /// One transaction for each update, so that none acts on old information.
     private func revokeExpired() async {
-        guard !self.expired.isEmpty, self.directory.leadership?.role == .leader else { return }
+        guard !self.verdict.expired.isEmpty, self.directory.leadership?.role == .leader else { return }
         // A worker has up to three records.
-        let batch = Array(self.expired.prefix(RecordLimits.transaction / 3))
-        let revoked: [String]? = try? await self.enrolment.commit { transaction in
+        let batch = Array(self.verdict.expired.prefix(RecordLimits.transaction / 3))
+        let revoked: [String]? = try? await self.enrolment.writer.commit { transaction in
             batch.filter { transaction.leave($0.key, credential: $0.value) }.map(\.key)
         }
         for name in revoked ?? [] { self.logger.notice("ephemeral worker was revoked", metadata: ["client": "\(name)"]) }

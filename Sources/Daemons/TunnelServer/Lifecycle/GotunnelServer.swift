@@ -124,7 +124,7 @@ package final class GotunnelServer: Service {
         self.fleet = FleetMonitor(
             settings: shared.settings, directory: shared.directory, routing: shared.routing, logger: shared.logger,
             admission: shared.admission, store: shared.enrolment, inbox: shared.fleetInbox, loops: loops,
-            writer: self.enrolment.writer)
+            enrolment: self.enrolment)
         self.pinger = pinger
         self.kubernetes = KubernetesSync(
             table: shared.routing, metrics: shared.egressMetrics, stateDirectory: settings.stateDirectory, logger: shared.logger)
@@ -153,7 +153,7 @@ package final class GotunnelServer: Service {
         try await self.start()
         let checks = Task { await self.shared.services.run(group: self.group) }
         let kubernetes = Task { await self.watchKubernetes() }
-        let ownJoin = Task { await self.enrolment.maintainOwnRecords() }
+        let ownJoin = Task { await self.enrolment.maintainRecords() }
         let fleet = Task { await self.fleet.run() }
         self.shared.services.onChange { [weak announcer] in announcer?.publishServices() }
         self.announcer.publishServices()

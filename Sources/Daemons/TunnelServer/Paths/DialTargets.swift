@@ -16,6 +16,8 @@ struct DialTargets {
     /// By the key of the enrolment or invitation that names it; and the reverse.
     private var targets: [String: Target] = [:]
     private var sources: [Target: Set<String>] = [:]
+    /// The invitations with which many workers can take a new token, by key.
+    private var patterns: [String: InvitationRecord] = [:]
 
     /// Returns the targets whose keys may have changed.
     mutating func update(_ records: Records) -> Set<Target> {
@@ -25,6 +27,11 @@ struct DialTargets {
                 self.sources[old]?.remove(key)
                 if self.sources[old]?.isEmpty == true { self.sources[old] = nil }
                 changed.insert(old)
+            }
+            if RecordKind.invitation.name(in: key) != nil {
+                self.patterns[key] = InvitationRecord(value).flatMap {
+                    $0.replaces && $0.terms.role == .worker && $0.worker == nil ? $0 : nil
+                }
             }
             guard let target = Self.target(in: value, at: key) else { continue }
             self.targets[key] = target
@@ -38,12 +45,23 @@ struct DialTargets {
 
     /// What the machine there may have. Empty if it is not to be dialled.
     func keys(of target: Target, now: Timestamp) -> [AuthenticationKey] {
-        let worker: MachineRecord? = self.isEnrolled(target) ? self.records.worker(target.worker) : nil
+        let worker: MachineRecord? = self.records.worker(target.worker)
+        let named: [InvitationRecord] = (self.sources[target] ?? []).compactMap(RecordKind.invitation.name)
+            .compactMap(self.records.invitation)
+        let latestFirst: (InvitationRecord, InvitationRecord) -> Bool = { $0.terms.expires > $1.terms.expires }
+        guard self.isEnrolled(target) else {
+            return named.filter { $0.isOpen(at: now) && ($0.replaces || worker == nil) }.sorted(by: latestFirst).map(\.key)
+        }
         // A join whose answer was lost is repeated with an invitation that is used up.
-        let invitations: [InvitationRecord] = (self.sources[target] ?? []).compactMap(RecordKind.invitation.name)
-            .compactMap(self.records.invitation).filter { worker != nil || $0.isOpen(at: now) }
-        return [worker?.key, worker?.nextKey].compactMap(\.self)
-            + invitations.sorted { $0.terms.expires > $1.terms.expires }.map(\.key)
+        let invitations: [InvitationRecord] = named + self.patterns.values.filter { $0.terms.names.matches(target.worker) }
+        return [worker?.key, worker?.nextKey].compactMap(\.self) + invitations.sorted(by: latestFirst).map(\.key)
+    }
+
+    /// The command that has the worker dialled elsewhere.
+    func correction(of target: Target) -> String {
+        guard !self.isEnrolled(target) else { return "gotunnelctl readdress \(target.worker) --dial ADDRESS" }
+        return
+            "gotunnelctl invite \(target.worker)\(self.records.worker(target.worker) == nil ? "" : " --replace") --dial ADDRESS"
     }
 
     private static func target(in value: [UInt8]?, at key: String) -> Target? {

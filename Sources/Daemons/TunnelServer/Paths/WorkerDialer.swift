@@ -52,10 +52,12 @@ final class WorkerDialer {
     var rows: [RouteRow] {
         self.lines.map { target, line in
             let stage: String = self.targets.isEnrolled(target) ? "" : "it has not joined yet: "
-            return RouteRow(
+            var row = RouteRow(
                 destination: target.worker, kind: .path, via: "dial \(target.address)",
                 state: line.problem == nil ? .ok : .offline,
                 reason: line.problem.map { stage + $0 })
+            row.remedy = line.problem == nil ? nil : self.remedy(for: target)
+            return row
         }.sorted { $0.destination < $1.destination }
     }
 
@@ -108,13 +110,18 @@ final class WorkerDialer {
         self.environment.timers.set(line.retry, at: now + pause) { self.dial(target) }
     }
 
+    private func remedy(for target: DialTargets.Target) -> String {
+        let step: String = self.targets.isEnrolled(target) ? "open that port" : "open that port and run join there"
+        return "\(step); if the address is wrong, run \(self.targets.correction(of: target))"
+    }
+
     private func logFailure(of target: DialTargets.Target, reason: String) {
         guard self.targets.isEnrolled(target), self.failureLog.admit(kind: "dial", source: target.worker) != nil else { return }
         self.logger.warning(
             "cannot dial worker",
             metadata: [
                 "client": "\(target.worker)", "address": "\(target.address)", "reason": "\(reason)",
-                "mend": "open that port; if the worker has moved, run gotunnelctl readdress \(target.worker) --dial ADDRESS",
+                "mend": "\(self.remedy(for: target))",
             ])
     }
 }

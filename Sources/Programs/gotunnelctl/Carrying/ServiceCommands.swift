@@ -54,7 +54,7 @@ struct ServiceCommands: AsyncParsableCommand {
         func run() async throws {
             let (name, target) = (try Endpoint.name(name), try Endpoint.target(target))
             let result = try await ServiceCommands.change(connection.client) {
-                try ServiceEdit.adding(name, target: target, to: $0)
+                try SettingsEdit.adding(name, target: target, to: $0)
             }
             let warning: String? = try await target.warningIfDown(for: connection.client.status().process)
             let port = target.hostPort?.port ?? 0
@@ -78,7 +78,7 @@ struct ServiceCommands: AsyncParsableCommand {
         func run() async throws {
             let name = try Endpoint.name(name)
             let result = try await ServiceCommands.change(connection.client) { text in
-                guard let edited = try ServiceEdit.removing(name, from: text) else {
+                guard let edited = try SettingsEdit.removing(name, from: text) else {
                     throw Failure(
                         "the cluster settings have no service \(name); remove one from a server's file there", exitCode: 69)
                 }

@@ -32,7 +32,10 @@ struct Join: MachineCommand {
     @Option(help: ArgumentHelp("This machine's name, if it is not the host name.", valueName: "name"))
     var name: String?
 
-    @Option(help: ArgumentHelp("Keep trying for this long while no controller answers, such as 10m.", valueName: "duration"))
+    @Option(
+        help: ArgumentHelp(
+            "Keep trying for this long, such as 10m, while no controller answers or an ephemeral worker has the name.",
+            valueName: "duration"))
     var wait: String?
 
     @OptionGroup(title: "Kubernetes options") var networks: NetworkOptions
@@ -60,13 +63,24 @@ struct Join: MachineCommand {
         let request = try JoinRequest(
             existing, name: name, invited: invitation.terms.names,
             origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText(),
-            addresses: invitation.addresses.map(\.text))
-        // A new token leaves the listener where it is, which may be behind a port forward.
-        let listen: HostPort? = try invitation.place.dial.map {
-            try ControllerAddresses.listening(addresses.listen ?? existing.passiveAddress?.description, dialledAt: $0)
-        }
+            addresses: invitation.addresses.map(\.text), isEnrolled: await isEnrolled(existing, despite: invitation))
+        // A new token leaves the listener where it is, which may be behind a port forward. A pattern does not say who is dialled.
+        let listen: HostPort? =
+            try invitation.place.dial.map {
+                try ControllerAddresses.listening(addresses.listen ?? existing.passiveAddress?.description, dialledAt: $0)
+            } ?? (invitation.terms.names.isExact || request.renewed == nil ? nil : existing.passiveAddress)
+        if let listen { try existing.expectFree(dialledAt: listen) }
         try await setup(of: existing, listen: listen).join(
             invitation, request, deadline: .now + timeout, isDryRun: options.report.dryRun)
+    }
+
+    /// Whether the invitation's cluster has another id than the one that this worker joined, and yet knows its token.
+    private func isEnrolled(_ existing: Installation, despite invitation: Invitation) async -> Bool {
+        guard existing.role == .client, let record = existing.record, record.origin?.cluster != invitation.cluster,
+            !options.report.dryRun, let token = existing.secret.flatMap({ try? Token($0) }),
+            let client = try? existing.enrolmentClient()
+        else { return false }
+        return await client.isEnrolled(name: record.name, credential: token, in: invitation, further: existing.knownAddresses)
     }
 
     /// Returns false if this machine has not joined yet.

@@ -6,6 +6,7 @@ import Identity
 import KubernetesSetup
 import Provisioning
 import Settings
+import TunnelWire
 
 /// Connects `Joining` with the options, the terminal and the network, and carries out its result.
 struct JoinSetup: JoinHost {
@@ -64,11 +65,24 @@ struct JoinSetup: JoinHost {
         if settings == .environment {
             do { _ = try ProxyPolicy(ConfigSource.configEnvironment) } catch { Console.remark("\(error)") }
         }
-        let (client, further) = (
-            try existing.enrolmentClient(proxy: settings, listen: listen), existing.record == nil ? [] : existing.knownAddresses
-        )
+        let client: EnrolmentClient = try existing.enrolmentClient(proxy: settings, listen: listen)
+        let outbound: EnrolmentClient? = listen == nil ? nil : try existing.enrolmentClient(proxy: settings, listen: nil)
+        let further: [PeerAddress] = existing.record == nil ? [] : existing.knownAddresses
         let current: Token? = existing.role == .client ? existing.secret.flatMap { try? Token($0) } : nil
-        return { (try await client.join($0, name: $1, credential: $2, keeping: current, further: further), client.usedProxy) }
+        return { invitation, name, token, applicant in
+            func send(by client: EnrolmentClient) async throws -> (JoinAnswer, ProxyURL?) {
+                let answer: JoinAnswer = try await client.join(
+                    invitation, name: name, credential: token, keeping: current, as: applicant, further: further)
+                return (answer, client.usedProxy)
+            }
+            do {
+                return try await send(by: client)
+            } catch let error as EnrolmentError where error.kind == .unreachable && invitation.place.dial == nil {
+                // Nobody dials a worker that was revoked.
+                guard let outbound else { throw error }
+                return try await send(by: outbound)
+            }
+        }
     }
 
     func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) async throws -> ExtraSteps {

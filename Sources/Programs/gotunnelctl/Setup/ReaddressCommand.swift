@@ -103,6 +103,7 @@ struct Readdress: MachineCommand {
         var record: SetupRecord = earlier
         let servers: [HostPort] = try server.map { try ControllerAddresses.dialled($0, option: "--server") }
         record.addresses = servers.map(\.description)
+        record.statedAddresses = record.addresses
         for address in servers where !force {
             do {
                 try await existing.enrolmentClient().probe(

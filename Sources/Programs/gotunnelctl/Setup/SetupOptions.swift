@@ -34,12 +34,16 @@ struct SetupOptions: ParsableArguments {
 
     func inspect(_ role: Role) async throws -> Installation {
         guard roles.contains(role) else { throw SetupError(.usage, "--instance is for workers; a machine has one controller") }
+        return try await Self.inspect(role, root: root, instance: instance)
+    }
+
+    static func inspect(_ role: Role, root: String?, instance: InstanceName?) async throws -> Installation {
         guard root != "" else { throw SetupError(.usage, "--root is empty; name a directory") }
         let path = root.map { URL(filePath: $0).absoluteURL.standardized.path } ?? "/"
         let prefix = path.split(separator: "/").map { "/\($0)" }.joined()
         guard !prefix.isEmpty || geteuid() == 0 else {
             throw SetupError(
-                .denied, "only root can change \(PackageLayout.directory); use sudo, or --root DIR for a directory of yours")
+                .denied, "only root can use \(PackageLayout.directory); use sudo, or --root DIR for a directory of yours")
         }
         let usesSystemd = prefix.isEmpty ? await Self.isLoaded(role.daemon) : false
         let machine = Machine(root: prefix, hostName: MachineName.current, usesSystemd: usesSystemd, instance: instance?.text)
@@ -91,6 +95,7 @@ struct AddressOptions: ParsableArguments {
             .init(advertise: advertise, peer: peerAddress, listen: listen), earlier: existing.record?.controller)
         // Otherwise the service would retry forever. Later runs find their own server or socket unit on the port.
         guard existing.configuration == nil, !existing.isRunning else { return addresses }
+        try existing.otherListeners.expectFree(addresses.listen) { "choose another, as in --advertise HOST:\($0)" }
         do {
             try ListenCheck.checkPort(("--listen", addresses.listen))
         } catch {

@@ -11,6 +11,11 @@ enum FleetDiagnosis {
             unreached.isEmpty ? "" : "they may be linked to \(unreached.joined(separator: ", ")), out of reach; otherwise "
         let remedy = "start each that is off and run gotunnelctl doctor there, or revoke one that is gone for good"
         let offline = workers.warning.map { Finding(.workers, .warning, $0, remedy: doubt + remedy) }
+        let kept: Finding? = workers.keptWarning.map {
+            Finding(
+                .workers, .warning, $0,
+                remedy: "check the path from their network to every controller; if they are gone, run gotunnelctl revoke NAME")
+        }
         let exposures = (unhealthy?.rows ?? []).map {
             Finding(
                 .workers, .warning, about: "exposure \($0.name) of \($0.client)", $0.reason ?? "unhealthy",
@@ -23,7 +28,7 @@ enum FleetDiagnosis {
             case let count?:
                 Finding(.workers, .warning, "and \(count) more", remedy: "see gotunnelctl exposures --filter healthy=false")
             }
-        return ([offline].compactMap(\.self) + exposures + [rest].compactMap(\.self))
+        return ([offline, kept].compactMap(\.self) + exposures + [rest].compactMap(\.self))
             .orIfEmpty(Finding(.workers, .ok, "\(counted(workers.online, "worker")) online, none offline, no exposure unhealthy"))
     }
 }

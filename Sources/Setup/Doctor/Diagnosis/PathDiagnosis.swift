@@ -36,7 +36,8 @@ enum PathDiagnosis {
         default:
             Finding(
                 .paths, .warning, about: row.destination, "cannot \(row.via ?? "dial"): \(reason)",
-                remedy: "open that port; if it has moved, run gotunnelctl readdress \(row.destination) --dial ADDRESS")
+                remedy: row.remedy
+                    ?? "open that port; if it has moved, run gotunnelctl readdress \(row.destination) --dial ADDRESS")
         }
     }
 }

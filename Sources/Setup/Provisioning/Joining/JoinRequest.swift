@@ -14,11 +14,12 @@ package struct JoinRequest: Sendable {
     ///   - invited: the names that the invitation admits.
     ///   - newToken: used unless an unfinished join with the same invitation left one.
     ///   - addresses: of the invitation, for a `leave` after an interruption.
+    ///   - isEnrolled: the invitation's cluster accepts this worker's token. A cluster that was rebuilt by an import has a new id.
     package init(
         _ existing: Installation, name requested: String?, invited: NamePattern, origin: SetupRecord.Origin, newToken: String,
-        addresses: [String] = []
+        addresses: [String] = [], isEnrolled: Bool = false
     ) throws(SetupError) {
-        try Self.check(existing, canJoin: origin.cluster)
+        if !isEnrolled { try Self.check(existing, canJoin: origin.cluster) }
         name = try existing.name(requested: requested ?? Self.newHostName(existing, invited), mayChange: existing.role == .client)
         guard invited.matches(name) else {
             let remedy =
@@ -70,6 +71,9 @@ package struct JoinRequest: Sendable {
         guard let record = existing.record, record.name == name, let secret = existing.secret else { return nil }
         return record.origin == origin || existing.role == .server ? (record, secret) : nil
     }
+
+    /// The record of the worker that takes a new token; nil for any other join.
+    package var renewed: SetupRecord? { existing.role == .client && existing.record?.name == name ? existing.record : nil }
 
     /// The machine after `steps`.
     package var prepared: Installation {

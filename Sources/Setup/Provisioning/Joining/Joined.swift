@@ -36,6 +36,11 @@ package struct Joined {
             paragraphs.append(
                 "The proxy \(inheritedProxy) from the environment is now client.proxy in \(existing.configurationPath).")
         }
+        if let listen = record.directListen, listen != existing.record?.directListen {
+            paragraphs.append(
+                "Another daemon of this machine has the port of direct links, so client.listen is \(listen). This worker "
+                    + "dials its neighbours, but they cannot dial it.")
+        }
         if let former = plan.formerName {
             paragraphs.append(
                 "\(former) stays enrolled. If no other machine uses that name, run gotunnelctl revoke \(former) on a controller.")

@@ -8,7 +8,7 @@ import Support
 /// What a join needs from the machine that it runs on, the operator and the network.
 package protocol JoinHost {
     /// Sends the request once. Returns the answer, and the proxy that it went through.
-    typealias Sender = (Invitation, _ name: String, Token) async throws -> (answer: JoinAnswer, proxy: ProxyURL?)
+    typealias Sender = (Invitation, _ name: String, Token, Applicant) async throws -> (answer: JoinAnswer, proxy: ProxyURL?)
 
     var console: any SetupConsole { get }
     /// - Parameter invitation: nil if an earlier join is repeated.
@@ -35,6 +35,7 @@ package struct Joining {
         var record = earlier
         if earlier.listen != nil, let listen, listen != existing.passiveAddress { record.listen = "\(listen)" }
         record.mode = try await host.mode(invitation: nil)
+        record.directListen = existing.directListen(for: record)
         return Joined(existing, record, secret: secret, extra: try await host.kubernetesSteps(record, kubeconfig: nil))
     }
 
@@ -44,9 +45,11 @@ package struct Joining {
     ) async throws -> Joined {
         if let (record, secret) = request.completed { return try await self.repeat(record, secret: secret) }
         // Checks and questions come before the invitation is used up, so they have to assume an answer.
-        var assumed = record(request, addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes)
-        assumed.nodeIP = invitation.place.nodeIP?.description
+        var assumed = record(
+            request, addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes, listen: listen)
+        assumed.nodeIP = invitation.place.nodeIP?.description ?? request.renewed?.nodeIP
         assumed.mode = try await host.mode(invitation: existing.nodeOwner == nil ? invitation : nil)
+        assumed.directListen = existing.directListen(for: assumed)
         var extra = try await host.kubernetesSteps(assumed, kubeconfig: "")
         var executor = Executor(machine: existing.machine, isDryRun: isDryRun, console: host.console)
         try await executor.run(extra.first)
@@ -57,8 +60,9 @@ package struct Joining {
                 existing, assumed, secret: existing.role == .client ? request.token : existing.secret ?? "", extra: extra)
         }
         let (answer, proxy) = try await ask(invitation, request, deadline: deadline)
-        var record = record(request, answer, mode: assumed.mode)
-        record.nodeIP = assumed.nodeIP
+        let place: WorkerPlace =
+            try answer.place.map { try WorkerPlace(parsingDial: $0.dial, nodeIP: $0.nodeIP) } ?? invitation.place
+        let record: SetupRecord = try record(request, answer, place: place, mode: assumed.mode)
         extra = try await host.kubernetesSteps(record, kubeconfig: answer.controller?.kubeconfig)
         if assumed.kubernetes { extra.first = [] }
         var joined = Joined(request.prepared, record, secret: answer.controller?.clusterSecret ?? request.token, extra: extra)
@@ -73,22 +77,34 @@ package struct Joining {
 
     private func summary(_ request: JoinRequest) -> String { "join as the \(existing.role.machine) \(request.name)" }
 
-    private func record(_ request: JoinRequest, addresses: [String], kubernetes: Bool) -> SetupRecord {
-        let valid = (listen == nil ? addresses : []).compactMap { HostPort.server($0)?.description }
+    private func record(_ request: JoinRequest, addresses: [String], kubernetes: Bool, listen: HostPort?) -> SetupRecord {
+        let stated: [String] = request.renewed?.statedAddresses ?? []
+        let valid: [String] = stated + addresses.compactMap { HostPort.server($0)?.description }.filter { !stated.contains($0) }
         var record = SetupRecord(
-            name: request.name, origin: request.origin, addresses: valid, kubernetes: kubernetes && existing.nodeOwner == nil)
+            name: request.name, origin: request.origin, addresses: listen == nil ? valid : [],
+            kubernetes: kubernetes && existing.nodeOwner == nil)
+        record.statedAddresses = request.renewed?.statedAddresses
         record.listen = listen?.description
         record.hostName = existing.role == .client ? existing.machine.hostName : nil
         return record
     }
 
-    private func record(_ request: JoinRequest, _ answer: JoinAnswer, mode: KubernetesMode) -> SetupRecord {
-        var record = record(request, addresses: answer.controller?.peers ?? answer.addresses, kubernetes: answer.isKubernetes)
-        record.apiserverHost = answer.apiserver.flatMap(HostPort.init)?.host.description
+    /// - Parameter place: as the cluster has it. An invitation for a pattern cannot say it.
+    private func record(
+        _ request: JoinRequest, _ answer: JoinAnswer, place: WorkerPlace, mode: KubernetesMode
+    ) throws -> SetupRecord {
+        let listen: HostPort? = try place.dial.map { try self.listen ?? ControllerAddresses.listening(nil, dialledAt: $0) }
+        if let listen { try existing.expectFree(dialledAt: listen) }
+        var record = record(
+            request, addresses: answer.controller?.peers ?? answer.addresses, kubernetes: answer.isKubernetes, listen: listen)
+        record.nodeIP = place.nodeIP?.description
+        record.apiserverHost = answer.apiserver.map { HostPort($0)?.host.description } ?? request.renewed?.apiserverHost
         let policy = answer.controller?.inheritedPolicy
         record.policy = policy == .initial ? nil : policy?.policyLines().joined(separator: "\n")
         guard record.kubernetes else { return record }
         record.mode = mode
+        if record.nodeIP != nil, request.renewed == nil { record.podNetwork = nil }
+        record.directListen = existing.directListen(for: record)
         if let controller = answer.controller { record.mode.inherit(from: controller, on: existing.machine) }
         return record
     }
@@ -102,7 +118,10 @@ package struct Joining {
         try await executor.run(request.steps)
         host.console.begin(summary(request))
         do {
-            let reply = try await Self.retrying(until: deadline) { try await sender(invitation, request.name, token) }
+            let nodeIP: IPAddress? = request.renewed?.nodeIP.flatMap { IPAddress($0) }
+            let reply = try await Self.retrying(until: deadline) {
+                try await sender(invitation, request.name, token, Applicant(nodeIP: nodeIP, waits: $0))
+            }
             guard (reply.answer.controller == nil) == (existing.role == .client) else {
                 throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
             }
@@ -115,15 +134,16 @@ package struct Joining {
     }
 
     private static func retrying<Reply>(
-        until deadline: ContinuousClock.Instant, _ send: () async throws -> Reply
+        until deadline: ContinuousClock.Instant, _ send: (_ willRetry: Bool) async throws -> Reply
     ) async throws -> Reply {
         var (pause, mayHaveArrived) = (Duration.milliseconds(500), false)
         while true {
+            let willRetry: Bool = .now < deadline
             do {
-                return try await send()
+                return try await send(willRetry)
             } catch let error as EnrolmentError {
                 mayHaveArrived = mayHaveArrived || error.kind == .unanswered
-                guard error.kind == .unreachable || error.kind == .unanswered, .now < deadline else {
+                guard error.kind == .unreachable || error.kind == .unanswered, willRetry else {
                     // The stored token must then stay, for the next attempt or for leave.
                     throw error.kind == .unreachable && mayHaveArrived ? EnrolmentError(.unanswered, error.description) : error
                 }

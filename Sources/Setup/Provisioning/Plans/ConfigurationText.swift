@@ -92,6 +92,8 @@ enum ConfigurationText {
                 "# The controllers to dial first. Those that join later are found automatically.",
                 "server_addrs: \(list(record.addresses))",
             ]
+            + (record.directListen.map { ["# For direct links. Another daemon has the default port.", "listen: \(quoted($0))"] }
+                ?? [])
         let kubernetes = """
 
               # This machine is \(purpose).

@@ -25,6 +25,7 @@ package struct Installation: Sendable {
     package var nodeOwner: String?
     /// The port of another client of this machine that its controllers dial.
     var otherPassivePort: Int?
+    package var otherListeners = OtherListeners()
 
     /// A machine that has nothing.
     package init(_ role: Role, on machine: Machine) {
@@ -34,10 +35,12 @@ package struct Installation: Sendable {
 
     package static func inspect(_ role: Role, on machine: Machine) throws -> Installation {
         var found: Installation = try Self.read(role, on: machine)
-        guard role == .client else { return found }
-        let others: [Installation] = machine.clients.filter { $0.instance != machine.instance }.compactMap {
+        let others: [Installation] = machine.clients.filter { role == .server || $0.instance != machine.instance }.compactMap {
             try? Self.read(.client, on: $0)
         }
+        found.otherListeners = OtherListeners(
+            others + (role == .client ? [try? Self.read(.server, on: machine)].compactMap(\.self) : []))
+        guard role == .client else { return found }
         found.otherPassivePort = others.compactMap(\.passiveAddress).first?.port
         if !found.isNode { found.nodeOwner = others.first(where: \.isNode)?.machine.unit(of: .client) }
         return found
@@ -72,7 +75,7 @@ package struct Installation: Sendable {
     }
 
     package var configurationPath: String { machine.configuration(of: role) }
-    var secretPath: String { machine.secret(machine.secretName(of: role)) }
+    package var secretPath: String { machine.secret(machine.secretName(of: role)) }
 
     /// Whether the configuration exists and differs from what a setup command wrote.
     var isEdited: Bool { configuration.map { SetupRecord.checksum(of: $0) != record?.checksum } ?? false }
@@ -82,6 +85,21 @@ package struct Installation: Sendable {
         guard record != nil, isEdited || !dropIns.isEmpty, let configuration else { return nil }
         return try? SettingsLoader.check(
             text: configuration, name: configurationPath, dropIns: dropIns, in: .current(environment: [:]))
+    }
+
+    /// The absolute paths that the configuration's keys have as values, such as a certificate's.
+    package var namedPaths: [String] {
+        func paths(in value: ConfigValue) -> [String] {
+            switch value {
+            case .text(let text, _): text.hasPrefix("/") ? [text] : []
+            case .mapping(let entries): entries.flatMap { paths(in: $0.value) }
+            // A list of texts is a hook's command line, and its program belongs to a package.
+            case .list(let items): items.filter(\.isMapping).flatMap(paths)
+            case .nothing: []
+            }
+        }
+        return ([configuration ?? ""] + dropIns.values).compactMap { ConfigValue(parsing: $0) }.flatMap(paths)
+            .map { URL(filePath: $0).standardized.path }
     }
 
     /// The servers in a worker's configuration.

@@ -92,7 +92,7 @@ package struct LeavePlan: Sendable {
         if machine.usesSystemd {
             steps.append(.disable([machine.unit(of: role)]))
         } else if existing.isRunning {
-            steps.append(stop)
+            steps.append(.stop(role, socket: admin.socket, stateDirectory: machine.stateDirectory(of: role)))
         }
         steps += afterStop + extra.after
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
@@ -125,12 +125,15 @@ package struct LeavePlan: Sendable {
             }
         }
     }
+}
 
-    private var stop: Step {
-        .task("stop \(existing.role.daemon)") { [admin, state = existing.machine.stateDirectory(of: existing.role)] in
-            _ = try await admin.stop()
+extension Step {
+    /// Stops a daemon that systemd does not manage.
+    package static func stop(_ role: Role, socket: String, stateDirectory: String) -> Step {
+        .task("stop \(role.daemon)") {
+            _ = try await AdminClient(socket: socket).stop()
             // The daemon bounds its drain, and holds the lock until it exits.
-            while try StateLock.acquire(directory: state) == nil { try await Task.sleep(for: .milliseconds(50)) }
+            while try StateLock.acquire(directory: stateDirectory) == nil { try await Task.sleep(for: .milliseconds(50)) }
             return .done
         }
     }

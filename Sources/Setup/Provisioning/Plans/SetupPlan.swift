@@ -135,7 +135,9 @@ package struct SetupPlan: Sendable {
         intercept.includesPods = record.podNetwork != nil
         // Also while direct links are off, so that the cluster setting alone turns them on.
         let client: ClientSettings? = try? existing.clientSettings(in: .current(environment: [:]))
-        let direct: HostPort? = record.nodeNetwork == nil || client?.kubernetes?.allowsDirectLinks == false ? nil : client?.listen
+        let direct: HostPort? =
+            record.nodeNetwork == nil || client?.kubernetes?.allowsDirectLinks == false
+            ? nil : record.directListen.flatMap { HostPort($0) } ?? client?.listen
         return FirewallNeeds(
             listen: listen ?? direct, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
     }

@@ -73,6 +73,10 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var hasWebSocketCA: Bool?
     /// The `client.listen` of a worker that the controllers dial.
     package var listen: String?
+    /// The `client.listen` for direct links, where another daemon of the machine has the default port.
+    package var directListen: String?
+    /// The servers that `readdress --server` has named. A new token keeps them.
+    package var statedAddresses: [String]?
     /// The InternalIP of an ordinary Node.
     package var nodeIP: String?
     /// Of a worker when it joined, to recognise a cloned disk.
@@ -88,9 +92,7 @@ package struct SetupRecord: Codable, Sendable, Equatable {
         self.apiserverHost = apiserverHost
     }
 
-    static func checksum(of text: String) -> String {
-        Digest.sha256(text.utf8).prefix(16).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-    }
+    package static func checksum(of text: String) -> String { String(Digest.sha256Text(text.utf8).prefix(32)) }
 
     var text: String {
         get throws {

@@ -1,7 +1,7 @@
 import Settings
 
-/// What `gotunnelctl service add` and `remove` do to the text of the cluster settings. Other lines and comments stay.
-package enum ServiceEdit {
+/// What `gotunnelctl service` and `settings show` do to the text of the cluster settings. Other lines and comments stay.
+package enum SettingsEdit {
     /// Returns `text` itself if it has this service already.
     package static func adding(_ name: String, target: TargetAddress, to text: String) throws -> String {
         if let old = try SharedSettings(parsing: text, name: "settings").services.first(where: { $0.name == name }) {
@@ -9,7 +9,7 @@ package enum ServiceEdit {
             let targets = old.targets.map(\.description).joined(separator: ", ")
             throw SetupError(.usage, "\(name) already leads to \(targets); remove it first, or run gotunnelctl settings edit")
         }
-        return try Self.setting(name, to: .mapping([("targets", .list([.string(target)]))]), in: text)
+        return try Self.setting(name, under: "services", to: .mapping([("targets", .list([.string(target)]))]), in: text)
     }
 
     /// Nil if there is no such service.
@@ -17,16 +17,25 @@ package enum ServiceEdit {
         guard try SharedSettings(parsing: text, name: "settings").services.contains(where: { $0.name == name }) else {
             return nil
         }
-        return try Self.setting(name, to: nil, in: text)
+        return try Self.setting(name, under: "services", to: nil, in: text)
     }
 
-    private static func setting(_ name: String, to service: ConfigValue?, in text: String) throws -> String {
+    /// With `direct_links: true`, unless the text has that key. As a comment if its layout allows nothing else.
+    package static func showingDirectLinks(in text: String) -> String {
+        guard let settings = try? SharedSettings(parsing: text, name: "settings"), settings.directLinks == nil else {
+            return text
+        }
+        return (try? Self.setting("direct_links", under: "kubernetes", to: .text("true", quoted: false), in: text))
+            ?? text + "# kubernetes: {direct_links: true}\n"
+    }
+
+    private static func setting(_ name: String, under section: String, to value: ConfigValue?, in text: String) throws -> String {
         guard let root = ConfigValue(parsing: text), root.isMapping else {
             // Nothing but comments.
-            let lines = ConfigValue.nothing.setting([name], to: service).lines(key: "services", indent: "")
+            let lines = ConfigValue.nothing.setting([name], to: value).lines(key: section, indent: "")
             return text + (text.isEmpty || text.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
         }
-        let wanted = root.setting(root.keys == ["server"] ? ["server", "services", name] : ["services", name], to: service)
+        let wanted = root.setting(root.keys == ["server"] ? ["server", section, name] : [section, name], to: value)
         guard let edited = ConfigEditor.edit(text, to: wanted) else {
             throw SetupError(
                 .configuration, "the layout of the settings does not allow this change; run gotunnelctl settings edit")

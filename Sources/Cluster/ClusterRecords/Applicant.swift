@@ -1,0 +1,31 @@
+import Addresses
+
+/// What a joining machine says about itself. It can only cause a refusal, so it need not be trusted.
+package struct Applicant: Equatable, Sendable {
+    /// Its InternalIP, if it is set up as an ordinary Node.
+    package var nodeIP: IPAddress?
+    /// It asks again after a temporary refusal.
+    package var waits: Bool
+    /// It sets itself up for the place in the answer. Versions before 0.5.0 go by the invitation alone.
+    package var readsPlace: Bool
+
+    package init(nodeIP: IPAddress? = nil, waits: Bool = false, readsPlace: Bool = true) {
+        (self.nodeIP, self.waits, self.readsPlace) = (nodeIP, waits, readsPlace)
+    }
+
+    /// Throws if this enrolment would change the machine in a way that the operator has not stated.
+    func expect(_ place: WorkerPlace, for name: String, invited: WorkerPlace) throws(EnrolmentError) {
+        if let nodeIP, place.nodeIP == nil {
+            throw EnrolmentError(
+                .refused,
+                "\(name) is set up as an ordinary Node, but is not enrolled as one: get an invitation with gotunnelctl invite "
+                    + "\(name) --replace --node-ip \(nodeIP), or run gotunnelctl leave first")
+        }
+        guard self.readsPlace || place == invited else {
+            throw EnrolmentError(
+                .refused,
+                "\(name) runs a version before 0.5.0, which would forget its --dial or --node-ip: upgrade it, or get an "
+                    + "invitation with gotunnelctl invite \(name) --replace")
+        }
+    }
+}
