@@ -9,7 +9,7 @@ let strict: [SwiftSetting] = [
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
 let sizeOptimised: Set = [
     "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
-    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "Provisioning", "Settings", "Systemd", "gotunnelctl",
+    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "Provisioning", "Recovery", "Settings", "Systemd", "gotunnelctl",
 ]
 
 let fastLinker = "-use-ld=lld"
@@ -243,6 +243,13 @@ let package = Package(
         library(
             "Provisioning", in: .setup,
             ["Addresses", "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Settings", "Support"]),
+        library(
+            "Recovery", in: .setup,
+            [
+                "Addresses", "AdminClient", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime",
+                "Identity", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelServer", "TunnelTransport",
+                "TunnelWire", "NIOCore",
+            ]),
 
         // Programs
         library(
@@ -254,8 +261,9 @@ let package = Package(
             "gotunnelctl", in: .programs,
             [
                 "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterRecords", "Daemon", "DaemonCommands", "Doctor",
-                "Enrolment", "Identity", "KubernetesSetup", "Netlink", "Provisioning", "Settings", "Support", "TLSProviders",
-                "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
+                "Enrolment", "Identity", "KubernetesSetup", "Netlink", "Provisioning", "Recovery", "Settings", "Support",
+                "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore",
+                "NIOPosix",
             ]),
 
         // The test harness.
@@ -318,6 +326,12 @@ let package = Package(
             [
                 "Addresses", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Provisioning", "Settings", "Support",
                 "TestKit",
+            ]),
+        tests(
+            "RecoveryTests",
+            [
+                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "Identity", "Provisioning", "Recovery",
+                "Support", "TunnelServer", "TunnelWire",
             ]),
         tests(
             "ScenariosTests",

@@ -1,13 +1,13 @@
 import AdminModel
 import ArgumentParser
-import Identity
+import Recovery
 import Settings
 import Support
 
 /// `gotunnelctl enrolment`.
 struct EnrolmentCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "enrolment", abstract: "List, back up and restore the enrolled workers.",
+        commandName: "enrolment", abstract: "List, export and import the enrolled workers.",
         subcommands: [List.self, Export.self, Import.self], aliases: ["enrollment"])
 
     struct List: AsyncParsableCommand {
@@ -49,53 +49,52 @@ struct EnrolmentCommands: AsyncParsableCommand {
 
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Back up the enrolled workers and the cluster settings.",
-            discussion: "Works without a quorum. The file holds the workers' keys and gets mode 0600.")
+            abstract: "Export the enrolled workers and the cluster settings.",
+            discussion: """
+                Works without a quorum. The file holds the workers' keys and gets mode 0600. To back up the whole cluster, use \
+                gotunnelctl backup.
+                """)
 
         @OptionGroup var connection: Connection
 
-        @Argument(help: "The file to write.", completion: .file())
+        @Argument(help: "The file to write, or - for standard output.", completion: .file())
         var file: String
 
-        @Flag(help: "Replace a backup even with an empty one, or with that of another cluster.")
+        @Flag(help: "Replace an export even with an empty one, or with that of another cluster.")
         var force = false
 
         func run() async throws {
-            let backup = try await connection.client.exportEnrolment()
-            // Only a regular file is read: reading a FIFO or a terminal would wait for input.
-            let old = try? StateFile.read(file, as: .open, maximumSize: EnrolmentBackup.sizeLimit)
-            if !force, let objection = old.flatMap({ EnrolmentBackup(parsing: $0.bytes) }).flatMap(backup.objection(toReplacing:))
-            {
+            let (backup, target) = (try await connection.client.exportEnrolment(), SecretFile(file))
+            let old: EnrolmentBackup? = target.present(limit: EnrolmentBackup.sizeLimit).flatMap { EnrolmentBackup(parsing: $0) }
+            if !force, let objection = old.flatMap(backup.objection(toReplacing:)) {
                 throw Failure(
-                    "\(PrintableText.clean(file)) was kept: \(objection); restore it with gotunnelctl enrolment import, or pass --force",
+                    "\(target) was kept: \(objection); restore it with gotunnelctl enrolment import, or pass --force",
                     exitCode: 69)
             }
-            let isOutput = Console.isStandardOutput(file)
-            try StateFile.write(try AdminJSON.encode(backup, pretty: true) + Array("\n".utf8), toUserPath: file, mode: 0o600)
-            let summary = "workers exported to \(PrintableText.clean(file)): \(backup.workers.count)"
-            if isOutput { Console.remark(summary) } else { Console.write(summary + "\n") }
+            try target.write(try AdminJSON.encode(backup, pretty: true) + Array("\n".utf8)) {
+                "workers exported to \($0): \(backup.workers.count)"
+            }
         }
     }
 
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Restore enrolled workers and cluster settings from a backup.",
-            discussion:
-                "Existing workers and settings stay as they are. Workers that were revoked since the backup are admitted again."
-        )
+            abstract: "Add the workers and the cluster settings of an export.",
+            discussion: "Present workers keep all that they have. Workers that were revoked since the export are admitted again.")
 
         @OptionGroup var connection: Connection
 
-        @Argument(help: "A file from gotunnelctl enrolment export.", completion: .file())
+        @Argument(help: "A file from gotunnelctl enrolment export, or - for standard input.", completion: .file())
         var file: String
 
         func run() async throws {
-            let bytes: [UInt8]
-            do { bytes = try SystemFiles().read(file, limit: EnrolmentBackup.sizeLimit).bytes } catch {
-                throw Failure("\(PrintableText.clean(file)): \(error)", exitCode: 64)
+            let source = SecretFile(file)
+            let bytes: [UInt8] = try source.read(limit: EnrolmentBackup.sizeLimit)
+            guard !Backup.isBackup(bytes) else {
+                throw Failure("\(source) is from gotunnelctl backup; use gotunnelctl restore", exitCode: 64)
             }
             guard let backup = EnrolmentBackup(parsing: bytes) else {
-                throw Failure("\(PrintableText.clean(file)) is truncated, or not from gotunnelctl enrolment export", exitCode: 64)
+                throw Failure("\(source) is truncated, or not from gotunnelctl enrolment export", exitCode: 64)
             }
             report(try await connection.client.importEnrolment(backup))
         }

@@ -22,8 +22,7 @@ struct GotunnelCtl: AsyncParsableCommand {
                 name: "Setup",
                 subcommands: [
                     Init.self, Invite.self, Join.self, Readdress.self, Revoke.self, Leave.self, KubernetesSync.self,
-                    FirewallSync.self,
-                    EnrolmentCommands.self,
+                    FirewallSync.self, BackupCommand.self, Restore.self, EnrolmentCommands.self,
                 ]),
             CommandGroup(
                 name: "Everyday",

@@ -40,6 +40,14 @@ package enum ControllerSteps {
             + (mode.hasEgress ? EgressSteps.prepare(machine) : self.dropEgress(existing))
     }
 
+    /// For a controller whose files come from a backup. It asks no apiserver, which may have been lost too.
+    package static func restore(_ existing: Installation) throws -> ExtraSteps {
+        guard let record = existing.record, record.kubernetes else { return ExtraSteps() }
+        let egress = ExtraSteps(before: record.mode.hasEgress ? try EgressSteps.prepare(existing.machine).before : [])
+        return try NodeNetworkSteps(existing).setUp(record.nodeNetwork) + egress
+            + PodNetworkSteps(.server, on: existing.machine).setUp(isOn: record.podNetwork != nil)
+    }
+
     /// The apiserver stops using the server while that still serves it. Empty on a machine without Kubernetes.
     /// - Parameter isLast: whether no other server needs the ServiceAccount.
     package static func leave(_ existing: Installation, isLast: Bool) async throws -> ExtraSteps {

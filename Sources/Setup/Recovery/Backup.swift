@@ -1,0 +1,140 @@
+import ClusterCore
+import FoundationEssentials
+import Identity
+import NIOCore
+import Provisioning
+import Settings
+import Support
+
+/// All that a cluster is, as one controller has it: the replicated state, and that controller's files.
+///
+/// The file has two lines: `gotunnel backup FORMAT SHA256`, and the JSON that the checksum covers.
+package struct Backup: Codable, Sendable {
+    package struct File: Codable, Sendable, Equatable {
+        package var path: String
+        var mode: UInt32
+        /// By name, because the numbers differ between machines.
+        var owner: String?
+        var group: String?
+        package var contents: Data
+    }
+
+    /// In bytes.
+    package static let sizeLimit: Int = 256 << 20
+    private static let signature: String = "gotunnel backup "
+    private static let format: Int = 1
+
+    var version: String = Version.current
+    package var time: Timestamp
+    package var controller: String
+    /// `Machine.root`. All paths begin with it, unless the configuration names a file elsewhere.
+    var root: String
+    var stateDirectory: String
+    var adminSocket: String
+    /// The cluster secret in use, and where the controllers are dialled: enough to ask whether the cluster still lives.
+    var secret: String?
+    var addresses: [String]
+    package var files: [File]
+    private var replicated: Replicated
+
+    package var state: StoredState {
+        get { self.replicated.state }
+        set { self.replicated.state = newValue }
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case version, time, controller, root, secret, addresses, files, replicated
+        case stateDirectory = "state_dir"
+        case adminSocket = "admin_socket"
+    }
+
+    package init(of controller: String, state: StoredState, on machine: Machine, at time: Timestamp) {
+        (self.controller, self.replicated, self.time) = (controller, Replicated(state: state), time)
+        (self.root, self.stateDirectory, self.adminSocket) = (
+            machine.root, machine.stateDirectory(of: .server), machine.adminSocket(of: .server)
+        )
+        (self.addresses, self.files) = ([], [])
+    }
+
+    // MARK: The file
+
+    /// Whether it begins like one, in any version.
+    package static func isBackup(_ bytes: [UInt8]) -> Bool { bytes.starts(with: Self.signature.utf8) }
+
+    package var bytes: [UInt8] {
+        get throws {
+            let encoder = JSONEncoder()
+            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+            let body: Data = try encoder.encode(self)
+            return Array("\(Self.signature)\(Self.format) \(Digest.sha256Text(body))\n".utf8) + body + Array("\n".utf8)
+        }
+    }
+
+    /// Accepts the encodings and line endings that a copy through Windows leaves.
+    /// - Parameter name: of the file, for the message.
+    package init(parsing bytes: [UInt8], name: String) throws(SetupError) {
+        func refusal(_ reason: String) -> SetupError { SetupError(.usage, "\(name) \(reason)") }
+        let text: [UInt8] = TextEncoding.decode(bytes).map { Array($0.utf8) } ?? bytes
+        let lines: [ArraySlice<UInt8>] = text.split(maxSplits: 2) { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
+        guard let first = lines.first, first.starts(with: Self.signature.utf8) else {
+            throw refusal(
+                "is not from gotunnelctl backup"
+                    + (text.first == UInt8(ascii: "{") ? "; for an enrolment export, use gotunnelctl enrolment import" : ""))
+        }
+        let header: [Substring] = String(decoding: first.prefix(200), as: UTF8.self).split(separator: " ")
+        if let format = header.dropFirst(2).first.flatMap({ Int($0) }), format > Self.format {
+            throw refusal("has format \(format), which is of a newer version than \(Version.current); upgrade gotunnel first")
+        }
+        guard lines.count >= 2, header.count == 4, header[3] == Digest.sha256Text(lines[1]) else {
+            throw refusal("is truncated or damaged (checksum mismatch); use another copy")
+        }
+        struct Origin: Decodable { let version: String }
+        let body = Data(lines[1])
+        if let version = (try? JSONDecoder().decode(Origin.self, from: body))?.version, Self.isNewer(version) {
+            throw refusal(
+                "is from version \(PrintableText.clean(version, limit: 20)), and this is \(Version.current); upgrade gotunnel first"
+            )
+        }
+        guard let backup = try? JSONDecoder().decode(Self.self, from: body), backup.isValid else {
+            throw refusal("has invalid contents; use another copy")
+        }
+        self = backup
+    }
+
+    /// Its files may have keys and formats that this version does not know. A patch release adds none.
+    private static func isNewer(_ version: String) -> Bool {
+        func series(_ text: String) -> [Int] { text.split(separator: ".").prefix(2).map { Int($0) ?? .max } }
+        return series(Version.current).lexicographicallyPrecedes(series(version))
+    }
+
+    private var isValid: Bool {
+        let paths: [String] = self.files.map(\.path) + [self.stateDirectory, self.adminSocket]
+        return self.state.cluster != nil && Names.processName(self.controller) == self.controller
+            && paths.allSatisfy { $0.hasPrefix("/") && !$0.split(separator: "/").contains("..") }
+    }
+}
+
+/// In the encoding of `cluster.state`.
+private struct Replicated: Codable, Sendable {
+    var state: StoredState
+
+    private enum CodingKeys: String, CodingKey {
+        case bytes
+        case hasRecords = "has_records"
+    }
+
+    init(state: StoredState) { self.state = state }
+
+    init(from decoder: any Decoder) throws {
+        let container: KeyedDecodingContainer<CodingKeys> = try decoder.container(keyedBy: CodingKeys.self)
+        self.state = try StoredState(
+            decoding: ByteBuffer(bytes: container.decode(Data.self, forKey: .bytes)),
+            hasRecords: container.decode(Bool.self, forKey: .hasRecords))
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        var container: KeyedEncodingContainer<CodingKeys> = encoder.container(keyedBy: CodingKeys.self)
+        try container.encode(Data(self.state.encoded().readableBytesView), forKey: .bytes)
+        try container.encode(self.state.state.records != nil, forKey: .hasRecords)
+    }
+}

@@ -1,0 +1,89 @@
+import AdminClient
+import AdminModel
+import ClusterAPI
+import ClusterRecords
+import Provisioning
+import Support
+
+/// The second half of `gotunnelctl restore`, once the server runs.
+extension RestorePlan {
+    private static let leaderTimeout: Duration = .seconds(60)
+    private static let peerTimeout: Duration = .seconds(15)
+    /// Workers redial several times meanwhile.
+    private static let workerTimeout: Duration = .seconds(15)
+    private static let nameLimit: Int = 20
+
+    /// - Parameter extra: the steps that need a leader.
+    package func finishingSteps(for controller: Controller, with extra: [Step]) -> [Step] {
+        let admin = AdminClient(socket: controller.settings.admin.socket)
+        return [
+            .wait("\(self.backup.controller) has a leader", timeout: Self.leaderTimeout) {
+                await Self.obstacle(controller, admin)
+            },
+            .task("update the list of controllers") { try await self.updateMembers(controller, admin) },
+        ] + extra + [
+            .remove(self.marker.path),
+            .task("wait for the workers") {
+                let deadline: ContinuousClock.Instant = .now + Self.workerTimeout
+                while let warning = await controller.status?.workers?.warning {
+                    guard .now < deadline else { return .skipped(warning) }
+                    try await Task.sleep(for: .milliseconds(500))
+                }
+                return .verified
+            },
+        ]
+    }
+
+    private static func obstacle(_ controller: Controller, _ admin: AdminClient) async -> String? {
+        guard let status = await controller.status else { return "the server does not answer" }
+        guard status.leader == nil, status.role != .single else { return nil }
+        // An empty prefix is filled only on request. The server refuses if etcd holds this or another cluster.
+        if status.engine == EngineKind.etcd.rawValue { _ = try? await admin.administer(.bootstrap) }
+        return PrintableText.clean(status.waiting ?? "there is no leader", limit: 1_000)
+    }
+
+    /// Gives the controllers that still run their votes back, and drops the lost ones, which a later state in etcd still lists.
+    private func updateMembers(_ controller: Controller, _ admin: AdminClient) async throws -> Outcome {
+        guard let status = await controller.status, status.role != .single else { return .unchanged }
+        let running: Set<String> = Set(try await self.backup.survivors(waitingForLeader: false).map(\.name))
+            .union(status.peers.filter { $0.state == .alive }.map(\.name) + [status.name])
+        let lost: [String] = status.members.filter { !running.contains($0) }
+        // The second time declares it gone for good.
+        for name in lost + lost { _ = try await admin.administer(.remove(voter: name)) }
+        let returning: [String] = self.backup.state.voters.voters.map(\.name).filter {
+            running.contains($0) && !status.members.contains($0)
+        }
+        let deadline: ContinuousClock.Instant = .now + Self.peerTimeout
+        for name in returning {
+            while (try? await admin.administer(.add(voter: name))) == nil {
+                guard .now < deadline else {
+                    return .skipped("\(name) has not linked; once it has, run gotunnelctl cluster add \(name)")
+                }
+                try await Task.sleep(for: .milliseconds(500))
+            }
+        }
+        return lost.isEmpty && returning.isEmpty ? .unchanged : .done
+    }
+
+    /// The workers that the backup's age may affect, and how.
+    package func consequencesOfAge(now: Timestamp) -> String {
+        guard !self.usesOwnState else { return "This controller's own state was at least as recent as the backup, and was used." }
+        let records: Records = self.backup.state.state.records ?? [:]
+        let workers: [String] = records.names(of: .worker)
+        let invited: [String] = records.invitations.filter { $0.terms.role == .worker && $0.isOpen(at: self.backup.time) }
+            .map(\.terms.names.description)
+        func note(_ label: String, _ names: [String]) -> String {
+            names.isEmpty ? "" : "\n  \(label): \(PrintableText.list(Set(names).sorted(), limit: Self.nameLimit))"
+        }
+        let age: String = HumanText.duration(max(0, now.seconds(since: self.backup.time)))
+        let exception: String = self.backup.state.state.era.engine == .etcd ? ", unless etcd still had them" : ""
+        return """
+            The backup is from \(self.backup.time), \(age) ago. Later changes are lost\(exception):
+            - A worker that has joined or taken a new token since is refused. Run gotunnelctl invite NAME --replace, and join there.\
+            \(note("Invited at the time", invited))
+            - A worker or invitation that was revoked since is valid again. Revoke it again.\(note("Workers in the backup", workers))
+            - Repeat any later readdress, change of the settings or cluster rotate-secret.\
+            \(note("Dialled workers", workers.filter { records.worker($0)?.place.dial != nil }))
+            """
+    }
+}

@@ -1,0 +1,83 @@
+import ClusterAPI
+import ClusterCore
+import Provisioning
+import Support
+import Testing
+import TunnelWire
+
+@testable import Recovery
+
+@Suite struct RestoreTests {
+    private let own = WireID(high: 1, low: 1)
+    private var backup: Backup
+
+    init() {
+        var state = StoredState(term: 3, ballot: Ballot(term: 3, sequence: 5), settled: Ballot(term: 3, sequence: 5))
+        state.state.cluster = WireID(high: 7, low: 7)
+        state.state.voters = VoterSet(epoch: 3, voters: ["c1", "c2", "c3"].map { Voter(name: $0, id: WireID(high: 1, low: 1)) })
+        self.backup = Backup(
+            of: "c1", state: state, on: Machine(hostName: "c1", usesSystemd: false), at: Timestamp(milliseconds: 9))
+    }
+
+    private func refusal(_ body: () throws -> Any) -> String {
+        do { return "accepted: \(try body())" } catch { return "\(error)" }
+    }
+
+    @Test func noTruncationAndNoChangedByteGoesUnnoticed() throws {
+        let bytes = try self.backup.bytes
+        for index in 0..<bytes.count - 1 {
+            var changed = bytes
+            changed[index] ^= 2
+            #expect(throws: SetupError.self) { try Backup(parsing: Array(bytes[..<index]), name: "file") }
+            #expect(throws: SetupError.self) { try Backup(parsing: changed, name: "file") }
+        }
+    }
+
+    @Test func aCopyThroughWindowsIsRead() throws {
+        let text = String(decoding: try self.backup.bytes, as: UTF8.self).replacing("\n", with: "\r\n")
+        let wide: [UInt8] = [0xFF, 0xFE] + text.utf8.flatMap { [$0, 0] }
+        #expect(try Backup(parsing: wide, name: "file").state == self.backup.state)
+    }
+
+    @Test mutating func aNewerVersionAndAnEscapingPathAreRefused() throws {
+        var newer = self.backup
+        newer.version = "0.10.0"
+        #expect(self.refusal { try Backup(parsing: newer.bytes, name: "file") }.hasPrefix("file is from version 0.10.0"))
+        self.backup.stateDirectory = "/var/lib/../../etc"
+        #expect(self.refusal { try Backup(parsing: self.backup.bytes, name: "file") }.hasPrefix("file has invalid contents"))
+    }
+
+    @Test func theMachineMustNotBelongToAnotherOrALivingCluster() {
+        func check(_ change: (inout RestoreDecision) -> Void) -> String {
+            var decision = RestoreDecision(backup: self.backup, local: .init(name: "c1", stored: (self.own, self.backup.state)))
+            change(&decision)
+            return self.refusal { try decision.checkMachine() }
+        }
+        #expect(check { _ in }.hasPrefix("accepted"))
+        #expect(check { $0.local?.isLed = true }.hasPrefix("the cluster is alive"))
+        #expect(check { $0.local?.stored?.state.state.cluster = self.own }.hasPrefix("this machine belongs to another cluster"))
+        #expect(check { ($0.local, $0.hasOtherSecret) = (nil, true) }.hasPrefix("this machine belongs to another cluster"))
+        #expect(check { $0.local = .init(name: "c2") }.hasPrefix("this machine is the controller c2"))
+        let alone = VoterSet(epoch: 1, voters: [Voter(name: "c1", id: self.own)])
+        #expect(check { $0.local?.stored?.state.state.voters = alone }.hasPrefix("c1 is the only voter"))
+    }
+
+    @Test func onlyControllersWithoutALeaderLetItGoAhead() {
+        func ask(_ name: String, _ leader: Survivor.Leader) -> String {
+            let survivor = Survivor(name: name, address: "a:1", installation: self.own, leader: leader)
+            return self.refusal { try RestoreDecision(backup: self.backup).consequences(with: [survivor]) }
+        }
+        #expect(ask("c2", .named("c3")).hasPrefix("the cluster is alive"))
+        #expect(ask("c2", .unknown).hasPrefix("the cluster may still work"))
+        #expect(ask("c1", .none).hasPrefix("c1 at a:1 still runs"))
+        #expect(ask("c2", .none).contains("Still running, without a leader: c2"))
+    }
+
+    @Test(arguments: [(UInt64(4), UInt64(5)), (6, 6)])
+    func theLaterStateIsRestored(sequence: UInt64, restored: UInt64) {
+        var state = self.backup.state
+        state.ballot.sequence = sequence
+        let decision = RestoreDecision(backup: self.backup, local: .init(name: "c1", stored: (self.own, state)))
+        #expect(decision.state.ballot.sequence == restored)
+    }
+}
